@@ -3,9 +3,38 @@
 // What all client commands can be told, by flag, environment or file.
 #pragma once
 
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/control/controller_list.h"
 #include "common/config/settings_set.h"
 
 namespace millrace::cli {
+
+// A list of controllers, read by the client library's rules.
+class ControllersSetting final : public config::SettingBase {
+public:
+    ControllersSetting(config::SettingsSet& owner, std::string name, const Endpoint& initial, std::string about)
+        : SettingBase{owner, std::move(name), std::move(about), false, false}, initial_{initial}, value_{initial} {}
+
+    const std::vector<Endpoint>& get() const { return value_; }
+
+    std::string placeholder() const override { return "HOST:PORT"; }
+    std::string type() const override { return "list of host:port"; }
+    std::string allowed() const override { return {}; }
+    std::string default_text() const override { return initial_.to_string(); }
+    std::string text() const override { return client::spell_controllers(value_); }
+
+private:
+    Result<void> assign(std::string_view text) override {
+        MR_TRY(value_, client::parse_controllers(text));
+        return ok();
+    }
+
+    const Endpoint initial_;
+    std::vector<Endpoint> value_;
+};
 
 struct ClientSettings : config::SettingsSet {
     using Duration = config::Duration;
@@ -14,7 +43,8 @@ struct ClientSettings : config::SettingsSet {
     config::Section section{*this, "Client commands"};
     config::Setting<config::Path> config_file{*this, "config", {}, "A file of settings, 'name = value' a line",
                                          {.placeholder = "FILE"}};
-    config::Setting<Endpoint> controller{*this, "controller", Endpoint{"127.0.0.1", 9090}, "Where the controller listens"};
+    ControllersSetting controller{*this, "controller", Endpoint{"127.0.0.1", 9090},
+                                  "Where a controller listens; for a cluster, up to 32 addresses with commas"};
     config::Setting<Duration> timeout{*this, "timeout", 10 * kSecond, "How long to try to reach a server that does not answer",
                                       {.min = kSecond / 1000, .max = 3600 * kSecond}};
     config::Setting<Duration> retry_timeout{
@@ -22,6 +52,8 @@ struct ClientSettings : config::SettingsSet {
         "How long to reconnect to a server that was lost on the way before giving up; 0: for ever", {.max = 3600 * kSecond}};
     config::Setting<config::Choice> output{*this, "output", config::Choice{"table"}, "How to print results",
                                            {.words = {"table", "json"}}};
+
+    std::vector<Endpoint> controllers() const { return controller.get(); }
 };
 
 }  // namespace millrace::cli

@@ -63,7 +63,7 @@ void add_retry_option(CLI::App& command, CommandLine& line) { add_setting_flag(c
 
 int fail(const CommandLine& line, const Error& error) {
     std::cerr << "millrace" << (line.command.empty() ? "" : " ") << line.command << ": " << error.detail() << std::endl;
-    const bool asked_controller = line.settings == &line.client && error.detail().starts_with("controller ");
+    const bool asked_controller = line.settings == &line.client && error.detail().starts_with("controller");
     if (asked_controller && error.is(ErrorCode::kUnavailable)) {
         std::cerr << "'millrace standalone --data-dir DIR' starts a server; --controller HOST:PORT or MILLRACE_CONTROLLER says where "
                      "another one is."
@@ -81,7 +81,7 @@ int fail_usage(const CommandLine& line, const Error& error) {
 Result<std::unique_ptr<Client>> connect(const CommandLine& line) {
     using std::chrono::ceil;
     using std::chrono::milliseconds;
-    return Client::create({.controller = line.client.controller->to_string(),
+    return Client::create({.controller = line.client.controller.text(),
                            .connect_timeout = ceil<milliseconds>(*line.client.timeout),
                            .retry_timeout = ceil<milliseconds>(*line.client.retry_timeout)});
 }

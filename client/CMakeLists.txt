@@ -5,6 +5,8 @@ millrace_library(client
   SOURCES
     client.cc
     control/controller_client.cc
+    control/controller_list.cc
+    control/controllers.cc
     reader/consumer.cc
     reader/event_reader.cc
     reader/handover.cc
@@ -12,6 +14,7 @@ millrace_library(client
     reader/reader_core.cc
     reader/run_cutter.cc
     reader/segment_graph.cc
+    segment/locations.cc
     segment/request_connection.cc
     segment/retry.cc
     segment/segment_link.cc
@@ -32,12 +35,15 @@ if(NOT MILLRACE_SANITIZER)
   add_subdirectory(package)
 endif()
 
-millrace_library(client_testing SOURCES testing/fake_cluster.cc USES client proto transport wire)
+millrace_library(client_testing SOURCES testing/fake_cluster.cc testing/fake_controllers.cc USES client proto transport wire)
 millrace_test(client_writer
   SOURCES writer/block_test.cc writer/writer_test.cc
   USES client client_testing sim)
 millrace_test(client_reader
   SOURCES reader/reader_test.cc reader/segment_graph_test.cc
+  USES client client_testing sim)
+millrace_test(client_failover
+  SOURCES control/controller_list_test.cc failover_test.cc
   USES client client_testing sim)
 millrace_test(client
   SOURCES client_test.cc control/controller_client_test.cc segment/segment_test.cc streams/stream_cut_test.cc

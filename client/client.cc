@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/client_core.h"
+#include "client/control/controller_list.h"
 #include "client/reader/event_reader.h"
 #include "client/streams/stream_admin.h"
 #include "client/writer/event_writer.h"
@@ -19,9 +20,9 @@ namespace {
 
 class ClientOnAThread final : public Client {
 public:
-    ClientOnAThread(const ClientOptions& options, const Endpoint& controller)
+    ClientOnAThread(const ClientOptions& options, std::vector<Endpoint> controllers)
         : rpc_{(runtime_.start_thread("millrace-client"), rpc::make_grpc_rpc(runtime_.bundle()))},
-          core_{runtime_.bundle(), find_home(), rpc_->channel(controller), controller,
+          core_{runtime_.bundle(), find_home(), *rpc_, std::move(controllers),
                 client::Timeouts{options.connect_timeout, options.retry_timeout}},
           streams_{client::make_stream_manager(core_)} {}
 
@@ -69,11 +70,11 @@ Result<void> check_timeout(std::string_view name, std::chrono::milliseconds valu
 }  // namespace
 
 Result<std::unique_ptr<Client>> Client::create(ClientOptions options) {
-    auto controller = Endpoint::parse(options.controller);
-    if (!controller) return std::move(controller).error().while_doing("ClientOptions::controller");
+    auto controllers = client::parse_controllers(options.controller);
+    if (!controllers) return std::move(controllers).error().while_doing("ClientOptions::controller");
     MR_TRY_VOID(check_timeout("connect_timeout", options.connect_timeout, false));
     MR_TRY_VOID(check_timeout("retry_timeout", options.retry_timeout, true));
-    return std::unique_ptr<Client>{std::make_unique<ClientOnAThread>(options, *controller)};
+    return std::unique_ptr<Client>{std::make_unique<ClientOnAThread>(options, std::move(*controllers))};
 }
 
 }  // namespace millrace

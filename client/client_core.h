@@ -8,6 +8,7 @@
 
 #include <chrono>
 #include <memory>
+#include <vector>
 
 #include "client/bridge/blocking_call.h"
 #include "client/client_mutations.h"
@@ -26,22 +27,35 @@ struct Timeouts {
 
 class ClientCore {
 public:
-    // `home.thread` runs the runtime's executor.
+    // `home.thread` runs the runtime's executor. `rpc` outlives this object.
+    ClientCore(Runtime runtime_in, Home home_in, rpc::Rpc& rpc, std::vector<Endpoint> controllers, Timeouts timeouts_in,
+               ClientMutations mutations_in = {})
+        : runtime{runtime_in},
+          home{home_in},
+          timeouts{timeouts_in},
+          mutations{mutations_in},
+          controller{runtime_in, rpc, std::move(controllers), timeouts_in.connect} {}
+    // With one fixed controller.
     ClientCore(Runtime runtime_in, Home home_in, std::unique_ptr<rpc::Channel> channel, Endpoint controller_address,
                Timeouts timeouts_in, ClientMutations mutations_in = {})
         : runtime{runtime_in},
           home{home_in},
           timeouts{timeouts_in},
           mutations{mutations_in},
-          controller{runtime_in, std::move(channel), std::move(controller_address), timeouts_in.connect},
-          locations{controller},
-          pool{runtime_in, locations, connections} {}
+          controller{runtime_in, std::move(channel), std::move(controller_address), timeouts_in.connect} {}
+
+    // The retry rule for one segment. `connected_before`: its writer or reader has reached some store already.
+    Retry segment_retry(bool connected_before) const {
+        if (connected_before) return {runtime.clock, timeouts.retry, timeouts.retry};
+        return {runtime.clock, timeouts.connect, timeouts.retry, kFailoverAllowance};
+    }
 
     Task<void> close() {
         gate.shut();
         co_await pool.close();
         co_await gate.close();
         co_await controller.close();
+        co_await locations.close();
     }
 
     const Runtime runtime;
@@ -49,11 +63,11 @@ public:
     const Timeouts timeouts;
     const ClientMutations mutations;
     ControllerClient controller;
-    Locations locations;
+    Locations locations{runtime, controller};
     // Without a bound of its own: writers and readers bound what they have on the way. Received bytes land in memory that is used
     // again; an allocator gives large pieces back to the kernel, and touching them anew costs more than copying into them.
     transport::ConnectionResources connections{.received = {}, .pool = BufferPool{}, .counters = {}};
-    SegmentPool pool;
+    SegmentPool pool{runtime, locations, connections};
     // For what ends after its owner has let go of it.
     Gate gate;
 };

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Controller calls: protobuf in and out, statuses to errors, retries. The only file of the client
-// that includes protobuf's headers.
+// Controller calls: protobuf in and out, statuses to errors.
 #include "client/control/controller_client.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "client/segment/retry.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 
@@ -17,8 +15,8 @@ namespace {
 
 namespace pb = io::pravega::controller::stream::api::grpc::v1;
 
-// Errors other than "cannot be reached" are not worth more.
-constexpr int kAttemptsMax = 10;
+// A controller holds getURI for up to 20 s. It does not notice a caller that leaves, so leaving earlier would pile up calls.
+constexpr std::chrono::seconds kLocationHeldMax{25};
 constexpr std::size_t kNamesMax = 10'000'000;
 
 pb::StreamInfo info_of(const StreamName& stream) {
@@ -105,9 +103,6 @@ Result<std::vector<SegmentRange>> tiling(const pb::SegmentRanges& reply, const s
     return segments;
 }
 
-// Only workflows change something.
-bool changes(Patience patience) { return patience.reply.count() > 0; }
-
 // `before`: of earlier attempts, whose replies never came.
 Error refusal(Error error, Fate before) {
     if (before == Fate::kNotApplied) return error;
@@ -125,12 +120,6 @@ Result<Reply> parsed(const std::string& body, const std::string& controller, std
                  Fate::kUnknown};
 }
 
-Error not_offered(const std::string& controller, std::string_view call, const Error& answer) {
-    return Error{ErrorCode::kUnsupported, "controller " + controller + " does not offer " + std::string{call} +
-                                              "; is it one, and of a version that fits?" +
-                                              (answer.detail().empty() ? "" : " It answered: " + answer.detail())};
-}
-
 Error refused(std::string_view what, int status) {
     return Error{ErrorCode::kInternal, "the controller failed to " + std::string{what} + " (status " +
                                            std::to_string(status) + "); try again"};
@@ -140,66 +129,38 @@ Error refused(std::string_view what, int status) {
 
 ControllerClient::ControllerClient(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address,
                                    std::chrono::nanoseconds connect_timeout)
-    : runtime_{runtime},
-      channel_{std::move(channel)},
-      address_{address.to_string()},
-      connect_timeout_{connect_timeout} {}
+    : runtime_{runtime}, controllers_{runtime, std::move(channel), std::move(address)}, connect_timeout_{connect_timeout} {}
+
+ControllerClient::ControllerClient(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> addresses,
+                                   std::chrono::nanoseconds connect_timeout)
+    : runtime_{runtime}, controllers_{runtime, rpc, std::move(addresses), connect_timeout}, connect_timeout_{connect_timeout} {}
 
 Patience ControllerClient::briefly() const {
     return {std::min<std::chrono::nanoseconds>(connect_timeout_, std::chrono::milliseconds{200}),
             std::min<std::chrono::nanoseconds>(connect_timeout_, std::chrono::seconds{5})};
 }
 
-Task<Result<ControllerClient::Answer>> ControllerClient::invoke(std::string_view name, std::string body,
-                                                                Patience patience) {
-    const MonotonicTime end = runtime_.clock.now() + patience.tries;
-    const Deadline reply_by{end + patience.reply};
-    const std::string method = proto::controller_method(name);
-    Backoff backoff;
-    Fate fate = Fate::kNotApplied;  // of all attempts together
-    for (int attempt = 1;; ++attempt) {
-        auto reply = co_await channel_->call(method, body, reply_by);
-        if (reply) co_return Answer{std::move(reply).value(), fate};
-        if (reply.error().fate() == Fate::kUnknown) fate = Fate::kUnknown;
-        if (fate == Fate::kUnknown) reply = std::move(reply).error().with_unknown_fate();
-        if (reply.error().is(ErrorCode::kUnsupported)) co_return not_offered(address_, name, reply.error());
-        if (!may_pass(reply.error()) || reply.error().is(ErrorCode::kCancelled)) co_return std::move(reply).error();
-        // Such as a disk that is full: the call is refused until an operator has done something.
-        if (changes(patience) && reply.error().is(ErrorCode::kFailedPrecondition)) co_return std::move(reply).error();
-        const bool unreachable = reply.error().is(ErrorCode::kUnavailable);
-        const auto pause = backoff.next();
-        const bool late = runtime_.clock.now() + pause >= end;
-        if (late || (!unreachable && attempt >= kAttemptsMax)) {
-            if (unreachable || (reply.error().is(ErrorCode::kTimedOut) && reply_by.passed(runtime_.clock))) {
-                co_return Error{ErrorCode::kUnavailable,
-                                "controller " + address_ + " could not be reached for " +
-                                    spell_duration(patience.tries + (unreachable ? std::chrono::nanoseconds{0} : patience.reply)) +
-                                    ": " + reply.error().detail() +
-                                    (fate == Fate::kUnknown && changes(patience) ? "; it may have been carried out all the same" : ""),
-                                fate};
-            }
-            co_return std::move(reply).error().while_doing("controller " + address_);
-        }
-        co_await sleep_for(runtime_.clock, pause);
-    }
+Task<Result<std::string>> ControllerClient::call(std::string method, std::string body) {
+    MR_CO_TRY(auto answer, co_await controllers_.call(std::move(method), std::move(body), normally()));
+    co_return std::move(answer.body);
 }
 
 template <class Reply, class Ask>
 Task<Result<Reply>> ControllerClient::ask(std::string_view name, Ask request, Patience patience) {
-    MR_CO_TRY(const Answer answer, co_await invoke(name, request.SerializeAsString(), patience));
-    co_return parsed<Reply>(answer.body, address_, name);
+    MR_CO_TRY(const auto answer, co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), patience));
+    co_return parsed<Reply>(answer.body, controllers_.answered_last(), name);
 }
 
 template <class Reply, class Ask, class Judge>
 Task<std::invoke_result_t<Judge, const Reply&>> ControllerClient::change(std::optional<StreamName> about,
                                                                          std::string_view name, Ask request,
                                                                          Judge judge) {
-    auto answer = co_await invoke(name, request.SerializeAsString(), for_workflow());
+    auto answer = co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), for_workflow());
     if (!answer) {
         if (!about || !answer.error().is(ErrorCode::kNotFound)) co_return std::move(answer).error();
         co_return refusal(no_such_stream(*about), answer.error().fate());
     }
-    MR_CO_TRY(const Reply reply, parsed<Reply>(answer->body, address_, name));
+    MR_CO_TRY(const Reply reply, parsed<Reply>(answer->body, controllers_.answered_last(), name));
     auto result = judge(reply);
     if (!result) co_return refusal(std::move(result).error(), answer->before);
     co_return result;
@@ -419,7 +380,7 @@ Task<Result<bool>> ControllerClient::scale_done(StreamName stream, StreamEpoch e
 Task<Result<std::vector<SegmentRange>>> ControllerClient::current_segments(StreamName stream, Patience patience) {
     MR_CO_TRY(auto reply,
               co_await ask_about<pb::SegmentRanges>(stream, "getCurrentSegments", info_of(stream), patience));
-    co_return tiling(reply, address_, stream);
+    co_return tiling(reply, controllers_.answered_last(), stream);
 }
 
 Task<Result<std::vector<SegmentRange>>> ControllerClient::epoch_segments(StreamName stream, StreamEpoch epoch) {
@@ -431,7 +392,7 @@ Task<Result<std::vector<SegmentRange>>> ControllerClient::epoch_segments(StreamN
         co_return Error{ErrorCode::kNotFound, "stream " + stream.to_string() + " does not exist, or has no epoch " + to_string(epoch)};
     }
     if (!reply) co_return std::move(reply).error();
-    co_return tiling(*reply, address_, stream);
+    co_return tiling(*reply, controllers_.answered_last(), stream);
 }
 
 Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::head(StreamName stream) {
@@ -455,7 +416,7 @@ Task<Result<std::vector<Successor>>> ControllerClient::successors(StreamName str
         Successor successor{range_of(entry.segment()), {}};
         for (const std::int64_t id : entry.value()) successor.predecessors.push_back(SegmentId{id});
         if (successor.segment.id <= segment) {
-            co_return Error{ErrorCode::kInternal, "controller " + address_ + " names " +
+            co_return Error{ErrorCode::kInternal, "controller " + controllers_.answered_last() + " names " +
                                                       segment_name(stream, successor.segment.id) + " as successor of " +
                                                       segment_name(stream, segment) + ", which is not older"};
         }
@@ -467,10 +428,12 @@ Task<Result<std::vector<Successor>>> ControllerClient::successors(StreamName str
     co_return successors;
 }
 
-Task<Result<Endpoint>> ControllerClient::segment_endpoint(StreamName stream, SegmentId segment, Patience patience) {
+Task<Result<Endpoint>> ControllerClient::segment_endpoint(StreamName stream, SegmentId segment) {
+    Patience patience = briefly();
+    patience.held = kLocationHeldMax;
     MR_CO_TRY(auto reply, co_await ask_about<pb::NodeUri>(stream, "getURI", id_of(stream, segment), patience));
     if (reply.endpoint().empty() || reply.port() <= 0 || reply.port() > 65535) {
-        co_return Error{ErrorCode::kUnavailable, "controller " + address_ + " knows no segment store for " +
+        co_return Error{ErrorCode::kUnavailable, "controller " + controllers_.answered_last() + " knows no segment store for " +
                                                      segment_name(stream, segment)};
     }
     co_return Endpoint{reply.endpoint(), static_cast<std::uint16_t>(reply.port())};

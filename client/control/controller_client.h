@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The controller's calls as our values: one method for each call that the client makes, with the
-// statuses of docs/protocol/controller.md turned into results, and with retries.
+// statuses of docs/protocol/controller.md turned into results. Controllers retries them and fails over.
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -14,6 +14,7 @@
 #include <type_traits>
 #include <vector>
 
+#include "client/control/controllers.h"
 #include "common/base/result.h"
 #include "common/model/key_range.h"
 #include "common/model/segment_name.h"
@@ -36,25 +37,23 @@ struct Successor {
     bool operator==(const Successor&) const = default;
 };
 
-// How long a call is tried, and how long an attempt may wait for its reply beyond that.
-struct Patience {
-    std::chrono::nanoseconds tries;
-    std::chrono::nanoseconds reply;
-};
-
 class ControllerClient {
 public:
+    // `rpc` outlives this object. REQUIRES: at least one address.
+    ControllerClient(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> addresses,
+                     std::chrono::nanoseconds connect_timeout);
+    // One fixed controller, without failover.
     ControllerClient(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address,
                      std::chrono::nanoseconds connect_timeout);
 
     // For calls that answer at once.
     Patience normally() const { return {connect_timeout_, std::chrono::nanoseconds{0}}; }
     // For calls that complete with a workflow.
-    Patience for_workflow() const { return {connect_timeout_, std::chrono::minutes{2}}; }
+    Patience for_workflow() const { return {.tries = connect_timeout_, .reply = std::chrono::minutes{2}, .changes = true}; }
     // For callers that retry by themselves.
     Patience briefly() const;
 
-    // Every call: kUnavailable (names the address and how long it was tried), kNotFound, others as
+    // Every call: kUnavailable (names the addresses and how long it was tried), kNotFound, others as
     // the controller answers. A stream that is missing is always kNotFound naming it.
 
     Task<Result<bool>> create_scope(std::string scope);  // false: it was there
@@ -84,17 +83,17 @@ public:
     Task<Result<std::map<SegmentId, std::int64_t>>> head(StreamName stream);
     // None: the segment is current, or the stream is sealed.
     Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment, Patience patience);
-    Task<Result<Endpoint>> segment_endpoint(StreamName stream, SegmentId segment, Patience patience);
+    // Tries briefly, but waits while a living controller holds the call for a segment that has no store.
+    Task<Result<Endpoint>> segment_endpoint(StreamName stream, SegmentId segment);
 
-    Task<void> close() { co_await channel_->close(); }
+    // Any other call that changes nothing and answers at once, as bytes. `method` is "/package.Service/name".
+    Task<Result<std::string>> call(std::string method, std::string body);
+
+    Controllers& controllers() { return controllers_; }
+
+    Task<void> close() { return controllers_.close(); }
 
 private:
-    struct Answer {
-        std::string body;
-        Fate before;  // of the attempts whose reply never came
-    };
-    // An error has the fate of all attempts together.
-    Task<Result<Answer>> invoke(std::string_view name, std::string body, Patience patience);
     // The reply as a `Reply`, a message of the .cc.
     template <class Reply, class Ask>
     Task<Result<Reply>> ask(std::string_view name, Ask request, Patience patience);
@@ -107,8 +106,7 @@ private:
     Task<Result<Reply>> ask_about(StreamName stream, std::string_view name, Ask request, Patience patience);
 
     Runtime runtime_;
-    std::unique_ptr<rpc::Channel> channel_;
-    const std::string address_;
+    Controllers controllers_;
     const std::chrono::nanoseconds connect_timeout_;
 };
 

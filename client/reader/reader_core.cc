@@ -21,7 +21,6 @@ constexpr std::size_t kReaderMemoryMax = 1024 * 1024 * 1024;
 // What one read asks for: enough to be fast, little enough to bound what a reply holds in memory.
 constexpr std::size_t kReadBytesMax = 1024 * 1024;
 constexpr std::size_t kReadBytesMin = 4 * 1024;
-constexpr std::chrono::seconds kReadConnectAttempt{5};
 // A store that is shutting down answers waiting reads with nothing.
 constexpr std::chrono::milliseconds kEmptyReplyPause{10};
 // A connection whose store says nothing, not even to keep-alives, is ended after a time between these.
@@ -105,14 +104,13 @@ void ReaderCore::begin_fetching(SegmentId segment, std::int64_t offset) {
             until = bound->second;
         }
     }
-    const auto first_limit = connected_before_ ? client_.timeouts.retry : client_.timeouts.connect;
     auto fetcher = std::make_shared<Fetcher>(Fetcher{segment,
                                                      segment_name(stream_, segment),
                                                      offset,
                                                      until,
                                                      {},
                                                      std::make_shared<ReadAhead>(),
-                                                     Retry{client_.runtime.clock, first_limit, client_.timeouts.retry}});
+                                                     client_.segment_retry(connected_before_)});
     fetcher->broken = pool_.broken();
     gate_.spawn(client_.runtime.executor, [this, fetcher]() -> Task<void> { co_await fetch(fetcher); });
 }
@@ -149,11 +147,10 @@ Task<ReaderCore::Progress> ReaderCore::read_once(std::shared_ptr<Fetcher> fetche
     std::int64_t length = static_cast<std::int64_t>(std::min(most, read_ahead_bytes()));
     if (fetcher->until) length = std::min(length, *fetcher->until - fetcher->offset);
     fetcher->retry.trying();
-    const MonotonicTime connect_by = std::min(runtime.clock.now() + kReadConnectAttempt, fetcher->retry.give_up_at());
     // No read fails while the application is slow and none is asked for.
     if (const std::uint64_t broken = pool_.broken(); std::exchange(fetcher->broken, broken) != broken) fetcher->was_away = true;
     if (fetcher->was_away) {
-        auto checked = co_await check_after_return(fetcher, Deadline{connect_by});
+        auto checked = co_await check_after_return(fetcher);
         if (!checked) co_return co_await read_failed(std::move(fetcher), std::move(checked).error());
         if (*checked == Progress::kStop) co_return Progress::kStop;
     }
@@ -164,7 +161,7 @@ Task<ReaderCore::Progress> ReaderCore::read_once(std::shared_ptr<Fetcher> fetche
         return wire::ReadSegment{name, offset, static_cast<std::int32_t>(length), "", id};
     };
     // At the end of what is written the reply comes with the next event, however long that takes.
-    auto reply = co_await pool_.call(stream_, fetcher->segment, std::move(make), Deadline{connect_by}, Deadline::never());
+    auto reply = co_await pool_.call(stream_, fetcher->segment, std::move(make), fetcher->retry, std::nullopt);
     if (stopping_) co_return Progress::kStop;
     if (asked) waited_since(*fetcher, *asked);
     if (reply) co_return co_await take_reply(std::move(fetcher), std::move(*reply));
@@ -182,8 +179,8 @@ Task<ReaderCore::Progress> ReaderCore::read_failed(std::shared_ptr<Fetcher> fetc
 }
 
 // A read beyond the end waits until the segment has grown so far, and would then return bytes from the middle of an event.
-Task<Result<ReaderCore::Progress>> ReaderCore::check_after_return(std::shared_ptr<Fetcher> fetcher, Deadline answer_by) {
-    SegmentQuestions ask{client_.runtime.clock, pool_, answer_by};
+Task<Result<ReaderCore::Progress>> ReaderCore::check_after_return(std::shared_ptr<Fetcher> fetcher) {
+    SegmentQuestions ask{client_.runtime.clock, pool_, fetcher->retry};
     const auto info = co_await ask.info(stream_, fetcher->segment);
     if (stopping_) co_return Progress::kStop;
     // What is gone is the next read's business.

@@ -62,7 +62,7 @@ private:
     // Pauses before the next read, or ends the reader.
     Task<Progress> read_failed(std::shared_ptr<Fetcher> fetcher, Error error);
     // Whether the segment still has the place that it is read at; kStop when it has not.
-    Task<Result<Progress>> check_after_return(std::shared_ptr<Fetcher> fetcher, Deadline answer_by);
+    Task<Result<Progress>> check_after_return(std::shared_ptr<Fetcher> fetcher);
     // A read was with a store from `asked` until now: waiting for events does not count as retrying.
     void waited_since(Fetcher& fetcher, MonotonicTime asked);
     Task<Progress> take_reply(std::shared_ptr<Fetcher> fetcher, wire::Message reply);

@@ -19,6 +19,18 @@ wire::RequestId request_id_of(const wire::Message& message) {
 RequestConnection::RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link)
     : runtime_{runtime}, link_{std::move(link)} {
     gate_.spawn(runtime_.executor, [this]() -> Task<void> { co_await receive_loop(); });
+    link_->every_second([this] { look_at_silence(); });
+}
+
+void RequestConnection::look_at_silence() {
+    const bool heard = std::exchange(received_seen_, link_->received_bytes()) != link_->received_bytes();
+    silent_seconds_ = heard || waiting_.empty() ? 0 : silent_seconds_ + 1;
+    // A read at the tail may wait for ever, so only an unanswered keep-alive means trouble.
+    if (silent_seconds_ == kSilentSeconds - 2) link_->send(wire::KeepAlive{});
+    if (silent_seconds_ < kSilentSeconds) return;
+    for (const auto& [id, call] : waiting_) {
+        if (call->moved && call->moved()) return link_->abandon();
+    }
 }
 
 Task<void> RequestConnection::receive_loop() {
@@ -32,9 +44,9 @@ Task<void> RequestConnection::receive_loop() {
             // Nobody may be waiting any more: the caller's deadline has passed.
             const auto found = waiting_.find(request_id_of(message));
             if (found == waiting_.end()) continue;
-            Reply* const reply = found->second;
+            Call* const call = found->second;
             waiting_.erase(found);
-            reply->set(std::move(message));
+            call->reply.set(std::move(message));
         }
     }
 }
@@ -45,16 +57,17 @@ void RequestConnection::end(Error reason) {
     link_->shut(reason);
     auto waiting = std::move(waiting_);
     waiting_.clear();
-    for (auto& [id, reply] : waiting) reply->set(Error{reason}.with_unknown_fate());
+    for (auto& [id, call] : waiting) call->reply.set(Error{reason}.with_unknown_fate());
 }
 
-Task<Result<wire::Message>> RequestConnection::call(wire::Message request, wire::RequestId id, Deadline deadline) {
+Task<Result<wire::Message>> RequestConnection::call(wire::Message request, wire::RequestId id, Deadline deadline,
+                                                    std::function<bool()> moved) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     if (over_) co_return *over_;
-    Reply reply;
-    MR_CHECK(waiting_.emplace(id, &reply).second);
+    Call call{{}, std::move(moved)};
+    MR_CHECK(waiting_.emplace(id, &call).second);
     link_->send(request);
-    auto answer = co_await reply.wait_until(runtime_.clock, deadline.when());
+    auto answer = co_await call.reply.wait_until(runtime_.clock, deadline.when());
     if (!answer) {
         waiting_.erase(id);
         co_return Error{ErrorCode::kTimedOut, "no reply from segment store " + peer(), Fate::kUnknown};

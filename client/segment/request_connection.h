@@ -5,6 +5,7 @@
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <unordered_map>
@@ -25,7 +26,9 @@ public:
     // Sends `request`, whose request id is `id`, and waits for the reply with that id.
     // Errors: kUnavailable (broken; fate unknown), kTimedOut, kClosed. REQUIRES: no other request
     // with this id is under way; the object outlives the call.
-    Task<Result<wire::Message>> call(wire::Message request, wire::RequestId id, Deadline deadline);
+    // While the store is silent, `moved` is asked once a second; true ends the connection with kWrongHost.
+    Task<Result<wire::Message>> call(wire::Message request, wire::RequestId id, Deadline deadline,
+                                     std::function<bool()> moved = {});
 
     bool over() const { return over_.has_value(); }
     const std::string& peer() const { return link_->peer(); }
@@ -34,14 +37,20 @@ public:
     Task<void> close();
 
 private:
-    using Reply = OneShot<Result<wire::Message>>;
+    struct Call {
+        OneShot<Result<wire::Message>> reply;
+        std::function<bool()> moved;
+    };
 
     Task<void> receive_loop();
+    void look_at_silence();
     void end(Error reason);
 
     Runtime runtime_;
     std::unique_ptr<SegmentLink> link_;
-    std::unordered_map<wire::RequestId, Reply*> waiting_;  // the replies live in the frames of call()
+    std::unordered_map<wire::RequestId, Call*> waiting_;  // they live in the frames of call()
+    std::uint64_t received_seen_ = 0;
+    int silent_seconds_ = 0;
     std::optional<Error> over_;
     Gate gate_;
 };

@@ -54,7 +54,13 @@ Result<std::chrono::nanoseconds> Retry::failed(Error error, std::string_view wha
     trying();
     failing_ = true;
     if (!may_pass(error)) return std::move(error).while_doing(what);
-    const auto pause = backoff_.next();
+    auto pause = backoff_.next();
+    if (error.is(ErrorCode::kWrongHost)) {
+        // Stores and controllers learn of a move within moments of each other.
+        constexpr std::chrono::milliseconds kMovePause{200};
+        pause = std::min<std::chrono::nanoseconds>(pause, kMovePause);
+        failover_seen();
+    }
     const MonotonicTime end = give_up_at();
     if (end != MonotonicTime::max() && clock_.now() + pause >= end) {
         return Error{ErrorCode::kUnavailable,

@@ -33,11 +33,15 @@ private:
     std::chrono::nanoseconds next_ = kFirst;
 };
 
+// Covers a cluster's slowest takeover: 25 s without an owner, and 30 s in which the successor opens the container.
+inline constexpr std::chrono::seconds kFailoverAllowance{60};
+
 class Retry {
 public:
-    // `later_limit` zero: for ever.
-    Retry(const Clock& clock, std::chrono::nanoseconds first_limit, std::chrono::nanoseconds later_limit)
-        : clock_{clock}, first_limit_{first_limit}, later_limit_{later_limit} {}
+    // `later_limit` zero: for ever. `allowance`: what failover_seen() adds to `first_limit`.
+    Retry(const Clock& clock, std::chrono::nanoseconds first_limit, std::chrono::nanoseconds later_limit,
+          std::chrono::nanoseconds allowance = {})
+        : clock_{clock}, first_limit_{first_limit}, later_limit_{later_limit}, allowance_{allowance} {}
 
     // Call before each attempt: time counts from the first one.
     void trying() {
@@ -51,11 +55,14 @@ public:
     void rested() {
         since_.reset();
         failing_ = false;
+        failover_ = false;
         backoff_.reset();
     }
     // From `begin` until now a request waited, on a connection, for something that may take any time:
     // that is not time spent trying.
     void waited(MonotonicTime begin);
+    // The servers answer, but the segment is between two stores.
+    void failover_seen() { failover_ = true; }
     // It works (again).
     void worked();
     // How long to pause before the next attempt; or, when `error` will not pass or the time is over,
@@ -63,11 +70,16 @@ public:
     Result<std::chrono::nanoseconds> failed(Error error, std::string_view what);
 
 private:
-    std::chrono::nanoseconds limit() const { return worked_before_ ? later_limit_ : first_limit_; }
+    std::chrono::nanoseconds limit() const {
+        if (worked_before_) return later_limit_;
+        return failover_ ? first_limit_ + allowance_ : first_limit_;
+    }
 
     const Clock& clock_;
     const std::chrono::nanoseconds first_limit_;
     const std::chrono::nanoseconds later_limit_;
+    const std::chrono::nanoseconds allowance_;
+    bool failover_ = false;
     bool worked_before_ = false;
     bool failing_ = false;
     std::optional<MonotonicTime> since_;

@@ -33,6 +33,25 @@ SegmentLink::SegmentLink(Runtime runtime, std::unique_ptr<ByteStream> stream, tr
                                                .silence_limit = kSilenceLimit,
                                                .resources = resources}} {}
 
+SegmentLink::~SegmentLink() {
+    if (timer_) connection_.clock().cancel(*timer_);
+}
+
+void SegmentLink::every_second(std::function<void()> look) {
+    Clock& clock = connection_.clock();
+    timer_ = clock.schedule(clock.now() + std::chrono::seconds{1}, connection_.executor(), [this, look = std::move(look)] {
+        timer_.reset();
+        if (connection_.over()) return;
+        look();
+        every_second(look);
+    });
+}
+
+void SegmentLink::abandon() {
+    shut(Error{ErrorCode::kWrongHost, "segment store " + peer() + " does not answer, and the controller names another one",
+               Fate::kUnknown});
+}
+
 Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
     std::vector<wire::Message> messages;
     while (messages.empty()) {
@@ -73,7 +92,11 @@ void SegmentLink::send(Bytes frames) { connection_.send(std::move(frames)); }
 
 void SegmentLink::shut(Error reason) { connection_.shut(std::move(reason)); }
 
-Task<void> SegmentLink::close() { return connection_.close(); }
+Task<void> SegmentLink::close() {
+    // Not left to the destructor, which may run on another thread.
+    if (timer_) connection_.clock().cancel(*std::exchange(timer_, std::nullopt));
+    return connection_.close();
+}
 
 const std::string& SegmentLink::peer() const { return connection_.peer(); }
 

@@ -6,7 +6,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -15,6 +17,9 @@
 #include "common/wire/messages.h"
 
 namespace millrace::client {
+
+// After so many seconds without an answer, writers and readers ask the controller whether their segment has moved.
+inline constexpr int kSilentSeconds = 6;
 
 class SegmentLink {
 public:
@@ -25,6 +30,7 @@ public:
                                                            transport::ConnectionResources* resources = nullptr);
 
     SegmentLink(Runtime runtime, std::unique_ptr<ByteStream> stream, transport::ConnectionResources* resources);
+    ~SegmentLink();
 
     // At least one message, in order; hellos and keep-alives are taken care of here. One receive at
     // a time. Errors: as of transport::Connection; kUnavailable also for a frame that is no message,
@@ -34,6 +40,13 @@ public:
     void send(const wire::Message& message);
     void send(Bytes frames);
 
+    // Calls `look` once a second until the connection is over. REQUIRES: called at most once.
+    void every_second(std::function<void()> look);
+    // Hellos and keep-alives count too.
+    std::uint64_t received_bytes() const { return connection_.received_bytes(); }
+    // Ends the connection to a silent store whose segment has moved.
+    void abandon();
+
     // Ends receive(), without waiting.
     void shut(Error reason);
     Task<void> close();
@@ -42,6 +55,7 @@ public:
 
 private:
     transport::Connection connection_;
+    std::optional<Clock::TimerId> timer_;
 };
 
 }  // namespace millrace::client

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Shared connections and the location cache.
+// Shared connections.
 #include "client/segment/segment_pool.h"
 
 #include <algorithm>
@@ -12,29 +12,9 @@ namespace millrace::client {
 
 namespace {
 
-// Forgetting costs one question to the controller, so the bound may be crude.
-constexpr std::size_t kLocationsMax = 65'536;
 constexpr std::chrono::seconds kConnectAttempt{5};
 
 }  // namespace
-
-Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, bool refresh) {
-    const std::string name = segment_name(stream, segment);
-    if (const auto found = known_.find(name); found != known_.end() && !refresh) co_return found->second;
-    while (asking_ >= kAskingMax) co_await asked_.wait();
-    ++asking_;
-    auto answer = co_await controller_.segment_endpoint(stream, segment, controller_.briefly());
-    --asking_;
-    asked_.notify_one();
-    if (!answer) {
-        const auto found = known_.find(name);
-        if (found != known_.end() && may_pass(answer.error())) co_return found->second;
-        co_return std::move(answer).error();
-    }
-    if (known_.size() >= kLocationsMax) known_.clear();
-    known_.insert_or_assign(name, *answer);
-    co_return std::move(*answer);
-}
 
 SegmentPool::Lane& SegmentPool::lane_to(const std::string& address) {
     auto& lanes = lanes_[address];
@@ -53,8 +33,7 @@ Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane
         gate_.spawn(runtime_.executor, [old]() -> Task<void> { co_await old->close(); });
     }
     lane.connecting = true;
-    const MonotonicTime attempt_end = std::min(deadline.when(), runtime_.clock.now() + kConnectAttempt);
-    auto link = co_await SegmentLink::open(runtime_, std::move(endpoint), Deadline{attempt_end}, &resources_);
+    auto link = co_await SegmentLink::open(runtime_, std::move(endpoint), deadline, &resources_);
     lane.connecting = false;
     lane.connected.notify_all();
     if (!link) co_return std::move(link).error();
@@ -69,23 +48,29 @@ Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane
 }
 
 Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segment,
-                                              std::function<wire::Message(wire::RequestId)> make, Deadline connect_by,
-                                              Deadline reply_by) {
+                                              std::function<wire::Message(wire::RequestId)> make, Retry& retry,
+                                              std::optional<std::chrono::nanoseconds> reply_within) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     const std::string name = segment_name(stream, segment);
     const bool refresh = suspect_.erase(name) != 0;
-    MR_CO_TRY(auto endpoint, co_await locations_.find(stream, segment, refresh));
+    const auto closing = [this] { return gate_.closed(); };
+    const auto within = [&](std::chrono::nanoseconds time) {
+        return Deadline{std::min(runtime_.clock.now() + time, retry.give_up_at())};
+    };
+    MR_CO_TRY(const Endpoint endpoint, co_await locations_.find(stream, segment, refresh, retry, closing));
     const std::string address = endpoint.to_string();
     Lane& lane = lane_to(address);
     const Seat seat{lane};
-    auto connection = co_await connect(lane, std::move(endpoint), connect_by);
+    auto connection = co_await connect(lane, endpoint, within(kConnectAttempt));
     if (!connection) {
         suspect_.insert(name);
         co_return std::move(connection).error();
     }
     const wire::RequestId id = ++last_id_;
-    auto reply = co_await (*connection)->call(make(id), id, reply_by);
+    const auto moved = [&] { return locations_.moved(stream, segment, endpoint); };
+    auto reply = co_await (*connection)->call(make(id), id, reply_within ? within(*reply_within) : Deadline::never(), moved);
     if (!reply) {
+        if (reply.error().is(ErrorCode::kTimedOut) && locations_.in_cluster()) retry.failover_seen();
         suspect_.insert(name);
         co_return std::move(reply).error().while_doing("segment store " + address);
     }
@@ -108,6 +93,7 @@ std::uint64_t SegmentPool::broken() const {
 
 Task<void> SegmentPool::close() {
     gate_.shut();
+    locations_.interrupt();
     // A list of its own: calls that end meanwhile may still touch the map.
     std::vector<std::shared_ptr<RequestConnection>> connections;
     for (auto& [address, lanes] : lanes_) {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Shared connections to each segment store, one or as many as the calls under way need, and the
-// locations of segments.
+// Shared connections to each segment store, one or as many as the calls under way need.
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -9,33 +8,16 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "client/control/controller_client.h"
+#include "client/segment/locations.h"
 #include "client/segment/request_connection.h"
 #include "common/model/segment_name.h"
 
 namespace millrace::client {
-
-// Which segment store has a segment, as last heard from the controller.
-class Locations {
-public:
-    explicit Locations(ControllerClient& controller) : controller_{controller} {}
-
-    // `refresh`: what is known proved wrong, so the controller is asked; when it cannot be reached
-    // the old answer is as good as any (a store that restarts comes back where it was).
-    Task<Result<Endpoint>> find(StreamName stream, SegmentId segment, bool refresh);
-
-private:
-    ControllerClient& controller_;
-    std::map<std::string, Endpoint> known_;  // by segment name; bounded, see the .cc
-    // A reader of thousands of segments asks for all of them at once: so many at a time.
-    static constexpr std::size_t kAskingMax = 64;
-    std::size_t asking_ = 0;
-    Signal asked_;
-};
 
 class SegmentPool {
 public:
@@ -46,13 +28,14 @@ public:
     SegmentPool(Runtime runtime, Locations& locations, transport::ConnectionResources& resources)
         : runtime_{runtime}, locations_{locations}, resources_{resources} {}
 
-    // One attempt: finds the store of the segment, connects when needed (by `connect_by`), sends the
-    // request that `make` builds with the id given to it, waits for the reply (until `reply_by`).
+    // One attempt: finds the store of the segment, connects when needed, sends the
+    // request that `make` builds with the id given to it, waits for the reply. `retry` outlives the call and
+    // bounds each step; only without `reply_within` may the reply take any time.
     // WrongHost comes back as kWrongHost, which like every connection error makes the next call look
     // the segment up anew.
     Task<Result<wire::Message>> call(StreamName stream, SegmentId segment,
-                                     std::function<wire::Message(wire::RequestId)> make, Deadline connect_by,
-                                     Deadline reply_by);
+                                     std::function<wire::Message(wire::RequestId)> make, Retry& retry,
+                                     std::optional<std::chrono::nanoseconds> reply_within);
 
     // Connections that broke so far, whether or not a call noticed: what answers next may be a store that came back.
     std::uint64_t broken() const;

@@ -9,11 +9,13 @@ namespace millrace::client {
 
 Task<Result<wire::Message>> SegmentQuestions::ask(StreamName stream, SegmentId segment, std::string doing,
                                                   std::function<wire::Message(wire::RequestId)> make) {
-    Retry retry{clock_, patience_, patience_};
+    constexpr std::chrono::seconds kSingleAttempt{5};
+    const bool once = callers_retry_ != nullptr;
+    Retry own{clock_, patience_, patience_, kFailoverAllowance};
+    Retry& retry = once ? *callers_retry_ : own;
     while (true) {
         retry.trying();
-        const Deadline deadline = once_by_.value_or(Deadline{retry.give_up_at()});
-        auto reply = co_await pool_.call(stream, segment, make, deadline, deadline);
+        auto reply = co_await pool_.call(stream, segment, make, retry, once ? kSingleAttempt : patience_ + kFailoverAllowance);
         Error error{ErrorCode::kInternal, ""};
         if (!reply) {
             error = std::move(reply).error();
@@ -26,7 +28,7 @@ Task<Result<wire::Message>> SegmentQuestions::ask(StreamName stream, SegmentId s
         } else {
             co_return std::move(*reply);
         }
-        if (once_by_) co_return std::move(error).while_doing(doing);
+        if (once) co_return std::move(error).while_doing(doing);
         MR_CO_TRY(const auto wait, retry.failed(std::move(error), doing));
         co_await sleep_for(clock_, wait);
     }

@@ -6,7 +6,6 @@
 
 #include <chrono>
 #include <functional>
-#include <optional>
 #include <string>
 
 #include "client/client_core.h"
@@ -19,9 +18,8 @@ public:
     // Asks again while the store cannot be reached, for as long as the client's connect timeout says.
     explicit SegmentQuestions(ClientCore& client)
         : clock_{client.runtime.clock}, pool_{client.pool}, patience_{client.timeouts.connect} {}
-    // Asks once: the caller tries again.
-    SegmentQuestions(Clock& clock, SegmentPool& pool, Deadline answer_by)
-        : clock_{clock}, pool_{pool}, once_by_{answer_by} {}
+    // Asks once: the caller tries again, by its `retry`.
+    SegmentQuestions(Clock& clock, SegmentPool& pool, Retry& retry) : clock_{clock}, pool_{pool}, callers_retry_{&retry} {}
 
     // kNotFound: the store does not have the segment.
     Task<Result<wire::StreamSegmentInfo>> info(StreamName stream, SegmentId segment);
@@ -36,7 +34,7 @@ private:
     Clock& clock_;
     SegmentPool& pool_;
     const std::chrono::nanoseconds patience_{};
-    const std::optional<Deadline> once_by_;
+    Retry* const callers_retry_ = nullptr;
 };
 
 }  // namespace millrace::client

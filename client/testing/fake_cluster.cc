@@ -22,6 +22,7 @@ struct FakeCluster::Peer {
         bool failed = false;
     };
     transport::Connection connection;
+    std::size_t store = 0;
     wire::AppendAssembler assembler;
     std::map<WriterId, Writer> writers;
     std::vector<std::pair<WriterId, std::int64_t>> silent;
@@ -86,15 +87,28 @@ void FakeCluster::make_anew(std::size_t segments) {
 FakeCluster::~FakeCluster() = default;
 
 Task<Result<void>> FakeCluster::start(std::string host, std::string bind) {
-    MR_CO_TRY(listener_, co_await runtime_.network.listen(Endpoint{std::move(bind), 0}));
-    endpoint_ = Endpoint{std::move(host), listener_->local().port};
-    gate_.spawn(runtime_.executor, [this]() -> Task<void> { co_await accept_loop(); });
+    host_ = std::move(host);
+    bind_ = std::move(bind);
+    return add_store();
+}
+
+Task<Result<void>> FakeCluster::add_store() {
+    MR_CO_TRY(auto listener, co_await runtime_.network.listen(Endpoint{bind_, 0}));
+    listeners_.push_back(std::move(listener));
+    gate_.spawn(runtime_.executor, [this, store = listeners_.size() - 1]() -> Task<void> { co_await accept_loop(store); });
     co_return ok();
+}
+
+void FakeCluster::kill_store(std::size_t store) {
+    killed_.insert(store);
+    for (auto& peer : peers_) {
+        if (peer->store == store) peer->connection.shut(Error{ErrorCode::kClosed, "killed"});
+    }
 }
 
 Task<void> FakeCluster::close() {
     gate_.shut();
-    if (listener_) listener_->close();
+    for (auto& listener : listeners_) listener->close();
     cut_connections();
     co_await gate_.close();
 }
@@ -105,16 +119,17 @@ void FakeCluster::cut_connections() {
     for (auto& peer : peers_) peer->connection.shut(Error{ErrorCode::kClosed, "cut"});
 }
 
-Task<void> FakeCluster::accept_loop() {
+Task<void> FakeCluster::accept_loop(std::size_t store) {
     while (!gate_.closed()) {
-        auto stream = co_await listener_->accept();
+        auto stream = co_await listeners_[store]->accept();
         if (!stream) {
             if (stream.error().is(ErrorCode::kClosed)) co_return;
             continue;
         }
-        if (refuse_connections || gate_.closed()) continue;
+        if (refuse_connections || killed_.contains(store) || gate_.closed()) continue;
         ++connections_made;
         auto peer = std::make_shared<Peer>(runtime_, std::move(*stream));
+        peer->store = store;
         gate_.spawn(runtime_.executor, [this, peer]() -> Task<void> { co_await serve(peer); });
     }
 }
@@ -142,14 +157,22 @@ FakeSegment* FakeCluster::find(const std::string& name) {
     return found == segments_.end() || found->second.deleted ? nullptr : &found->second;
 }
 
+bool FakeCluster::turned_away(Peer& peer, wire::RequestId request, const std::string& name) {
+    const FakeSegment* const segment = find(name);
+    if (segment == nullptr || owners[segment->id] == peer.store) return false;
+    peer.send(wire::WrongHost{request, name, "", ""});
+    return true;
+}
+
 bool FakeCluster::handle(Peer& peer, wire::Message message) {
-    if (mute) return true;
+    if (mute || frozen.contains(peer.store)) return true;
     if (std::holds_alternative<wire::Hello>(message)) {
         peer.send(wire::Hello{});
     } else if (std::holds_alternative<wire::KeepAlive>(message)) {
         peer.send(wire::KeepAlive{});
     } else if (const auto* setup = std::get_if<wire::SetupAppend>(&message)) {
         ++setups;
+        if (turned_away(peer, setup->request_id, setup->segment)) return true;
         FakeSegment* const segment = find(setup->segment);
         if (segment == nullptr) {
             peer.send(wire::NoSuchSegment{setup->request_id, setup->segment, "", -1});
@@ -169,6 +192,7 @@ bool FakeCluster::handle(Peer& peer, wire::Message message) {
             peer.reads.push_back(*read);
         }
     } else if (const auto* ask = std::get_if<wire::GetStreamSegmentInfo>(&message)) {
+        if (turned_away(peer, ask->request_id, ask->segment)) return true;
         FakeSegment* const segment = find(ask->segment);
         if (segment == nullptr) {
             peer.send(wire::NoSuchSegment{ask->request_id, ask->segment, "", -1});
@@ -189,6 +213,7 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
     const WriterId id = append->writer->id;
     Peer::Writer& writer = peer.writers.at(id);
     if (writer.failed) return true;
+    if (turned_away(peer, append->request_id, append->writer->segment)) return false;
     FakeSegment* const segment = find(append->writer->segment);
     if (segment == nullptr) {
         writer.failed = true;
@@ -240,6 +265,8 @@ void FakeCluster::release() {
 }
 
 bool FakeCluster::try_read(Peer& peer, const wire::ReadSegment& read) {
+    if (frozen.contains(peer.store)) return false;
+    if (listeners_.size() > 1 && turned_away(peer, read.request_id, read.segment)) return true;
     const FakeSegment* const segment = find(read.segment);
     if (segment == nullptr) {
         peer.send(wire::NoSuchSegment{read.request_id, read.segment, "", read.offset});
@@ -369,6 +396,10 @@ void fill_range(const StreamName& stream, const FakeSegment& segment, pb::Segmen
 
 }  // namespace
 
+bool FakeCluster::lacks_store(const std::string& body) {
+    return killed_.contains(owners[SegmentId{parsed<pb::SegmentId>(body).segmentid()}]);
+}
+
 Result<std::string> FakeCluster::answer(std::string method, std::string body) {
     if (!reachable) return Error{ErrorCode::kUnavailable, "connection refused"};
     const auto is = [&](std::string_view name) { return method == proto::controller_method(name); };
@@ -376,8 +407,8 @@ Result<std::string> FakeCluster::answer(std::string method, std::string body) {
     if (is("getURI")) {
         ++uri_calls;
         pb::NodeUri reply;
-        reply.set_endpoint(endpoint_.host);
-        reply.set_port(endpoint_.port);
+        reply.set_endpoint(host_);
+        reply.set_port(listeners_.at(owners[SegmentId{parsed<pb::SegmentId>(body).segmentid()}])->local().port);
         return reply.SerializeAsString();
     }
     if (is("getCurrentSegments")) {

@@ -10,6 +10,7 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -57,6 +58,8 @@ public:
 
     // Listens; `host` is where clients find it.
     Task<Result<void>> start(std::string host, std::string bind);
+    // Listens on one more port, as a further store. start() makes store 0.
+    Task<Result<void>> add_store();
     Task<void> close();
     // Calls end in kUnavailable while `reachable` is false.
     std::unique_ptr<rpc::Channel> channel();
@@ -77,6 +80,17 @@ public:
     bool refuse_connections = false;
     // Connections are taken, and nothing is ever said on them.
     bool mute = false;
+
+    // The store that serves a segment; 0 unless named. The others answer WrongHost.
+    std::map<SegmentId, std::size_t> owners;
+    // As `mute`, for single stores.
+    std::set<std::size_t> frozen;
+    // Ends the store's connections and refuses new ones.
+    void kill_store(std::size_t store);
+    // Whether a getURI with this body asks for a segment whose store was killed.
+    bool lacks_store(const std::string& body);
+    // The controller's reply.
+    Result<std::string> answer(std::string method, std::string body);
 
     // Replaces `old` by segments with these ranges: successors are known first, then `old` is sealed.
     std::vector<SegmentId> scale(const std::vector<SegmentId>& old, const std::vector<KeyRange>& ranges);
@@ -108,7 +122,7 @@ private:
     friend class FakeChannel;
     struct Peer;
 
-    Task<void> accept_loop();
+    Task<void> accept_loop(std::size_t store);
     Task<void> serve(std::shared_ptr<Peer> peer);
     bool handle(Peer& peer, wire::Message message);  // false: end the connection
     bool append(Peer& peer, wire::AppendBlockEnd block);
@@ -117,7 +131,8 @@ private:
     void wake_reads();
     void acknowledge(Peer& peer, const WriterId& writer, std::int64_t number);
     FakeSegment* find(const std::string& name);
-    Result<std::string> answer(std::string method, std::string body);
+    // Answers WrongHost if another store has the segment.
+    bool turned_away(Peer& peer, wire::RequestId request, const std::string& name);
 
     Runtime runtime_;
     const StreamName stream_;
@@ -126,8 +141,10 @@ private:
     std::int32_t next_number_ = 0;
     bool sealed_ = false;
     bool stream_deleted_ = false;
-    Endpoint endpoint_;
-    std::unique_ptr<Listener> listener_;
+    std::string host_;
+    std::string bind_;
+    std::vector<std::unique_ptr<Listener>> listeners_;  // by store
+    std::set<std::size_t> killed_;
     std::list<std::shared_ptr<Peer>> peers_;
     Gate gate_;
 };

@@ -25,9 +25,7 @@ SegmentWriter::SegmentWriter(WriterCore& owner, SegmentRange segment, WriterId i
       name_{segment_name(owner.stream_, segment.id)},
       id_{id},
       request_id_{request_id},
-      retry_{owner.client_.runtime.clock,
-             owner.connected_before_ ? owner.client_.timeouts.retry : owner.client_.timeouts.connect,
-             owner.client_.timeouts.retry} {}
+      retry_{owner.client_.segment_retry(owner.connected_before_)} {}
 
 bool SegmentWriter::has_work() {
     // Both questions are asked: the second also says that write() shall wake us.
@@ -98,23 +96,27 @@ Task<void> SegmentWriter::run() {
 
 Task<SegmentWriter::Ending> SegmentWriter::one_connection() {
     const Runtime& runtime = owner_.client_.runtime;
-    auto endpoint = co_await owner_.client_.locations.find(owner_.stream_, segment_.id, refresh_location_);
+    auto endpoint = co_await owner_.client_.locations.find(owner_.stream_, segment_.id, refresh_location_, retry_,
+                                                           [this] { return owner_.stopping(); });
     if (!endpoint) co_return Ending{End::kBroken, std::move(endpoint).error()};
     // Only a store that took up the writer proves the location.
     refresh_location_ = true;
     if (owner_.stopping()) co_return broken("the writer is closing");
 
     const MonotonicTime attempt_end = std::min(runtime.clock.now() + kAppendConnectAttempt, retry_.give_up_at());
-    auto link = co_await SegmentLink::open(runtime, std::move(*endpoint), Deadline{attempt_end}, &owner_.client_.connections);
+    auto link = co_await SegmentLink::open(runtime, *endpoint, Deadline{attempt_end}, &owner_.client_.connections);
     if (!link) co_return Ending{End::kBroken, std::move(link).error()};
     link_ = std::move(*link);
     if (owner_.stopping()) co_return broken("the writer is closing");
 
     link_->send(wire::SetupAppend{request_id_, id_, name_, ""});
+    silent_seconds_ = 0;
+    link_->every_second([this, store = *endpoint] { look_at_silence(store); });
     const MonotonicTime setup_end = std::min(runtime.clock.now() + kSetupAttempt, retry_.give_up_at());
     // The timer lives no longer than this coroutine, which outlives neither the object nor the link.
     const Clock::TimerId timer = runtime.clock.schedule(setup_end, runtime.executor, [this] {
         if (!ready_ && link_) {
+            if (owner_.client_.locations.in_cluster()) retry_.failover_seen();
             link_->shut(Error{ErrorCode::kTimedOut, "segment store " + link_->peer() + " did not answer in time"});
         }
     });
@@ -127,6 +129,7 @@ Task<SegmentWriter::Ending> SegmentWriter::one_connection() {
             // A connection that is closed here was closed for a reason that receive() gives.
             co_return Ending{fatal ? End::kFatal : End::kBroken, std::move(error)};
         }
+        silent_seconds_ = 0;
         for (const wire::Message& message : *messages) {
             auto ending = handle(message);
             // A callback may have failed or stopped the writer.
@@ -137,6 +140,14 @@ Task<SegmentWriter::Ending> SegmentWriter::one_connection() {
             }
         }
         pump();
+    }
+}
+
+// A store that throttles this writer looks like one that is frozen or has lost its log. Only the controller knows which.
+void SegmentWriter::look_at_silence(const Endpoint& store) {
+    silent_seconds_ = ready_ && unacknowledged_.empty() ? 0 : silent_seconds_ + 1;
+    if (silent_seconds_ >= kSilentSeconds && owner_.client_.locations.moved(owner_.stream_, segment_.id, store)) {
+        link_->abandon();
     }
 }
 
@@ -154,7 +165,10 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle(const wire::Message& 
     if (std::holds_alternative<wire::NoSuchSegment>(message)) {
         return Ending{End::kGone, Error{ErrorCode::kNotFound, name_ + " does not exist"}};
     }
-    if (std::holds_alternative<wire::WrongHost>(message)) return broken(at + " does not serve " + name_);
+    if (std::holds_alternative<wire::WrongHost>(message)) {
+        refresh_location_ = true;
+        return Ending{End::kBroken, Error{ErrorCode::kWrongHost, at + " does not serve " + name_}};
+    }
     if (std::holds_alternative<wire::InvalidEventNumber>(message)) {
         // An append of an earlier connection arrived late; the next setup tells the number.
         return broken(at + " has another event number for this writer");

@@ -52,6 +52,7 @@ private:
 
     Task<void> run();
     Task<Ending> one_connection();
+    void look_at_silence(const Endpoint& store);
     // Nothing while the connection may go on.
     std::optional<Ending> handle(const wire::Message& message);
     std::optional<Ending> handle_setup(const wire::AppendSetup& setup);
@@ -75,6 +76,7 @@ private:
 
     std::unique_ptr<SegmentLink> link_;
     bool ready_ = false;  // the store knows the writer on this connection
+    int silent_seconds_ = 0;
     bool was_ready_ = false;
     bool refresh_location_ = false;
     bool running_ = false;

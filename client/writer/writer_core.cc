@@ -194,6 +194,7 @@ void WriterCore::end(const Error& error) {
         for (BlockPtr& block : staging_.surrender(id)) lost.push_back(std::move(block));
     }
     stop_.notify_all();
+    client_.locations.interrupt();
     for (auto& [id, writer] : segments_) writer->interrupt();
     finish(std::move(sent), Error{error}.with_unknown_fate());
     finish(std::move(lost), error);

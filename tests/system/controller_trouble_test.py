@@ -41,6 +41,18 @@ class ControllerTroubleTest(SystemTest):
         # Whose patience is longer than the library's learns more.
         self.refused(run("scope", "list", "--controller", address, "--timeout", "5"), 1, address, "takes connections and says nothing")
 
+    def test_list_with_bad_controllers_first(self):
+        with socket.socket() as taken:
+            taken.bind(("127.0.0.1", 0))
+            bad = ["127.0.0.1:%d" % taken.getsockname()[1], self.strange(Mute())]
+            self.refused(run("scope", "list", "--controller", ",".join(bad), "--timeout", "1"), 1, *bad, HOW_TO_GO_ON)
+            good = self.server().controller
+            self.done(run("scope", "create", "s", "--controller", f"tcp://{bad[0]}, {bad[1]}, {good},"))
+            self.assertEqual(self.done(run("scope", "list", controller=f"{bad[0]},{good}")).out, b"s\n")
+            with open(self.path("client.conf"), "w", encoding="utf-8") as file:
+                file.write(f"controller = {bad[0]}, {good}\n")
+            self.assertEqual(self.done(run("scope", "list", "--config", self.path("client.conf"))).out, b"s\n")
+
     def test_another_version(self):
         self.commands_fail(self.strange(OtherVersion()), "does not offer", "of a version that fits")
 

@@ -166,6 +166,7 @@ class NoServerTest(SystemTest):
     def test_controller_that_is_no_address(self):
         self.refused(run("scope", "list", "--controller", "nonsense"), 2, "nonsense")
         self.refused(run("scope", "list", "--controller", "host:99999"), 2, "99999")
+        self.refused(run("scope", "list", "--controller", "127.0.0.1:1,second"), 2, "'second' is not HOST:PORT")
 
     def test_bench_limits(self):
         result = self.done(run("bench", "limits", "--dir", self.directory, "--output", "json"))

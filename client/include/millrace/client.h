@@ -17,10 +17,12 @@
 namespace millrace {
 
 struct ClientOptions {
-    // "HOST:PORT" of the controller.
+    // "HOST:PORT" of a controller, or up to 32 of one cluster with commas between them. The client finds the
+    // cluster's other controllers by itself, and fails over between all of them.
     std::string controller = "127.0.0.1:9090";
     // How long a controller call, or the first connection to a segment store, is tried before
-    // kUnavailable (which names the address and this time). 1 ms .. 1 h.
+    // kUnavailable (which names the addresses and this time). 1 ms .. 1 h. A first connection gets 60 s more
+    // when the cluster shows that it is moving the segment to another store.
     std::chrono::milliseconds connect_timeout{10'000};
     // How long a writer or reader that has worked keeps reconnecting before it fails. 0: for ever.
     std::chrono::milliseconds retry_timeout{0};

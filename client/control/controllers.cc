@@ -1,0 +1,279 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Retries, probes and discovery.
+#include "client/control/controllers.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "client/control/controller_list.h"
+#include "client/segment/retry.h"
+#include "proto/controller/controller.pb.h"
+#include "proto/controller/methods.h"
+
+namespace millrace::client {
+
+namespace {
+
+namespace pb = io::pravega::controller::stream::api::grpc::v1;
+
+// Errors other than "cannot be reached" are not worth more.
+constexpr int kAttemptsMax = 10;
+constexpr std::chrono::milliseconds kSlowAfterMin{50};
+constexpr std::chrono::seconds kSlowAfterMax{1};
+constexpr std::chrono::seconds kDiscoverEvery{30};
+// A controller that is missing from the list may only be restarting.
+constexpr std::chrono::minutes kForgetAfter{10};
+// Room for the given controllers, the listed ones, and those that were listed recently.
+constexpr std::size_t kMembersMax = 3 * kControllersMax;
+
+// A refusal is an answer too.
+bool is_answer(const Result<std::string>& reply) {
+    return reply || !(reply.error().is(ErrorCode::kUnavailable) || reply.error().is(ErrorCode::kTimedOut) ||
+                      reply.error().is(ErrorCode::kCancelled) || reply.error().is(ErrorCode::kClosed));
+}
+
+std::vector<Endpoint> listed_in(const std::string& body) {
+    pb::ServerResponse response;
+    std::vector<Endpoint> listed;
+    if (!response.ParseFromString(body)) return listed;
+    for (const pb::NodeUri& node : response.nodeuri()) {
+        if (node.endpoint().empty() || node.port() <= 0 || node.port() > 65535) continue;
+        Endpoint address{node.endpoint(), static_cast<std::uint16_t>(node.port())};
+        if (std::ranges::find(listed, address) == listed.end()) listed.push_back(std::move(address));
+        if (listed.size() == kControllersMax) break;
+    }
+    return listed;
+}
+
+Error not_offered(const std::string& controller, const std::string& method, const Error& answer) {
+    return Error{ErrorCode::kUnsupported,
+                 "controller " + controller + " does not offer " + method.substr(method.rfind('/') + 1) +
+                     "; is it one, and of a version that fits?" +
+                     (answer.detail().empty() ? "" : " It answered: " + answer.detail()),
+                 answer.fate()};
+}
+
+// `failures`: the last reason for each address.
+Error none_reached(const std::map<std::string, std::string>& failures, std::chrono::nanoseconds tried_for, Fate fate,
+                   bool changes) {
+    std::string addresses;
+    std::string reasons;
+    for (const auto& [address, reason] : failures) {
+        addresses += (addresses.empty() ? "" : ", ") + address;
+        reasons += (reasons.empty() ? "" : "; ") + reason;
+    }
+    if (changes && fate == Fate::kUnknown) reasons += "; it may have been carried out all the same";
+    return Error{ErrorCode::kUnavailable,
+                 (failures.size() == 1 ? "controller " : "controllers ") + addresses + " could not be reached for " +
+                     spell_duration(tried_for) + ": " + reasons,
+                 fate};
+}
+
+}  // namespace
+
+Controllers::Controllers(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> given,
+                         std::chrono::nanoseconds connect_timeout)
+    : runtime_{runtime},
+      rpc_{&rpc},
+      // Leaving a silent controller takes three times this, which must fit into a short timeout as well.
+      slow_after_{std::clamp<std::chrono::nanoseconds>(connect_timeout / 5, kSlowAfterMin, kSlowAfterMax)} {
+    MR_CHECK(!given.empty());
+    for (const Endpoint& address : given) add(address, rpc.channel(address))->given = true;
+    current_ = members_.front();
+}
+
+Controllers::Controllers(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address)
+    : runtime_{runtime}, slow_after_{kSlowAfterMax} {
+    current_ = add(std::move(address), std::move(channel));
+}
+
+Controllers::MemberPtr Controllers::add(Endpoint address, std::unique_ptr<rpc::Channel> channel) {
+    auto member = std::make_shared<Member>();
+    member->address = std::move(address);
+    member->channel = std::move(channel);
+    return members_.emplace_back(std::move(member));
+}
+
+Controllers::MemberPtr Controllers::first_except(const std::vector<MemberPtr>& tried) const {
+    const auto first = static_cast<std::size_t>(std::ranges::find(members_, current_) - members_.begin());
+    for (std::size_t i = 0; i < members_.size(); ++i) {
+        const MemberPtr& member = members_[(first + i) % members_.size()];
+        if (std::ranges::find(tried, member) == tried.end()) return member;
+    }
+    return nullptr;
+}
+
+Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::string body, Patience patience) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    const MonotonicTime end = runtime_.clock.now() + patience.tries;
+    const Deadline reply_by{end + patience.reply};
+    Backoff backoff;
+    Fate fate = Fate::kNotApplied;  // of all attempts together
+    std::map<std::string, std::string> failures;
+    std::vector<MemberPtr> tried;  // since the last pause
+    for (int attempts = 1;; ++attempts) {
+        const MemberPtr member = first_except(tried);
+        const std::string address = member->address.to_string();
+        auto reply = co_await attempt(member, method, body, reply_by, patience);
+        if (is_answer(reply)) begin_discovery();
+        if (reply) {
+            answered_last_ = address;
+            co_return Answer{std::move(reply).value(), fate};
+        }
+        if (reply.error().fate() == Fate::kUnknown) fate = Fate::kUnknown;
+        if (fate == Fate::kUnknown) reply = std::move(reply).error().with_unknown_fate();
+        Error error = std::move(reply).error();
+        if (error.is(ErrorCode::kUnsupported)) co_return not_offered(address, method, error);
+        if (!may_pass(error) || gate_.closed()) co_return error;
+        // Such as a disk that is full: the call is refused until an operator has done something.
+        if (patience.changes && error.is(ErrorCode::kFailedPrecondition)) co_return error;
+        // A controller that stops cancels the calls that it has not finished.
+        const bool unreachable = error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kCancelled);
+        const bool overdue = reply_by.passed(runtime_.clock);
+        failures[address] = error.detail();
+        tried.push_back(member);
+        if (current_ == member && several()) current_ = first_except({member});
+        // A controller that cannot serve may still name others that can.
+        begin_check(member);
+
+        // Every controller gets its turn, also when the first one failed late in a long workflow.
+        if (!overdue && first_except(tried)) continue;
+        tried.clear();
+        const auto pause = backoff.next();
+        if (runtime_.clock.now() + pause >= end || (!unreachable && attempts >= kAttemptsMax)) {
+            // The call may have stayed with one controller because the others failed their probes.
+            for (const MemberPtr& other : members_) {
+                if (!other->probe_failure.empty()) failures.emplace(other->address.to_string(), other->probe_failure);
+            }
+            if (unreachable) co_return none_reached(failures, patience.tries, fate, patience.changes);
+            if (overdue && error.is(ErrorCode::kTimedOut)) {
+                co_return none_reached(failures, patience.tries + patience.reply, fate, patience.changes);
+            }
+            co_return std::move(error).while_doing("controller " + address);
+        }
+        co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + pause);
+    }
+}
+
+Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string method, std::string body,
+                                               Deadline reply_by, Patience patience) {
+    if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
+    if (rpc_ == nullptr) co_return co_await send(member, std::move(method), std::move(body), reply_by);
+
+    // A channel cannot cancel a single call, so the call runs apart and may outlive this wait.
+    const auto reply = std::make_shared<Reply>();
+    const Deadline deadline{std::max(reply_by.when(), runtime_.clock.now() + patience.held)};
+    gate_.spawn(runtime_.executor,
+                [this, member, reply, deadline, method = std::move(method), body = std::move(body)]() -> Task<void> {
+                    reply->set(co_await send(member, method, body, deadline));
+                });
+    const auto place = member->waiting.insert(member->waiting.end(), reply);
+    while (true) {
+        auto result = co_await reply->wait_until(runtime_.clock, runtime_.clock.now() + slow_after_);
+        if (result) {
+            member->waiting.erase(place);
+            co_return std::move(*result);
+        }
+        begin_check(member);
+        const bool silent = member->heard_at < runtime_.clock.now() - patience.reply;
+        if (patience.held.count() > 0 && silent && reply_by.passed(runtime_.clock)) {
+            reply->set(
+                Error{ErrorCode::kTimedOut, member->address.to_string() + " did not answer in time", Fate::kUnknown});
+        }
+    }
+}
+
+Task<Result<std::string>> Controllers::send(MemberPtr member, std::string method, std::string body, Deadline deadline) {
+    auto reply = co_await member->channel->call(std::move(method), std::move(body), deadline);
+    if (is_answer(reply)) heard_at_ = member->heard_at = runtime_.clock.now();
+    co_return reply;
+}
+
+void Controllers::begin_check(const MemberPtr& member) {
+    if (rpc_ == nullptr || member->checking || runtime_.clock.now() < member->next_check) return;
+    member->checking = true;
+    member->next_check = runtime_.clock.now() + slow_after_;
+    gate_.spawn(runtime_.executor, [this, member]() -> Task<void> {
+        co_await check(member);
+        member->checking = false;
+    });
+}
+
+Task<void> Controllers::check(MemberPtr member) {
+    const Health health = co_await probe(member);
+    if (health == Health::kServing || gate_.closed()) co_return;
+    if (current_ != member && member->waiting.empty()) co_return;
+    const Error left{
+        ErrorCode::kUnavailable,
+        member->address.to_string() + (health == Health::kSilent ? " does not answer" : " cannot read its metadata"),
+        Fate::kUnknown};
+    // All at once, so that several silent controllers cost no more time than one.
+    Gate probes;
+    for (const MemberPtr& other : members_) {
+        if (other == member) continue;
+        probes.spawn(runtime_.executor, [&, other]() -> Task<void> {
+            if (co_await probe(other) <= health) co_return;
+            if (current_ == member) current_ = other;
+            for (const auto& reply : member->waiting) reply->set(left);
+        });
+    }
+    co_await probes.close();
+}
+
+Task<Controllers::Health> Controllers::probe(MemberPtr member) {
+    const Deadline deadline = Deadline::after(runtime_.clock, 2 * slow_after_);
+    const auto list = co_await send(member, proto::controller_method("getControllerServerList"), "", deadline);
+    member->probe_failure = is_answer(list) ? "" : list.error().detail();
+    if (!is_answer(list) || gate_.closed()) co_return Health::kSilent;
+    if (list) learn(listed_in(*list));
+    if (!several()) co_return Health::kServing;
+    // The list comes from memory. This answer needs the metadata, whether the scope exists or not.
+    pb::ScopeInfo scope;
+    scope.set_scope("probe");
+    const auto exists =
+        co_await send(member, proto::controller_method("checkScopeExists"), scope.SerializeAsString(), deadline);
+    if (!exists) member->probe_failure = exists.error().detail();
+    co_return exists || (is_answer(exists) && !may_pass(exists.error())) ? Health::kServing : Health::kWithoutMetadata;
+}
+
+// A timer drives it, because a writer may make no call for days and must still know where to turn.
+void Controllers::begin_discovery() {
+    if (rpc_ == nullptr || std::exchange(discovering_, true)) return;
+    gate_.spawn(runtime_.executor, [this]() -> Task<void> {
+        while (!gate_.closed()) {
+            co_await check(current_);
+            if (!gate_.closed()) co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + kDiscoverEvery);
+        }
+    });
+}
+
+void Controllers::learn(const std::vector<Endpoint>& listed) {
+    // A single server names only itself. Behind a tunnel or a port mapping that address may lead to a stranger.
+    if (listed.size() < 2) return;
+    const MonotonicTime now = runtime_.clock.now();
+    for (const Endpoint& address : listed) {
+        const auto known = std::ranges::find_if(members_, [&](const MemberPtr& m) { return m->address == address; });
+        if (known != members_.end()) {
+            (*known)->listed_at = now;
+        } else if (members_.size() < kMembersMax) {
+            add(address, rpc_->channel(address))->listed_at = now;
+        }
+    }
+    std::erase_if(members_, [&](const MemberPtr& member) {
+        const bool in_use = member.use_count() > 1;  // as the current one, or by a call or a probe
+        if (member->given || in_use || member->listed_at > now - kForgetAfter) return false;
+        gate_.spawn(runtime_.executor, [member]() -> Task<void> { co_await member->channel->close(); });
+        return true;
+    });
+}
+
+Task<void> Controllers::close() {
+    gate_.shut();  // from here on, no probe changes the members
+    closing_.notify_all();
+    for (const MemberPtr& member : members_) co_await member->channel->close();
+    co_await gate_.close();
+}
+
+}  // namespace millrace::client

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The controllers that a client knows, and calls that fail over between them.
+//
+// Calls go to one controller until it fails. A slow reply proves nothing, because a healthy controller waits for
+// workflows and holds getURI during a failover. So the client probes a slow controller with calls that need no waiting,
+// and leaves it only for one that does better. The first probe asks for the list of controllers, which is also how
+// the client discovers the others.
+// Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <list>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "common/rpc/rpc.h"
+#include "common/runtime/gate.h"
+#include "common/runtime/runtime.h"
+#include "common/runtime/signal.h"
+
+namespace millrace::client {
+
+// How long a call is tried, and how long an attempt may wait for its reply beyond that.
+struct Patience {
+    std::chrono::nanoseconds tries;
+    std::chrono::nanoseconds reply;
+    // How long an attempt may wait in any case, while its controller answers probes.
+    std::chrono::nanoseconds held{0};
+    // The call changes something, so its errors say whether it may have been carried out.
+    bool changes = false;
+};
+
+class Controllers {
+public:
+    struct Answer {
+        std::string body;
+        Fate before;  // of the attempts whose reply never came
+    };
+
+    // `rpc` outlives this object. REQUIRES: at least one address.
+    Controllers(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> given, std::chrono::nanoseconds connect_timeout);
+    // One fixed controller, without probes and discovery.
+    Controllers(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address);
+
+    // `method` is the full path. An error has the fate of all attempts together; kUnavailable names all addresses
+    // tried.
+    Task<Result<Answer>> call(std::string method, std::string body, Patience patience);
+
+    // Probes the current controller in the background, because its answers may be outdated: a controller that has lost
+    // ZooKeeper still answers getURI from memory.
+    void doubt() { begin_check(current_); }
+
+    // The address behind the reply that call() has just returned.
+    const std::string& answered_last() const { return answered_last_; }
+    // When any controller last answered a call or a probe.
+    MonotonicTime heard_at() const { return heard_at_; }
+    // A call that waits this long counts as slow.
+    std::chrono::nanoseconds slow_after() const { return slow_after_; }
+    bool several() const { return members_.size() > 1; }
+
+    // Ends all calls.
+    Task<void> close();
+
+private:
+    using Reply = OneShot<Result<std::string>>;
+    // Worst first.
+    enum class Health : std::uint8_t { kSilent, kWithoutMetadata, kServing };
+    struct Member {
+        Endpoint address;
+        std::unique_ptr<rpc::Channel> channel;
+        bool given = false;  // by the application: never forgotten
+        bool checking = false;
+        MonotonicTime next_check = MonotonicTime::min();
+        MonotonicTime heard_at = MonotonicTime::min();
+        MonotonicTime listed_at = MonotonicTime::min();
+        std::string probe_failure;  // empty after a good probe
+        std::list<std::shared_ptr<Reply>> waiting;
+    };
+    using MemberPtr = std::shared_ptr<Member>;
+
+    MemberPtr add(Endpoint address, std::unique_ptr<rpc::Channel> channel);
+    // The first member from the current one on that is not among `tried`; null when there is none.
+    MemberPtr first_except(const std::vector<MemberPtr>& tried) const;
+    Task<Result<std::string>> attempt(MemberPtr member, std::string method, std::string body, Deadline reply_by,
+                                      Patience patience);
+    Task<Result<std::string>> send(MemberPtr member, std::string method, std::string body, Deadline deadline);
+
+    void begin_check(const MemberPtr& member);
+    // Moves the member's calls away if another member is healthier.
+    Task<void> check(MemberPtr member);
+    Task<Health> probe(MemberPtr member);
+
+    void begin_discovery();
+    void learn(const std::vector<Endpoint>& listed);
+
+    Runtime runtime_;
+    rpc::Rpc* const rpc_ = nullptr;
+    const std::chrono::nanoseconds slow_after_;
+    std::vector<MemberPtr> members_;
+    MemberPtr current_;
+    std::string answered_last_;
+    MonotonicTime heard_at_ = MonotonicTime::min();
+    bool discovering_ = false;
+    Signal closing_;
+    Gate gate_;
+};
+
+}  // namespace millrace::client

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/segment/locations.h"
+
+#include <utility>
+
+namespace millrace::client {
+
+namespace {
+
+// Forgetting costs one question to the controller, so the bound may be crude.
+constexpr std::size_t kLocationsMax = 65'536;
+// A store may throttle the writers of thousands of segments, and they must not flood the controller.
+constexpr std::chrono::milliseconds kAskAgainAfter{1500};
+
+}  // namespace
+
+Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, bool refresh, Retry& retry,
+                                       std::function<bool()> stopping) {
+    const std::string name = segment_name(stream, segment);
+    if (const auto found = known_.find(name); found != known_.end() && !refresh) co_return found->second.store;
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    const Controllers& controllers = controller_.controllers();
+    const MonotonicTime begin = runtime_.clock.now();
+    const auto question = question_about(stream, segment);
+    while (!question->answer) {
+        if (stopping()) co_return Error{ErrorCode::kClosed, "the client is closing"};
+        if (co_await question->changed.wait_until(runtime_.clock, runtime_.clock.now() + controllers.slow_after()))
+            continue;
+        // A controller that answers other calls holds this one. With a silent controller the question fails by itself.
+        if (question->answer || controllers.heard_at() < begin + controllers.slow_after()) continue;
+        retry.failover_seen();
+        if (runtime_.clock.now() >= retry.give_up_at()) {
+            co_return Error{ErrorCode::kUnavailable,
+                            "the controller still waits for a segment store to take over " + name};
+        }
+    }
+    const Result<Endpoint>& answer = *question->answer;
+    if (answer || !may_pass(answer.error())) co_return answer;
+    // A controller that holds too many questions refuses further ones.
+    if (in_cluster() && controllers.heard_at() > begin) retry.failover_seen();
+    if (const auto found = known_.find(name); found != known_.end()) co_return found->second.store;
+    co_return answer;
+}
+
+void Locations::interrupt() {
+    for (const auto& [name, question] : questions_) question->changed.notify_all();
+}
+
+bool Locations::moved(const StreamName& stream, SegmentId segment, const Endpoint& silent) {
+    const auto found = known_.find(segment_name(stream, segment));
+    if (found != known_.end() && found->second.store != silent) return true;
+    if (found == known_.end() || runtime_.clock.now() - found->second.heard_at >= kAskAgainAfter) {
+        question_about(stream, segment);
+    }
+    return false;
+}
+
+std::shared_ptr<Locations::Question> Locations::question_about(const StreamName& stream, SegmentId segment) {
+    const auto [place, is_new] = questions_.try_emplace(segment_name(stream, segment));
+    if (!is_new) return place->second;
+    auto question = place->second = std::make_shared<Question>();
+    gate_.spawn(runtime_.executor, [this, stream, segment, question]() -> Task<void> {
+        question->answer.emplace(co_await ask(stream, segment));
+        questions_.erase(segment_name(stream, segment));
+        question->changed.notify_all();
+    });
+    return question;
+}
+
+Task<Result<Endpoint>> Locations::ask(StreamName stream, SegmentId segment) {
+    const std::string name = segment_name(stream, segment);
+    const auto found = known_.find(name);
+    const std::string before = found == known_.end() ? "" : found->second.store.to_string();
+    Queue& queue = queues_[before];
+    while (queue.asking >= kAskingMax) co_await queue.room.wait();
+    ++queue.asking;
+    auto answer = co_await controller_.segment_endpoint(stream, segment);
+    --queue.asking;
+    queue.room.notify_one();
+    if (!answer) co_return answer;
+    // The controller insists on a store that has just failed this client.
+    if (in_cluster() && answer->to_string() == before) controller_.controllers().doubt();
+    if (known_.size() >= kLocationsMax) known_.clear();
+    known_.insert_or_assign(name, Known{*answer, runtime_.clock.now()});
+    co_return answer;
+}
+
+}  // namespace millrace::client
