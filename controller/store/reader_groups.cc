@@ -70,15 +70,18 @@ Task<Result<void>> StreamStore::update_reader_group(stream::ReaderGroupName name
     std::string value = stored(std::move(now));
     MR_CO_TRY_VOID(fits(path, value));
     if (subscribes) MR_CO_TRY_VOID(co_await ensure({subscriber_path(name).bucket}));
-    std::vector<Operation> operations;
+    MR_CO_TRY(const Check same, co_await same_node(state_of(name), path, was.created));
+    std::vector<Operation> operations{same};
     operations.emplace_back(Set{path, std::move(value), was.version});
     follow_subscription(operations, name, is_subscriber(was.record), subscribes);
     co_return co_await change(std::move(operations));
 }
 
 Task<Result<void>> StreamStore::remove_reader_group(stream::ReaderGroupName name, StoredReaderGroup was) {
-    std::vector<Operation> operations;
-    operations.emplace_back(Remove{reader_group_path(name).node, was.version});
+    const std::string path = reader_group_path(name).node;
+    MR_CO_TRY(const Check same, co_await same_node(state_of(name), path, was.created));
+    std::vector<Operation> operations{Set{same.path, "", same.expected}};
+    operations.emplace_back(Remove{path, was.version});
     follow_subscription(operations, name, is_subscriber(was.record), false);
     co_return co_await change(std::move(operations), Purpose::kMakesRoom);
 }

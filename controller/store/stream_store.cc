@@ -74,6 +74,17 @@ Task<Result<void>> StreamStore::change(std::vector<Operation> operations, Purpos
     co_return ok();
 }
 
+// Every removal raises the version of the name's bucket in the list of retired names, and that bucket never goes.
+Task<Result<Check>> StreamStore::same_node(StreamName name, std::string path, metadata::ChangeId created) {
+    const DeepPath retired = retired_path(name);
+    MR_CO_TRY(const std::optional<metadata::Stat> removals, co_await metadata_.stat(retired.bucket));
+    if (!removals) MR_CO_TRY_VOID(co_await ensure(buckets_of(retired), Purpose::kMakesRoom));
+    MR_CO_TRY(const std::optional<metadata::Stat> now, co_await metadata_.stat(path));
+    if (!now) co_return Error{ErrorCode::kNotFound, path + " was deleted"};
+    if (now->created != created) co_return Error{ErrorCode::kVersionMismatch, path + " was deleted and made again"};
+    co_return Check{retired.bucket, removals ? removals->version : metadata::Version{0}};
+}
+
 Task<Result<void>> StreamStore::open() {
     const std::string root{kRoot};
     const Result<metadata::Node> found = co_await metadata_.get(root, Freshness::kLatest);
@@ -206,7 +217,7 @@ Task<Result<StoredStream>> StreamStore::load(StreamName name) {
     }
     MR_CO_TRY(records::StreamRecord record, parsed<records::StreamRecord>(path.node, node->value));
     if (auto sound = check_sound(record); !sound) co_return std::move(sound).error().while_doing("the record at " + path.node);
-    co_return StoredStream{std::move(record), node->stat.version};
+    co_return StoredStream{std::move(record), node->stat.version, node->stat.created};
 }
 
 Task<Result<void>> StreamStore::create(StreamName name, records::StreamRecord record, std::size_t segments) {
@@ -295,7 +306,9 @@ Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, r
     const Purpose purpose = intent == Intent::kBegins && !frees ? Purpose::kOrdinary : Purpose::kMakesRoom;
     std::string value = stored(now);
     MR_CO_TRY_VOID(fits(path.node, value));
-    // First, so that a lost race is told apart from everything else.
+    // First, so that the error of a lost race differs from all others.
+    MR_CO_TRY(const Check same, co_await same_node(name, path.node, was.created));
+    operations.emplace_back(same);
     operations.emplace_back(Set{path.node, std::move(value), was.version});
     if (intent == Intent::kBegins) operations.emplace_back(Create{listed.node, ""});
     if (intent == Intent::kEnds) operations.emplace_back(Remove{listed.node});
@@ -315,7 +328,8 @@ Task<Result<void>> StreamStore::advance_epoch(StreamName name, StoredStream was,
     const BucketedPath history = epoch_path(name, over);
     std::string value = stored(std::move(now));
     MR_CO_TRY_VOID(fits(path.node, value));
-    std::vector<Operation> operations;
+    MR_CO_TRY(const Check same, co_await same_node(name, path.node, was.created));
+    std::vector<Operation> operations{same};
     operations.emplace_back(Set{path.node, std::move(value), was.version});
     if (over % kEpochsPerChunk == 0) operations.emplace_back(Create{history.bucket, ""});
     operations.emplace_back(Create{history.node, stored(to_history(was.record.current()))});
@@ -358,6 +372,11 @@ Task<Result<std::shared_ptr<const records::EpochRecord>>> StreamStore::epoch_rec
     if (auto record = cached(key)) co_return record;
     const std::string path = epoch_path(name, epoch).node;
     MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path));
+    // A slow controller that took a new stream's history for that of the deleted one would delete the wrong segments.
+    MR_CO_TRY(const std::optional<metadata::Stat> owner, co_await metadata_.stat(stream_path(name).node));
+    if (!owner || owner->created != stream->created) {
+        co_return Error{ErrorCode::kNotFound, "stream '" + name.to_string() + "' was deleted"};
+    }
     MR_CO_TRY(records::EpochRecord parsed_record, parsed<records::EpochRecord>(path, node.value));
     if (parsed_record.epoch() != static_cast<std::uint32_t>(epoch)) {
         co_return Error{ErrorCode::kCorrupt, "the record at " + path + " is of epoch " + std::to_string(parsed_record.epoch())};
@@ -387,13 +406,14 @@ Task<Result<stream::Epoch>> StreamStore::epoch(StreamName name, std::shared_ptr<
 
 // ---- Deletion ----
 
-Task<Result<void>> StreamStore::remove_history(StreamName name) {
+Task<Result<void>> StreamStore::remove_history(StreamName name, metadata::ChangeId created) {
     const std::string path = stream_path(name).node;
+    MR_CO_TRY(const Check same, co_await same_node(name, path, created));
     MR_CO_TRY(const std::vector<std::string> chunks, co_await metadata_.children(path, Freshness::kLatest));
     for (const std::string& chunk : chunks) {
         const std::string chunk_path = path + "/" + chunk;
         MR_CO_TRY(const std::vector<std::string> epochs, co_await metadata_.children(chunk_path));
-        std::vector<Operation> operations;
+        std::vector<Operation> operations{same};
         for (const std::string& epoch : epochs) operations.emplace_back(Remove{chunk_path + "/" + epoch});
         operations.emplace_back(Remove{chunk_path});
         MR_CO_TRY_VOID(co_await change(std::move(operations), Purpose::kMakesRoom));
@@ -405,7 +425,8 @@ Task<Result<void>> StreamStore::remove(StreamName name, StoredStream stream) {
     const DeepPath retired = retired_path(name);
     records::RetiredStreamRecord numbers;
     numbers.set_next_number(stream.record.next_number());
-    std::vector<Operation> operations;
+    MR_CO_TRY(const Check same, co_await same_node(name, stream_path(name).node, stream.created));
+    std::vector<Operation> operations{Set{same.path, "", same.expected}};
     operations.emplace_back(Remove{stream_path(name).node, stream.version});
     const Result<metadata::Node> earlier = co_await metadata_.get(retired.node, Freshness::kLatest);
     if (!earlier && !earlier.error().is(ErrorCode::kNotFound)) co_return earlier.error();
@@ -427,12 +448,7 @@ Task<Result<void>> StreamStore::remove(StreamName name, StoredStream stream) {
         MR_CO_TRY(const auto subscribes, co_await metadata_.stat(subscriber_path(*group).node, Freshness::kLatest));
         if (there && subscribes) follow_subscription(operations, *group, true, false);
     }
-    Result<void> removed = co_await change(operations, Purpose::kMakesRoom);
-    if (!removed && removed.error().is(ErrorCode::kNotFound)) {
-        MR_CO_TRY_VOID(co_await ensure({retired.outer, retired.bucket}, Purpose::kMakesRoom));
-        removed = co_await change(std::move(operations), Purpose::kMakesRoom);
-    }
-    co_return removed;
+    co_return co_await change(std::move(operations), Purpose::kMakesRoom);
 }
 
 Task<Result<std::vector<StreamName>>> StreamStore::unfinished() {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Scopes, streams and their history in the metadata store (docs/formats/controller-metadata.md). Each
-// change is one compare-and-set: who loses reads again and decides again. Broken connections to the metadata are waited for
+// change is one compare-and-set: the loser reads again and decides again. Broken connections to the metadata are waited for
 // and writes of unknown fate settled (SettledStore); a change ends with unknown fate only when that took too long or
 // the session ended.
 // What decides a change is read with Freshness::kLatest, what never changes is not.
@@ -33,6 +33,7 @@ namespace millrace::controller::store {
 struct StoredStream {
     records::StreamRecord record;
     metadata::Version version;
+    metadata::ChangeId created;  // no other stream of this name ever has it
 };
 
 struct StoredReaderGroup {
@@ -101,7 +102,7 @@ public:
     Task<Result<stream::Epoch>> epoch(StreamName name, std::shared_ptr<const StoredStream> stream, std::int32_t epoch);
 
     // Removes the history of a stream that is being deleted.
-    Task<Result<void>> remove_history(StreamName name);
+    Task<Result<void>> remove_history(StreamName name, metadata::ChangeId created);
     // Removes the stream itself, and the reader group that goes with it, and remembers its numbers; ends the intent.
     Task<Result<void>> remove(StreamName name, StoredStream stream);
 
@@ -145,6 +146,10 @@ private:
     Task<Result<void>> ensure(std::vector<std::string> buckets, Purpose purpose = Purpose::kOrdinary);
     Task<Result<void>> ensure_in_scope(std::vector<std::string> buckets, std::string scope);
     Task<Result<void>> change(std::vector<metadata::Operation> operations, Purpose purpose = Purpose::kOrdinary);
+    // A znode's version starts again when the znode is made again, so a slow controller's compare-and-set could hit a new
+    // stream or group of the same name. The returned check fails once the znode at `path` may be another one than that
+    // made by `created`. kNotFound, kVersionMismatch: it is gone or another one already.
+    Task<Result<metadata::Check>> same_node(StreamName name, std::string path, metadata::ChangeId created);
     // Gives the stream its first epoch and makes it in one transaction with `together`, which needs `scope_buckets`.
     Task<Result<void>> create_together(StreamName name, records::StreamRecord record, std::size_t segments,
                                        std::vector<metadata::Operation> together, std::vector<std::string> scope_buckets);

@@ -47,7 +47,7 @@ Task<Result<void>> call_patiently(Clock& clock, Steps::SegmentCall call, std::st
     co_return result;
 }
 
-// Who lost the race for the record looks at it again.
+// The loser of a race for the record reads it again.
 Result<Progress> moved_on(const Result<void>& update, Progress progress) {
     if (update) return progress;
     if (update.error().is(ErrorCode::kVersionMismatch)) return Progress::more();
@@ -78,20 +78,46 @@ Task<Result<Progress>> Steps::next(StreamName name) {
 }
 
 Task<Result<Progress>> Steps::create(StreamName name, store::StoredStream stream) {
-    MR_CO_TRY_VOID(co_await create_segments(name, ids_of(stream.record.current().segments()), stream.record.config()));
+    std::vector<stream::Segment> first = store::to_segments(stream.record.current().segments());
     StreamRecord now = stream.record;
     change_state(now, StreamRecord::ACTIVE);
-    const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kEnds);
+    const Result<void> updated =
+        co_await create_and_update(name, std::move(first), std::move(stream), std::move(now), Intent::kEnds);
     co_return moved_on(updated, Progress::all());
+}
+
+Task<Result<void>> Steps::create_and_update(StreamName name, std::vector<stream::Segment> segments,
+                                            store::StoredStream was, StreamRecord now, Intent intent) {
+    const metadata::ChangeId created = was.created;
+    Result<void> done = co_await create_segments(name, ids_of(segments), was.record.config());
+    if (done) done = co_await store_.update(name, std::move(was), std::move(now), intent);
+    if (!done) (void)co_await delete_strays(name, created, std::move(segments));
+    co_return done;
+}
+
+// Another controller may have finished this step long ago, and deleted the segments since. Then we have just made them
+// again. Deleting is safe, because no later stream or epoch uses their numbers.
+Task<Result<void>> Steps::delete_strays(StreamName name, metadata::ChangeId created,
+                                        std::vector<stream::Segment> segments) {
+    const Result<store::StoredStream> stream = co_await store_.load(name);
+    if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream.error();
+    if (stream && stream->created == created && !stream->record.has_remove()) {
+        const auto shared = std::make_shared<const store::StoredStream>(*stream);
+        MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream->record.head()));
+        std::erase_if(segments,
+                      [&head](const stream::Segment& one) { return head.reading(one) != stream::Reading::kDone; });
+    }
+    co_return co_await delete_segments(name, ids_of(segments));
 }
 
 Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream) {
     StreamRecord now = stream.record;
     if (!stream.record.scale().published()) {
-        MR_CO_TRY_VOID(co_await create_segments(name, ids_of(stream.record.scale().created()), stream.record.config()));
-        // From here on clients are told of the successors: only now may the old segments be sealed.
+        std::vector<stream::Segment> successors = store::to_segments(stream.record.scale().created());
+        // From here on clients learn of the successors: only then may the old segments be sealed.
         now.mutable_scale()->set_published(true);
-        const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
+        const Result<void> updated =
+            co_await create_and_update(name, std::move(successors), std::move(stream), std::move(now), Intent::kAsItIs);
         co_return moved_on(updated, Progress::more());
     }
     const std::vector<SegmentId> sealed = store::to_ids(stream.record.scale().sealed());
@@ -131,10 +157,12 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
 Task<Result<Progress>> Steps::truncate(StreamName name, store::StoredStream stream) {
     const auto shared = std::make_shared<const store::StoredStream>(stream);
     MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream.record.head()));
-    MR_CO_TRY(const stream::Cut before, co_await store::accepted_cut(store_, name, shared, stream.record.truncate().from()));
+    MR_CO_TRY(const stream::Cut before,
+              co_await store::accepted_cut(store_, name, shared, stream.record.truncate().from()));
     MR_CO_TRY_VOID(co_await truncate_segments(name, head));
     for (std::int32_t epoch = before.first_epoch().number(); epoch <= head.last_epoch().number(); ++epoch) {
-        MR_CO_TRY(const std::vector<stream::Segment> created, co_await store::created_in_epoch(store_, name, shared, epoch));
+        MR_CO_TRY(const std::vector<stream::Segment> created,
+                  co_await store::created_in_epoch(store_, name, shared, epoch));
         std::vector<SegmentId> behind;
         for (const stream::Segment& segment : created) {
             const bool gone = before.reading(segment) == stream::Reading::kDone;
@@ -162,7 +190,7 @@ Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream
     if (!stream.record.remove().segments_gone()) {
         // Made when first asked for, and not any more: that looks for this intent.
         if (const std::optional<StreamName> marks = stream::marks_of(name)) {
-            MR_CO_TRY(const bool gone, co_await remove_companion(*marks));
+            MR_CO_TRY(const bool gone, co_await remove_companion(*marks, name, stream.created));
             if (!gone) co_return Progress::more_after(*marks);
         }
         const auto shared = std::make_shared<const store::StoredStream>(stream);
@@ -170,7 +198,8 @@ Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream
         MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream.record.head()));
         const auto newest = static_cast<std::int32_t>(stream.record.current().epoch());
         for (std::int32_t epoch = head.first_epoch().number(); epoch <= newest; ++epoch) {
-            MR_CO_TRY(const std::vector<stream::Segment> created, co_await store::created_in_epoch(store_, name, shared, epoch));
+            MR_CO_TRY(const std::vector<stream::Segment> created,
+                      co_await store::created_in_epoch(store_, name, shared, epoch));
             MR_CO_TRY_VOID(co_await delete_segments(name, ids_of(created)));
         }
         StreamRecord now = stream.record;
@@ -178,23 +207,25 @@ Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream
         const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
         co_return moved_on(updated, Progress::more());
     }
-    MR_CO_TRY_VOID(co_await store_.remove_history(name));
+    MR_CO_TRY_VOID(co_await store_.remove_history(name, stream.created));
     const Result<void> removed = co_await store_.remove(name, std::move(stream));
     co_return moved_on(removed, Progress::all());
 }
 
-Task<Result<bool>> Steps::remove_companion(StreamName name) {
+Task<Result<bool>> Steps::remove_companion(StreamName name, StreamName owner, metadata::ChangeId owner_created) {
     Result<store::StoredStream> stream = co_await store_.load(name);
     if (!stream) {
         if (stream.error().is(ErrorCode::kNotFound)) co_return true;
         co_return std::move(stream).error();
     }
-    if (store::may_begin_removal(stream->record)) {
+    // Another controller may have finished the deletion. Then this companion belongs to a new stream of the same name.
+    MR_CO_TRY(const store::StoredStream owner_now, co_await store_.load(owner));
+    if (owner_now.created == owner_created && store::may_begin_removal(stream->record)) {
         StreamRecord now = stream->record;
         const Intent intent = now.state() == StreamRecord::CREATING ? Intent::kAsItIs : Intent::kBegins;
         store::begin_removal(now);
         const Result<void> updated = co_await store_.update(name, std::move(*stream), std::move(now), intent);
-        // Who lost the race waits for what the other one does.
+        // The loser of the race waits for the winner.
         if (!updated && !updated.error().is(ErrorCode::kVersionMismatch)) co_return updated.error();
     }
     co_return false;

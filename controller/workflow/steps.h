@@ -62,7 +62,14 @@ private:
     Task<Result<Progress>> seal(StreamName name, store::StoredStream stream);
     Task<Result<Progress>> remove(StreamName name, store::StoredStream stream);
     // Whether the stream is gone; otherwise it is being deleted now, or something else has to end first.
-    Task<Result<bool>> remove_companion(StreamName name);
+    Task<Result<bool>> remove_companion(StreamName name, StreamName owner, metadata::ChangeId owner_created);
+
+    // Makes the segments, then replaces `was` by `now`.
+    Task<Result<void>> create_and_update(StreamName name, std::vector<stream::Segment> segments,
+                                         store::StoredStream was, records::StreamRecord now,
+                                         store::StreamStore::Intent intent);
+    Task<Result<void>> delete_strays(StreamName name, metadata::ChangeId created,
+                                     std::vector<stream::Segment> segments);
 
     Task<Result<void>> create_segments(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config);
     Task<Result<void>> seal_segments(StreamName name, std::vector<SegmentId> ids);
