@@ -3,13 +3,15 @@
 # cli: the one executable: the command line over the client, and standalone, which wires a server.
 configure_file(version.h.in ${CMAKE_CURRENT_BINARY_DIR}/include/cli/version.h @ONLY)
 
+add_subdirectory(node)
+
 millrace_library(cli
-  SOURCES acknowledgements.cc active_node.cc admin.cc admin_table.cc bench.cc bench_end_to_end.cc bench_latency.cc bench_limits.cc bench_null_server.cc bench_read.cc
-    bench_write.cc cluster.cc command.cc command_tree.cc commands.cc completion.cc completion_command.cc epoch_picture.cc event_printer.cc histogram.cc key_rule.cc length_reader.cc
-    line_reader.cc machine.cc memory_limit.cc metrics_command.cc node.cc node_identity.cc node_server.cc node_settings.cc null_controller.cc null_server.cc output.cc read.cc reader_lock.cc reference_page.cc rpc_metrics.cc run.cc saved_file.cc scope.cc
+  SOURCES acknowledgements.cc admin.cc admin_table.cc bench.cc bench_end_to_end.cc bench_latency.cc bench_limits.cc bench_null_server.cc bench_read.cc
+    bench_write.cc cluster_command.cc command.cc command_tree.cc commands.cc completion.cc completion_command.cc epoch_picture.cc event_printer.cc histogram.cc key_rule.cc length_reader.cc
+    line_reader.cc machine.cc memory_limit.cc metrics_command.cc node.cc node_server.cc node_settings.cc null_controller.cc null_server.cc output.cc read.cc reader_lock.cc reference_page.cc rpc_metrics.cc run.cc saved_file.cc scope.cc
     server_process.cc server_settings.cc settings_command.cc settings_options.cc standalone.cc standalone_server.cc storage_lock.cc stream.cc stream_epochs.cc stream_policy.cc
     version_command.cc wire_check.cc wire_stream.cc write.cc write_progress.cc
-  USES client controller inspect segmentstore container ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
+  USES node cluster client controller inspect segmentstore container ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
 # Only one small file is compiled again when the commit is another.
@@ -30,4 +32,3 @@ millrace_test(cli
   USES cli config telemetry RUNS release)
 # The generated pages are compared with those of the tree.
 target_compile_definitions(millrace_cli_test PRIVATE MILLRACE_DOCS="${CMAKE_SOURCE_DIR}/docs")
-millrace_test(cli_cluster SOURCES cluster_test.cc USES cli metadata_testing sim RUNS release)

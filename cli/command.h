@@ -46,6 +46,7 @@ struct CommandLine {
     // Loaded before the action; a server has others, and null is for commands that need none.
     config::SettingsSet* settings = &client;
     bool settings_may_be_missing = false;  // those that are required
+    std::string settings_hint;             // a line that follows an error in the settings
 
     bool json() const { return client.output->word == "json"; }
 };
@@ -54,8 +55,8 @@ struct CommandLine {
 void add_commands(CLI::App& root, CommandLine& line);
 // Each adds its commands to `root`; `line` outlives the parse and the action.
 void add_standalone_command(CLI::App& root, CommandLine& line);
-void add_segmentstore_command(CLI::App& root, CommandLine& line);
-void add_node_command(CLI::App& root, CommandLine& line);
+void add_node_commands(CLI::App& root, CommandLine& line);
+void add_cluster_commands(CLI::App& root, CommandLine& line);
 void add_settings_command(CLI::App& root, CommandLine& line);
 void add_metrics_command(CLI::App& root, CommandLine& line);
 void add_wire_check_command(CLI::App& root, CommandLine& line);

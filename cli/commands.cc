@@ -19,8 +19,8 @@ void add_commands(CLI::App& root, CommandLine& line) {
         "Exit codes: 0 done, 1 refused or failed, 2 wrong usage.");
     root.require_subcommand(1);
     add_standalone_command(root, line);
-    add_segmentstore_command(root, line);
-    add_node_command(root, line);
+    add_node_commands(root, line);
+    add_cluster_commands(root, line);
     add_scope_commands(root, line);
     add_stream_commands(root, line);
     add_write_command(root, line);

@@ -10,6 +10,7 @@
 
 #include "cli/command.h"
 #include "cli/engine_metrics.h"
+#include "cli/node/node_metrics.h"
 #include "cli/rpc_metrics.h"
 #include "common/telemetry/http_metrics.h"
 #include "common/telemetry/log.h"
@@ -30,6 +31,7 @@ std::vector<telemetry::MetricAbout> every_metric() {
     const container::ContainerMetrics container{ContainerId{0}};
     const log::JournalMetrics journal;
     const controller::retention::RetentionMetrics retention;
+    const NodeMetrics node;
     RpcMetrics calls{"other"};
     calls.errors.count(ErrorCode::kInternal);
     const EngineMetrics engine;

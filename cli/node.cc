@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace node: a node of a cluster, its settings, signals and exit codes.
+// millrace node, controller and segmentstore: the nodes of a cluster, their settings, signals and exit codes.
 #include <memory>
 #include <optional>
 #include <string>
@@ -13,6 +13,7 @@
 #include "cli/node_settings.h"
 #include "cli/server_process.h"
 #include "cli/settings_options.h"
+#include "cli/standalone.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
 
@@ -34,7 +35,7 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
     });
     Result<void> result = co_await server.start();
     if (result) {
-        // A node that waits for its turn does what it should.
+        // Before it serves: a node that waits for its bookies has not failed to start.
         tell_service_manager("READY=1");
         result = co_await server.run([&server] {
             if (auto told = write_all(kStandardOutput, server.ready_line() + "\n"); !told) {
@@ -51,33 +52,108 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
     co_return code;
 }
 
-}  // namespace
+constexpr const char* kPrintFlag = "--print-settings";
+
+void add_server_flags(CLI::App& command, CommandLine& line, const config::SettingsSet& settings) {
+    for (const config::SettingBase* setting : settings.all()) add_setting_flag(command, line, *setting);
+    command.add_flag(kPrintFlag)->description("Print the settings in effect and where each comes from, and exit");
+}
+
+// `settings` outlive the action.
+void choose_server(const CLI::App& command, CommandLine& line, config::SettingsSet& settings,
+                   std::function<int()> run) {
+    line.settings = &settings;
+    line.settings_may_be_missing = command.count(kPrintFlag) > 0;
+    line.action = [&line, &settings, run = std::move(run)] {
+        if (line.settings_may_be_missing) return print_line(line, format_settings(settings, false)) ? kDone : kFailed;
+        return run();
+    };
+}
+
+void choose_node(const CLI::App& command, CommandLine& line, NodeSettings& settings) {
+    choose_server(command, line, settings, [&line, &settings] {
+        return run_server_process(settings, [&](AsioRuntime& runtime) { return serve_node(runtime, line, settings); });
+    });
+}
 
 void add_node_command(CLI::App& root, CommandLine& line) {
-    const auto settings = std::make_shared<NodeSettings>();
-    CLI::App* command = root.add_subcommand("node", "Run a node of a cluster, on ZooKeeper and BookKeeper");
-    for (const config::SettingBase* setting : settings->all()) add_setting_flag(*command, line, *setting);
-    const auto print = std::make_shared<bool>(false);
-    command->add_flag("--print-settings", *print, "Print the settings in effect and where each comes from, and exit");
+    const auto settings = std::make_shared<NodeSettings>(NodeRoles::kBoth);
+    CLI::App* command = root.add_subcommand("node", "Run a node of a cluster: controller and segment store");
+    add_server_flags(*command, line, *settings);
     command->footer(
-        "Events lie on the bookies that ZooKeeper lists, streams in ZooKeeper itself, older events in the storage that "
-        "all nodes\n"
-        "share. One node serves at a time. The others wait, and one of them takes over when it ends or is lost.\n"
-        "Prints the line 'ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT' whenever it begins to "
-        "serve. SIGTERM\n"
-        "and SIGINT stop it cleanly. docs/operate/cluster.md says how to run one.\n"
+        "The nodes share the containers, and take over those of a node that is lost. They keep new events on the\n"
+        "bookies that ZooKeeper lists, streams in ZooKeeper, and older events in a storage that they all mount.\n"
+        "Prints one line 'ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT' when it serves. At "
+        "SIGTERM\n"
+        "or SIGINT it passes its containers on and ends. docs/operate/cluster.md says how to run a cluster.\n"
         "Examples:\n"
         "  millrace node --zookeeper zk1:2181,zk2:2181,zk3:2181/millrace --storage file:/mnt/millrace --data-dir "
         "/var/lib/millrace");
-    command->callback([&line, settings, print] {
-        line.settings = settings.get();
-        line.settings_may_be_missing = *print;
-        line.action = [&line, settings, print] {
-            if (*print) return print_line(line, format_settings(*settings, false)) ? kDone : kFailed;
-            return run_server_process(*settings,
-                                      [&](AsioRuntime& runtime) { return serve_node(runtime, line, *settings); });
-        };
+    command->callback([&line, command, settings] { choose_node(*command, line, *settings); });
+}
+
+void add_controller_command(CLI::App& root, CommandLine& line) {
+    const auto settings = std::make_shared<NodeSettings>(NodeRoles::kController);
+    CLI::App* command = root.add_subcommand("controller", "Run a controller of a cluster, without a segment store");
+    add_server_flags(*command, line, *settings);
+    for (const config::SettingBase* unused :
+         std::initializer_list<const config::SettingBase*>{&settings->data_dir, &settings->storage_place}) {
+        command->add_option(unused->flag())
+            ->type_name(unused->placeholder())
+            ->description("Has no effect; lets all roles share one command line");
+    }
+    command->footer(
+        "A controller manages streams and tells clients where their segments are. It keeps nothing on disk. In a new\n"
+        "cluster it waits for the first 'millrace segmentstore' or 'millrace node'.\n"
+        "Prints one line 'ready controller=HOST:PORT http=HOST:PORT' when it serves.\n"
+        "Examples:\n"
+        "  millrace controller --zookeeper zk1:2181,zk2:2181,zk3:2181/millrace --node-id 101");
+    command->callback([&line, command, settings] { choose_node(*command, line, *settings); });
+}
+
+void add_segmentstore_command(CLI::App& root, CommandLine& line) {
+    const auto in_cluster = std::make_shared<NodeSettings>(NodeRoles::kSegmentStore);
+    const auto alone = std::make_shared<ServerSettings>();
+    CLI::App* command = root.add_subcommand("segmentstore", "Run a segment store of a cluster, or one on its own");
+    add_server_flags(*command, line, *in_cluster);
+    for (const config::SettingBase* setting : alone->all()) {
+        if (in_cluster->find(setting->name()) == nullptr) add_setting_flag(*command, line, *setting);
+    }
+    const CLI::Option* standalone =
+        command->add_flag("--standalone")->description("Run without a cluster, with one copy on this machine's disk");
+    command->footer(
+        "In a cluster, a segment store serves the containers that the controllers assign to it.\n"
+        "With --standalone it takes the settings of 'millrace standalone' and serves segments by name, without "
+        "streams.\n"
+        "That suits programs that speak the data port's protocol themselves, such as load generators.\n"
+        "The settings of a controller have no effect.\n"
+        "Prints one line 'ready segmentstore=HOST:PORT http=HOST:PORT' when it serves.\n"
+        "Examples:\n"
+        "  millrace segmentstore --zookeeper zk1:2181/millrace --storage file:/mnt/millrace --data-dir "
+        "/var/lib/millrace\n"
+        "  millrace segmentstore --standalone --data-dir ./data --segmentstore-port 0 --http-port 0");
+    command->callback([&line, command, standalone, in_cluster, alone] {
+        const bool is_alone = standalone->count() > 0;
+        if (is_alone) {
+            choose_server(*command, line, *alone, [&line, alone] { return run_standalone_store(line, *alone); });
+        } else {
+            choose_node(*command, line, *in_cluster);
+            line.settings_hint = "A segment store without a cluster needs --standalone.";
+        }
+        for (const auto& [name, value] : line.flags) {
+            if (line.settings->find(name) != nullptr) continue;
+            throw CLI::ValidationError{
+                "--" + name + (is_alone ? " is for a cluster; leave out --standalone" : " needs --standalone")};
+        }
     });
+}
+
+}  // namespace
+
+void add_node_commands(CLI::App& root, CommandLine& line) {
+    add_node_command(root, line);
+    add_controller_command(root, line);
+    add_segmentstore_command(root, line);
 }
 
 }  // namespace millrace::cli

@@ -10,12 +10,16 @@ constexpr std::string_view kDirectory = "file:";
 
 }  // namespace
 
-NodeSettings::NodeSettings() {
-    for (const config::SettingBase* setting : std::initializer_list<const config::SettingBase*>{
-             &journal_file, &journal_total, &journal_batch, &journal_keep_free, &storage_dir, &keyvalue_cache,
-             &keyvalue_buffers}) {
-        leave_out(*setting);
-    }
+NodeSettings::NodeSettings(NodeRoles roles)
+    : is_controller{roles != NodeRoles::kSegmentStore}, is_store{roles != NodeRoles::kController} {
+    const auto leave_all_out = [this](std::initializer_list<const config::SettingBase*> settings) {
+        for (const config::SettingBase* setting : settings) leave_out(*setting);
+    };
+    leave_all_out({&journal_file, &journal_total, &journal_batch, &journal_keep_free, &storage_dir, &keyvalue_cache,
+                   &keyvalue_buffers});
+    if (is_store) return;
+    leave_all_out({&data_dir, &storage_place, &advertise_inside, &segmentstore_port, &send_queue, &first_frame,
+                   &incomplete, &stall, &tiering_window, &tiering_age, &cache, &admitted, &received, &unsent});
 }
 
 Result<void> NodeSettings::validate() const {

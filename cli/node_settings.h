@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The settings of a node of a cluster: those of a standalone server, except for the ones about a journal and metadata on
-// its own disk.
+// The settings of a node of a cluster: those of a standalone server, except for the ones about a journal and metadata
+// on its own disk.
 #pragma once
 
 #include <string>
@@ -11,8 +11,13 @@
 
 namespace millrace::cli {
 
+enum class NodeRoles : std::uint8_t { kBoth, kController, kSegmentStore };
+
 struct NodeSettings : ServerSettings {
-    NodeSettings();
+    explicit NodeSettings(NodeRoles roles = NodeRoles::kBoth);
+
+    const bool is_controller;
+    const bool is_store;
 
     config::Section cluster{*this, "Cluster"};
     Text zookeeper{*this,
@@ -25,6 +30,16 @@ struct NodeSettings : ServerSettings {
                        "",
                        "Long-term storage, the same for all nodes: file:DIR, a directory that all of them mount",
                        {.required = true, .placeholder = "PLACE", .allow_empty = false}};
+    Number node_id{*this,
+                   "node-id",
+                   0,
+                   "This node's number, unique in the cluster; 0: the cluster chooses one",
+                   {.max = 1'000'000}};
+    Text advertise_inside{*this,
+                          "advertise-inside",
+                          "",
+                          "The name or address at which other nodes reach this one; by default that of advertise",
+                          {.placeholder = "HOST"}};
     Text ledgers{*this,
                  "ledgers",
                  "/ledgers",
@@ -33,8 +48,14 @@ struct NodeSettings : ServerSettings {
     Time session{*this,
                  "zookeeper-session-seconds",
                  10 * kSecond,
-                 "For how long ZooKeeper may not hear a node before another one takes over",
+                 "How long a node may be silent before others take its containers over",
                  {.min = 4 * kSecond, .max = 40 * kSecond}};
+    Time rebalance_after{
+        *this,
+        "rebalance-after-seconds",
+        60 * kSecond,
+        "How long a node that returns must stay up before it gets containers again; 0: only when another node is lost",
+        {.max = 86'400 * kSecond}};
     Number copies{*this,
                   "copies",
                   3,

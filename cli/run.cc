@@ -110,7 +110,8 @@ int run(const std::vector<std::string>& given) {
     // would overrule what was given to the one command that runs.
     if (line.settings != nullptr) {
         if (auto loaded = load_settings(line, *line.settings, line.settings_may_be_missing); !loaded) {
-            return complain(line.command, loaded.error().detail());
+            const std::string hint = line.settings_hint.empty() ? "" : "\n" + line.settings_hint;
+            return complain(line.command, loaded.error().detail() + hint);
         }
     }
     return line.action();

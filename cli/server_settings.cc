@@ -3,7 +3,7 @@
 
 #include <arpa/inet.h>
 
-#include <array>
+#include <vector>
 
 namespace millrace::cli {
 
@@ -22,7 +22,8 @@ Result<void> ServerSettings::validate() const {
         return Error{ErrorCode::kInvalidArgument,
                      bind.culprit() + " needs --advertise HOST, the name or address that clients connect to"};
     }
-    const std::array<const Number*, 3> ports{&controller_port, &segmentstore_port, &http_port};
+    std::vector<const Number*> ports{&controller_port, &segmentstore_port, &http_port};
+    std::erase_if(ports, [this](const Number* port) { return find(port->name()) == nullptr; });
     for (std::size_t i = 0; i < ports.size(); ++i) {
         for (std::size_t j = 0; j < i; ++j) {
             if (**ports[i] != 0 && **ports[i] == **ports[j]) {

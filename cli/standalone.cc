@@ -2,6 +2,8 @@
 //
 // millrace standalone: a whole server in one process, its settings, signals and exit codes. millrace segmentstore
 // --standalone: its data port alone.
+#include "cli/standalone.h"
+
 #include <memory>
 #include <optional>
 #include <string>
@@ -105,23 +107,8 @@ void add_standalone_command(CLI::App& root, CommandLine& line) {
     });
 }
 
-void add_segmentstore_command(CLI::App& root, CommandLine& line) {
-    const auto settings = std::make_shared<ServerSettings>();
-    CLI::App* command = root.add_subcommand("segmentstore", "Run a segment store: segments by name, without streams");
-    for (const config::SettingBase* setting : settings->all()) add_setting_flag(*command, line, *setting);
-    // There is no other way yet, and who has a cluster later must not get this by leaving a word out.
-    command->add_flag("--standalone")->description("With one replica on this machine's disk, on its own")->required();
-    command->footer(
-        "For programs that speak the data port's protocol themselves, such as load generators; clients of streams need\n"
-        "'millrace standalone'. The settings are the same; those of the controller have no effect.\n"
-        "Prints one line 'ready segmentstore=HOST:PORT http=HOST:PORT' when it serves.\n"
-        "Examples:\n"
-        "  millrace segmentstore --standalone --data-dir /var/lib/millrace\n"
-        "  millrace segmentstore --standalone --data-dir ./data --segmentstore-port 0 --http-port 0");
-    command->callback([&line, settings] {
-        line.settings = settings.get();
-        line.action = [&line, settings] { return run_server(line, *settings, ServerParts::kSegmentStore); };
-    });
+int run_standalone_store(const CommandLine& line, const ServerSettings& settings) {
+    return run_server(line, settings, ServerParts::kSegmentStore);
 }
 
 }  // namespace millrace::cli

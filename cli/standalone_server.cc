@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "cli/machine.h"
-#include "cli/node_identity.h"
+#include "cli/node/identity.h"
 #include "cli/rpc_metrics.h"
 #include "cli/server_process.h"
 #include "cli/storage_lock.h"
@@ -84,6 +84,7 @@ Task<Result<void>> StandaloneServer::start_controller() {
          // This machine may not reach the address that clients use.
          .segment_store_internal = {.host = settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind,
                                     .port = store_->local().port},
+         .containers = static_cast<std::uint32_t>(*settings_.containers),
          .retention_period = *settings_.retention_period});
     if (!controller) co_return port_error("controller", settings_.controller_port, std::move(controller).error());
     controller_ = std::move(controller).value();

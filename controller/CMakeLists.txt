@@ -11,12 +11,14 @@ millrace_library(controller
     retention/age_clock.cc retention/keeper.cc retention/retention.cc retention/tail.cc
     service/cuts.cc service/handlers.cc service/marks.cc service/protocol.cc service/reader_groups.cc service/scale.cc
     service/scopes.cc service/segments.cc service/streams.cc service/subscribers.cc service/uuid.cc
+    cluster/cluster_topology.cc cluster/leader.cc cluster/node_timers.cc cluster/placement.cc cluster/store_links.cc
     server/controller.cc
-  USES proto rpc metadata transport wire model telemetry runtime base)
-millrace_test(controller_rules SOURCES stream/companions_test.cc stream/cut_test.cc stream/retention_test.cc
+  USES cluster proto rpc metadata transport wire model telemetry runtime base)
+millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_test.cc
     stream/stream_rules_test.cc USES controller)
 millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim LABELS sim)
-millrace_test(controller_workflow SOURCES testing/audit.cc workflow/crash_walk_test.cc workflow/workflow_test.cc
+millrace_test(controller_workflow SOURCES testing/audit.cc workflow/crash_walk_test.cc workflow/slow_controller_test.cc
+    workflow/workflow_test.cc
   USES controller metadata_testing sim LABELS sim)
 millrace_test(controller_retention SOURCES testing/audit.cc retention/age_clock_test.cc retention/retention_test.cc
     retention/subscribers_test.cc

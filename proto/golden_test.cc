@@ -240,9 +240,9 @@ TEST(RecordExamples, SayWhatTheTextAroundThemSays) {
     EXPECT_EQ(group.config().starting(0).stream(), "x");
     EXPECT_EQ(example("SnapshotAnchor", records::SnapshotAnchor{}).lsn(), 300u);
     const auto map = example("ContainerMap", records::ContainerMap{});
-    EXPECT_EQ(map.number(), 2u);
-    EXPECT_EQ(map.assignments(0).store(), "b");
-    EXPECT_EQ(map.assignments(0).draining(), "a");
+    EXPECT_EQ(map.assigned(0), 1u);
+    EXPECT_EQ(map.assigned(1), 2u);
+    EXPECT_EQ(map.known(0).address().host(), "a");
 }
 
 TEST(SnapshotAnchor, FitsIntoTheLogsRecord) {

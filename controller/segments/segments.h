@@ -35,6 +35,9 @@ public:
 
     // Bytes that were ever written to it, truncated ones too.
     virtual Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) = 0;
+
+    // Ends outstanding calls, and refuses later ones.
+    virtual Task<void> close() { co_return; }
 };
 
 }  // namespace millrace::controller::segments

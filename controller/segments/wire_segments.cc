@@ -11,6 +11,8 @@ namespace millrace::controller::segments {
 namespace {
 
 constexpr std::chrono::seconds kConnectTimeout{10};
+// A KeepAlive has no request id. Its answer counts as the reply to this one, which no request gets.
+constexpr wire::RequestId kPingId = 0;
 constexpr transport::ConnectionOptions kLinkOptions{
     .max_payload_bytes = 1024 * 1024, .receive_buffer_bytes = 32 * 1024, .send_queue_bytes = 1024 * 1024};
 
@@ -19,6 +21,7 @@ Error no_longer(const Endpoint& store) {
 }
 
 std::optional<wire::RequestId> request_id_of(const wire::Message& message) {
+    if (std::holds_alternative<wire::KeepAlive>(message)) return kPingId;
     return std::visit(
         [](const auto& m) -> std::optional<wire::RequestId> {
             if constexpr (requires { m.request_id; }) return m.request_id;
@@ -118,15 +121,21 @@ Task<Result<std::int64_t>> WireSegments::length(std::string segment, Deadline de
     co_return info->write_offset;
 }
 
+Task<Result<void>> WireSegments::ping(Deadline deadline) {
+    MR_CO_TRY_VOID(co_await ask(wire::KeepAlive{}, deadline));
+    co_return ok();
+}
+
 template <class Message>
 Task<Result<wire::Message>> WireSegments::ask(Message message, Deadline deadline) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     MR_CO_TRY(const std::shared_ptr<Link> to, co_await link(deadline));
     if (closed_) co_return no_longer(store_);
 
-    message.request_id = ++last_request_id_;
+    wire::RequestId id = kPingId;
+    if constexpr (requires { message.request_id; }) id = message.request_id = ++last_request_id_;
     auto reply = std::make_shared<Reply>();
-    to->waiting.emplace(message.request_id, reply);
+    to->waiting.emplace(id, reply);
     ByteBuffer frame;
     wire::encode(wire::Message{message}, frame);
     to->connection.send(std::move(frame));
@@ -134,7 +143,7 @@ Task<Result<wire::Message>> WireSegments::ask(Message message, Deadline deadline
     std::optional<Result<wire::Message>> result = co_await reply->wait_until(runtime_.clock, deadline.when());
     if (result) co_return std::move(*result);
     // A store that does not answer one request in time is not asked more on the same connection.
-    to->waiting.erase(message.request_id);
+    to->waiting.erase(id);
     Error late{ErrorCode::kTimedOut, "the segment store " + store_.to_string() + " did not answer in time", Fate::kUnknown};
     if (link_ == to) link_.reset();
     to->connection.shut(late);
@@ -146,7 +155,7 @@ Task<Result<std::shared_ptr<WireSegments::Link>>> WireSegments::link(Deadline de
         if (closed_) co_return no_longer(store_);
         if (link_) co_return link_;
         if (!connecting_) break;
-        // Somebody connects already; share the outcome.
+        // Another call is connecting; share its outcome.
         if (!co_await connected_.wait_until(runtime_.clock, deadline.when())) {
             co_return Error{ErrorCode::kTimedOut, "the segment store " + store_.to_string() + " cannot be reached in time"};
         }
@@ -190,7 +199,7 @@ Task<void> WireSegments::read_replies(std::shared_ptr<Link> link) {
                 break;
             }
             const std::optional<wire::RequestId> id = request_id_of(*message);
-            if (!id) continue;  // KeepAlive
+            if (!id) continue;
             const auto found = link->waiting.find(*id);
             if (found == link->waiting.end()) continue;  // nobody waits any more
             found->second->set(std::move(*message));

@@ -31,8 +31,11 @@ public:
     Task<Result<void>> remove(std::string segment, Deadline deadline) override;
     Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) override;
 
+    // One round trip that needs no container. REQUIRES: one call at a time.
+    Task<Result<void>> ping(Deadline deadline);
+
     // Outstanding and later calls end with kClosed.
-    Task<void> close();
+    Task<void> close() override;
 
 private:
     using Reply = OneShot<Result<wire::Message>>;

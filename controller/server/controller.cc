@@ -4,6 +4,8 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "common/telemetry/log.h"
+#include "controller/cluster/cluster_topology.h"
+#include "controller/cluster/leader.h"
 #include "controller/retention/retention.h"
 #include "controller/segments/wire_segments.h"
 #include "controller/service/handlers.h"
@@ -12,35 +14,52 @@ namespace millrace::controller {
 
 namespace {
 
+struct Stores {
+    std::unique_ptr<segments::Segments> segments;
+    std::unique_ptr<service::Topology> topology;
+};
+
+Stores reach_stores(Runtime runtime, const ControllerOptions& options) {
+    if (options.cluster) {
+        auto links = std::make_unique<StoreLinks>(runtime, *options.cluster->view);
+        auto topology = std::make_unique<ClusterTopology>(runtime.clock, *options.cluster->view, *links);
+        return {std::move(links), std::move(topology)};
+    }
+    const Endpoint& inside = options.segment_store_internal;
+    return {std::make_unique<segments::WireSegments>(runtime, inside.host.empty() ? options.segment_store : inside),
+            std::make_unique<service::SingleServer>(options.advertise, options.segment_store, options.containers)};
+}
+
 class Server final : public Controller {
 public:
     Server(Runtime runtime, metadata::MetadataStore& metadata, ControllerOptions options)
         : runtime_{runtime},
           options_{std::move(options)},
+          metadata_{metadata},
           store_{metadata, runtime.clock},
-          segments_{runtime, options_.segment_store_internal.host.empty() ? options_.segment_store
-                                                                           : options_.segment_store_internal},
-          engine_{runtime, store_, segments_},
-          retention_{runtime, store_, segments_, engine_},
-          service_{runtime, store_, segments_, engine_, {options_.advertise, options_.segment_store}} {}
+          stores_{reach_stores(runtime, options_)},
+          engine_{runtime, store_, *stores_.segments},
+          retention_{runtime, store_, *stores_.segments, engine_},
+          service_{runtime, store_, *stores_.segments, engine_, *stores_.topology} {}
 
     Task<Result<void>> start(rpc::Rpc& rpc) {
         Result<void> opened = co_await store_.open();
-        if (opened) opened = co_await engine_.resume();
+        if (opened && !options_.cluster) opened = co_await engine_.resume();
         if (!opened) co_return std::move(opened).error().while_doing("starting the controller");
+        std::map<std::string, rpc::Handler> handlers = service::handlers(service_);
+        handlers.emplace(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
         // Calls can come in from here on: the place that discovery answers is filled in before any
         // of them runs, because they too run on this executor.
         Result<std::unique_ptr<rpc::Server>> server =
-            co_await rpc.serve(options_.listen, service::handlers(service_), service::otherwise());
+            co_await rpc.serve(options_.listen, std::move(handlers), service::otherwise());
         if (!server) co_return std::move(server).error();
         server_ = std::move(*server);
         Endpoint place = options_.advertise;
         if (place.host.empty()) place.host = server_->local().host;
         if (place.port == 0) place.port = server_->local().port;
-        service_.set_controller_place(place);
-        retention_.start(options_.retention_period);
-        MR_LOG_INFO("controller serves", {"listen", server_->local().to_string()}, {"advertise", place.to_string()},
-                    {"segment_store", options_.segment_store.to_string()});
+        stores_.topology->set_own_address(place);
+        start_duties();
+        MR_LOG_INFO("controller serves", {"listen", server_->local().to_string()}, {"advertise", place.to_string()});
         co_return ok();
     }
 
@@ -55,24 +74,43 @@ public:
             engine_.stop();
         });
         retention_.stop();
+        stores_.topology->stop();
         if (server_) co_await server_->close(deadline);
         calls_ended_ = true;
         ended_.notify_all();
         engine_.stop();
-        co_await segments_.close();
+        co_await stores_.segments->close();
+        if (leader_) co_await leader_->close();
         co_await retention_.close();
         co_await engine_.close();
         co_await gate_.close();
     }
 
 private:
+    // The work that one controller does for all.
+    void start_duties() {
+        const auto start_retention = [this] { retention_.start(options_.retention_period); };
+        if (!options_.cluster) return start_retention();
+        const ClusterRole& role = *options_.cluster;
+        leader_.emplace(
+            runtime_, *role.view, metadata_, role.node, role.times,
+            Leader::Duties{.elected = start_retention, .adopt_workflows = [this] { return engine_.resume(); }});
+    }
+
+    Task<Result<std::string>> status() {
+        MR_CO_TRY(const cluster::Status status, co_await stores_.topology->status());
+        co_return encode(status);
+    }
+
     Runtime runtime_;
     const ControllerOptions options_;
+    metadata::MetadataStore& metadata_;
     store::StreamStore store_;
-    segments::WireSegments segments_;
+    const Stores stores_;
     workflow::Engine engine_;
     retention::Retention retention_;
     service::Service service_;
+    std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;
     bool calls_ended_ = false;
     Signal ended_;

@@ -5,26 +5,38 @@
 
 #include <chrono>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "common/base/result.h"
+#include "common/cluster/view.h"
 #include "common/metadata/metadata_store.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/runtime.h"
+#include "controller/cluster/node_timers.h"
 
 namespace millrace::controller {
 
+struct ClusterRole {
+    cluster::View* view = nullptr;  // outlives the controller
+    cluster::NodeId node = cluster::kNoNode;
+    FailoverTimes times;
+};
+
 struct ControllerOptions {
-    Endpoint listen;         // gRPC; port 0: any free one
-    Endpoint advertise;      // what discovery answers; port 0: the real listening port
-    Endpoint segment_store;  // who owns every container: what getURI answers
-    Endpoint segment_store_internal{};  // where this process reaches it; host empty: segment_store
+    Endpoint listen;       // gRPC; port 0: any free one
+    Endpoint advertise{};  // this controller's address for clients; port 0: the real listening port
+    // Without a cluster, one segment store serves all containers.
+    Endpoint segment_store{};           // its address for clients
+    Endpoint segment_store_internal{};  // its address for this process; host empty: segment_store
+    std::uint32_t containers = 16;
     std::chrono::nanoseconds retention_period = std::chrono::minutes{1};
+    std::optional<ClusterRole> cluster{};
 };
 
 class Controller {
 public:
-    // Resumes unfinished workflows, then serves. kInUse: the port is taken.
+    // Serves, and resumes unfinished workflows; in a cluster only the leader resumes them. kInUse: the port is taken.
     static Task<Result<std::unique_ptr<Controller>>> start(Runtime runtime, rpc::Rpc& rpc,
                                                            metadata::MetadataStore& metadata,
                                                            ControllerOptions options);

@@ -25,9 +25,10 @@ protected:
         Process(Runtime runtime, metadata::MetadataStore& metadata, segments::Segments& segments)
             : store{metadata, runtime.clock},
               engine{runtime, store, segments},
-              service{runtime, store, segments, engine, {{"controller", 9090}, {"store", 12345}}} {}
+              service{runtime, store, segments, engine, topology} {}
         store::StreamStore store;
         workflow::Engine engine;
+        service::SingleServer topology{{"controller", 9090}, {"store", 12345}, 16};
         service::Service service;
     };
 

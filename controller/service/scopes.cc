@@ -11,9 +11,11 @@ namespace millrace::controller::service {
 
 Task<Result<pb::ServerResponse>> Service::get_controller_server_list(pb::ServerRequest) {
     pb::ServerResponse response;
-    pb::NodeUri& node = *response.add_nodeuri();
-    node.set_endpoint(places_.controller.host);
-    node.set_port(places_.controller.port);
+    for (const Endpoint& controller : topology_.controllers()) {
+        pb::NodeUri& node = *response.add_nodeuri();
+        node.set_endpoint(controller.host);
+        node.set_port(controller.port);
+    }
     co_return response;
 }
 

@@ -119,10 +119,12 @@ Task<Result<pb::SuccessorResponse>> Service::get_successors(pb::SegmentId reques
 }
 
 // Answers for every name, also of segments that the controller knows nothing of.
-Task<Result<pb::NodeUri>> Service::get_uri(pb::SegmentId) {
+Task<Result<pb::NodeUri>> Service::get_uri(pb::SegmentId request) {
+    const StreamName stream{request.streaminfo().scope(), request.streaminfo().stream()};
+    MR_CO_TRY(const Endpoint store, co_await topology_.store_of(segment_name(stream, SegmentId{request.segmentid()})));
     pb::NodeUri reply;
-    reply.set_endpoint(places_.segment_store.host);
-    reply.set_port(places_.segment_store.port);
+    reply.set_endpoint(store.host);
+    reply.set_port(store.port);
     co_return reply;
 }
 

@@ -11,6 +11,7 @@
 
 #include "common/runtime/runtime.h"
 #include "controller/service/protocol.h"
+#include "controller/service/topology.h"
 #include "controller/store/stream_store.h"
 #include "controller/stream/cut.h"
 #include "controller/workflow/engine.h"
@@ -20,18 +21,10 @@ namespace millrace::controller::service {
 // How long a call waits for a workflow. The workflow goes on when the call has given up.
 inline constexpr std::chrono::minutes kWorkflowWait{2};
 
-struct Places {
-    Endpoint controller;     // what discovery answers
-    Endpoint segment_store;  // who owns every segment
-};
-
 class Service {
 public:
-    Service(Runtime runtime, store::StreamStore& store, segments::Segments& segments, workflow::Engine& engine, Places places)
-        : runtime_{runtime}, store_{store}, segments_{segments}, engine_{engine}, places_{std::move(places)} {}
-
-    // The real port is known only once the server listens.
-    void set_controller_place(Endpoint controller) { places_.controller = std::move(controller); }
+    Service(Runtime runtime, store::StreamStore& store, segments::Segments& segments, workflow::Engine& engine, Topology& topology)
+        : runtime_{runtime}, store_{store}, segments_{segments}, engine_{engine}, topology_{topology} {}
 
     Task<Result<pb::ServerResponse>> get_controller_server_list(pb::ServerRequest request);
     Task<Result<pb::DelegationToken>> get_delegation_token(pb::StreamInfo request);
@@ -99,7 +92,7 @@ private:
     store::StreamStore& store_;
     segments::Segments& segments_;
     workflow::Engine& engine_;
-    Places places_;
+    Topology& topology_;
 };
 
 }  // namespace millrace::controller::service

@@ -302,10 +302,11 @@ private:
             : store{cluster.metadata, cluster.node_->runtime().clock},
               engine{cluster.node_->runtime(), store, cluster.segments},
               retention{cluster.node_->runtime(), store, cluster.segments, engine},
-              service{cluster.node_->runtime(), store, cluster.segments, engine, {{"controller", 9090}, {"store", 12345}}} {}
+              service{cluster.node_->runtime(), store, cluster.segments, engine, topology} {}
         store::StreamStore store;
         workflow::Engine engine;
         retention::Retention retention;
+        service::SingleServer topology{{"controller", 9090}, {"store", 12345}, 16};
         service::Service service;
     };
 

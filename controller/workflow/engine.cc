@@ -19,7 +19,7 @@ constexpr int kPausesBeforeWarning = 5;
 Task<Result<void>> Engine::resume() {
     MR_CO_TRY(const std::vector<StreamName> streams, co_await store_.unfinished());
     for (const StreamName& name : streams) {
-        MR_LOG_INFO("workflow resumed", {"stream", name.to_string()});
+        if (!runs_.contains(name)) MR_LOG_INFO("workflow resumed", {"stream", name.to_string()});
         kick(name);
     }
     co_return ok();

@@ -19,15 +19,26 @@ ContainerHost::~ContainerHost() { MR_CHECK(gate_.inside() == 0); }
 // All at once: a journal takes their logs over in one batch, and replay waits for the disk.
 void ContainerHost::start() {
     for (Place& place : places_) {
-        enter(place, State::kOpening);
+        if (place.wanted) enter(place, State::kOpening);
         gate_.spawn(parts_.runtime.executor, [this, &place] { return run(place); });
     }
 }
 
 void ContainerHost::serve(ContainerId id, bool here) {
     Place& place = places_.at(id.number());
-    place.wanted = here;
+    if (std::exchange(place.wanted, here) != here) place.failing = false;
+    if (std::exchange(place.halted, false)) parts_.metrics.containers_halted.add(-1);
     place.changed.notify_all();
+}
+
+ContainerStatus ContainerHost::status(ContainerId id) const {
+    const Place& place = places_.at(id.number());
+    const ContainerHandle& serving = parts_.directory.find(id);
+    return {.wanted = place.wanted,
+            .serving = serving != nullptr,
+            .halted = place.halted,
+            .failing = place.failing && place.wanted,
+            .waiting_since = serving ? serving->uncommitted_since() : place.taking_over_since};
 }
 
 Task<void> ContainerHost::run(Place& place) {
@@ -35,10 +46,10 @@ Task<void> ContainerHost::run(Place& place) {
     std::chrono::seconds pause = kRetry;
     while (!closing_) {
         if (!place.wanted) {
+            pause = kRetry;
             co_await place.changed.wait();
             continue;
         }
-        if (std::exchange(place.halted, false)) parts_.metrics.containers_halted.add(-1);
         enter(place, State::kOpening);
         place.failed.reset();
         Result<ContainerHandle> opened = co_await open(place);
@@ -67,7 +78,10 @@ Task<void> ContainerHost::run(Place& place) {
 }
 
 Task<Result<ContainerHandle>> ContainerHost::open(Place& place) {
-    MR_CO_TRY(place.log, co_await parts_.logs.take_over(place.id));
+    place.taking_over_since = parts_.runtime.clock.now();
+    auto log = co_await parts_.logs.take_over(place.id);
+    place.taking_over_since.reset();
+    MR_CO_TRY(place.log, std::move(log));
     container::ContainerOptions options;
     options.id = place.id;
     options.log_refusing = options_.log_refusing;
@@ -118,6 +132,7 @@ void ContainerHost::enter(Place& place, State state) {
     else if (state != State::kServing)
         parts_.directory.set_away(place.id);
     changed_.notify_all();
+    if (events_.changed) events_.changed();
 }
 
 void ContainerHost::on_failed(Place& place, Error error) {
@@ -129,7 +144,7 @@ void ContainerHost::on_failed(Place& place, Error error) {
 
 void ContainerHost::give_up_or_retry(Place& place, Error error) {
     place.error = error;
-    if (closing_) return;
+    if (closing_ || error.is(ErrorCode::kCancelled)) return;
     // The store's start fails with this error.
     if (options_.logs_share_a_journal && !place.tried && !error.is(ErrorCode::kCorrupt)) return;
     if (options_.logs_share_a_journal && options_.journal_has_failed()) return events_.journal_failed(std::move(error));
@@ -143,7 +158,6 @@ void ContainerHost::give_up_or_retry(Place& place, Error error) {
         MR_LOG_WARN("container taken over by another process", {"container", place.id.number()},
                     {"reason", error.to_string()});
         place.wanted = false;
-        events_.fenced(std::move(error));
     } else {
         MR_LOG_WARN("container opens again soon", {"container", place.id.number()}, {"reason", error.to_string()});
     }
@@ -159,11 +173,6 @@ Task<Result<void>> ContainerHost::tried() {
     }
     if (damage != nullptr && std::ranges::all_of(places_, &Place::halted)) co_return *damage;
     co_return ok();
-}
-
-Task<void> ContainerHost::settled() {
-    const auto is_awaited = [](const Place& place) { return place.state == State::kOpening && !place.failing; };
-    while (std::ranges::any_of(places_, is_awaited)) co_await changed_.wait();
 }
 
 std::string ContainerHost::halted() const {

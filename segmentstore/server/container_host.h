@@ -25,6 +25,7 @@
 #include "segmentstore/container/container.h"
 #include "segmentstore/log/logs.h"
 #include "segmentstore/server/container_directory.h"
+#include "segmentstore/server/container_status.h"
 #include "segmentstore/server/server_metrics.h"
 
 namespace millrace::segmentstore {
@@ -57,7 +58,7 @@ public:
     };
     struct Events {
         std::function<void(Error)> journal_failed;  // the process must end
-        std::function<void(Error)> fenced;          // another process has taken a container's log over
+        std::function<void()> changed;              // a container's state; may be empty
         // It has stopped, so handles of it should be dropped.
         std::function<void(const container::Container&)> closed;
     };
@@ -65,16 +66,15 @@ public:
     ContainerHost(Parts parts, Options options, Events events);
     ~ContainerHost();
 
-    // Begins to open every container.
+    // Begins to open the containers that should serve.
     void start();
-    // Whether a container should serve here; all of them at first. Asking again opens a halted container once more.
+    // Whether a container should serve here; none at first. Asking again opens a halted container once more.
     void serve(ContainerId id, bool here);
+    ContainerStatus status(ContainerId id) const;
 
     // Completes when each container has been tried once. The error of one that neither serves nor is halted; or the
     // first damage, when nothing serves.
     Task<Result<void>> tried();
-    // Completes when no container is opening for the first time. One that could not open is tried again in the background.
-    Task<void> settled();
 
     // Which containers do not serve because of damage, or because opening them fails; empty: none.
     std::string halted() const;
@@ -89,9 +89,10 @@ private:
 
         const ContainerId id;
         State state = State::kAway;
-        bool wanted = true;
+        bool wanted = false;
         bool tried = false;
         std::unique_ptr<log::DurableLog> log;
+        std::optional<MonotonicTime> taking_over_since;
         std::optional<Error> error;   // why it does not serve
         std::optional<Error> failed;  // why it cannot serve any longer
         bool halted = false;          // by damage; `error` names it

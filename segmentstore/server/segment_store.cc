@@ -151,6 +151,7 @@ Task<Result<void>> SegmentStoreImpl::open() {
     const MonotonicTime began = runtime_.clock.now();
     MR_CO_TRY_VOID(co_await open_journal());
     make_host();
+    for (std::uint32_t number = 0; number < options_.containers; ++number) host_->serve(ContainerId{number}, true);
     host_->start();
     MR_CO_TRY_VOID(co_await host_->tried());
     // Files of an earlier process may exceed the limit already.
@@ -230,7 +231,7 @@ void SegmentStoreImpl::make_host() {
     }
     ContainerHost::Events events;
     events.journal_failed = [this](Error error) { on_journal_failed(std::move(error)); };
-    events.fenced = [this](Error error) { fenced_.set(std::move(error)); };
+    events.changed = options_.container_changed;
     events.closed = [this](const container::Container& closed) {
         for (const auto& session : sessions_) session->forget(closed);
     };
@@ -263,7 +264,7 @@ Task<void> SegmentStoreImpl::close() {
         co_await host_->close();
     else if (logs_)
         co_await logs_->close();
-    for (const auto& session : sessions_) session->end_after_drain();
+    disconnect_clients();
     co_await session_gate_.close();
 }
 
@@ -273,9 +274,11 @@ void SegmentStoreImpl::shorten_log(ContainerId container) {
     if (const ContainerHandle& serving = containers_.find(container)) serving->tier_now();
 }
 
-Task<void> SegmentStoreImpl::opened() { return host_->settled(); }
+ContainerStatus SegmentStoreImpl::status(ContainerId container) const { return host_->status(container); }
 
-Task<Error> SegmentStoreImpl::fenced() { return fenced_.wait(); }
+void SegmentStoreImpl::disconnect_clients() {
+    for (const auto& session : sessions_) session->end_after_drain();
+}
 
 SegmentStore::Health SegmentStoreImpl::health() const {
     if (failure_) return Health::kFailed;
@@ -316,7 +319,7 @@ Task<Error> SegmentStoreImpl::failed() { return failed_.wait(); }
 void SegmentStoreImpl::on_journal_failed(Error error) {
     if (failure_ || closing_) return;
     // Clients know how to handle the end of a connection.
-    for (const auto& session : sessions_) session->end_after_drain();
+    disconnect_clients();
     failure_ = error;
     metrics_.errors.count(error.code());
     MR_LOG_ERROR("segment store failed: the process must stop and recover", {"error", error.to_string()});

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -14,6 +15,7 @@
 #include "common/model/ids.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/log/logs.h"
+#include "segmentstore/server/container_status.h"
 #include "segmentstore/storage/object_storage.h"
 
 namespace millrace::segmentstore {
@@ -57,6 +59,9 @@ struct SegmentStoreOptions {
     // Ends connections whose peer takes nothing for this long while bytes wait for it. Up to 256 KiB is written at a
     // time and counts when the peer has taken all of it, so a peer must take 5 KB/s.
     std::chrono::nanoseconds stall_limit = std::chrono::seconds{60};
+
+    // Called when a container has opened or closed. It must not call the store.
+    std::function<void()> container_changed = nullptr;
 };
 
 class SegmentStore {
@@ -65,8 +70,8 @@ public:
     // Network::listen, and the first damage if no container can serve.
     static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options);
     // The same on logs and a storage that the caller has opened, as a node of a cluster does. The options' data
-    // directory, storage directory and journal do not count. Completes as soon as the port is open: the containers open
-    // in the background, each for as long as its log needs. Errors as Network::listen.
+    // directory, storage directory and journal do not count. Completes as soon as the port is open: no container opens
+    // until serve() asks for it. Errors as Network::listen.
     static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options,
                                                              std::unique_ptr<log::Logs> logs,
                                                              std::unique_ptr<storage::ObjectStorage> storage);
@@ -77,17 +82,15 @@ public:
     // Stops accepting, commits what was admitted, closes.
     virtual Task<void> close() = 0;
 
-    // Whether a container should serve here; all of them at first. It opens or closes in the background, and
+    // Whether a container should serve here. It opens or closes in the background, and
     // connections go on meanwhile. A container that damage has halted is tried once more.
     virtual void serve(ContainerId container, bool here) = 0;
     // The container's log has grown long: what it holds moves to long-term storage soon, so that it can be truncated.
     virtual void shorten_log(ContainerId container) = 0;
-    // Completes when each container serves, is halted, belongs to another process, or has failed to open at least once.
-    // Those that failed are tried again in the background; halted() names them.
-    virtual Task<void> opened() = 0;
-    // Completes when another process has taken over the log of a container. That container is closed here; the others
-    // go on. Never with a journal of the store's own.
-    virtual Task<Error> fenced() = 0;
+    // A container closes, and is no longer wanted, when another process takes its log over.
+    virtual ContainerStatus status(ContainerId container) const = 0;
+    // Ends every connection, so that clients ask a controller for the address again.
+    virtual void disconnect_clients() = 0;
 
     // kShort: appends wait, because the journal has had no room for some seconds or too few servers of the logs answer;
     // journal_trouble() says why. kFull: they are refused.

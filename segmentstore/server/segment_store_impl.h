@@ -48,8 +48,8 @@ public:
     Task<void> close() override;
     void serve(ContainerId container, bool here) override;
     void shorten_log(ContainerId container) override;
-    Task<void> opened() override;
-    Task<Error> fenced() override;
+    ContainerStatus status(ContainerId container) const override;
+    void disconnect_clients() override;
     Health health() const override;
     std::string storage_trouble() const override;
     std::string journal_trouble() const override;
@@ -93,7 +93,6 @@ private:
     std::optional<MonotonicTime> short_since_;
     std::optional<Error> failure_;
     OneShot<Error> failed_;
-    OneShot<Error> fenced_;
     bool closing_ = false;
     Signal closed_;
     Gate background_;

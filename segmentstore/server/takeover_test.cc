@@ -105,9 +105,13 @@ protected:
         });
         ASSERT_TRUE(started.ok()) << started.error().to_string();
         at.store = std::move(started).value();
+        for (std::uint32_t number = 0; number < kContainers; ++number) at.store->serve(ContainerId{number}, true);
     }
     void wait_until_opened(Store& at) {
-        world_.run([&at] { return at.store->opened(); });
+        for (std::uint32_t number = 0; number < kContainers; ++number) {
+            const auto status = [&] { return at.store->status(ContainerId{number}); };
+            EXPECT_TRUE(world_.run_until([&] { return status().serving || status().failing; }, 60s));
+        }
     }
     ~TakeoverTest() override {
         for (Store* const one : {&first_, &second_}) {
@@ -143,15 +147,14 @@ TEST_F(TakeoverTest, ASecondStoreTakesOverAndClientsAreSentAway) {
         EXPECT_TRUE(call<wire::DataAppended>(*writer, block(test_writer(s), 5, 5, "before")));
         reader->send(wire::ReadSegment{segment_of(s), 6, 100, "", s});
     }
-    auto fenced = std::make_shared<std::optional<Error>>();
-    world_.spawn([this, fenced]() -> Task<void> { *fenced = co_await first_.store->fenced(); });
 
     start(second_);
     wait_until_opened(second_);
     // The replaced store finds out as soon as it is asked for something.
     writer->send(block(test_writer(0), 6, 1, "too late"));
-    EXPECT_TRUE(world_.run_until([fenced] { return fenced->has_value(); }, 10s));
-    EXPECT_TRUE((*fenced)->is(ErrorCode::kFenced)) << (*fenced)->to_string();
+    const ContainerId asked = container_of(segment_of(0), kContainers);
+    EXPECT_TRUE(world_.run_until([&] { return !first_.store->status(asked).wanted; }, 10s));
+    EXPECT_FALSE(first_.store->status(asked).halted);
     EXPECT_NE(first_.store->health(), SegmentStore::Health::kFailed);
     for (std::uint32_t s = 0; s < 20; ++s) {
         EXPECT_TRUE(call<wire::WrongHost>(*writer, wire::CreateSegment{3, segment_of(s + 100), 0, 0, "", 0}) ||

@@ -34,10 +34,11 @@ struct Controller {
     Controller(sim::World& world, metadata::MetadataStore& metadata, Runtime runtime)
         : store{metadata, world.clock()},
           engine{runtime, store, segments},
-          service{runtime, store, segments, engine, {{"controller", 9090}, {"store", 12345}}} {}
+          service{runtime, store, segments, engine, topology} {}
     segments::FakeSegments segments;
     store::StreamStore store;
     workflow::Engine engine;
+    service::SingleServer topology{{"controller", 9090}, {"store", 12345}, 16};
     service::Service service;
 };
 

@@ -23,6 +23,8 @@ FORBIDDEN = [
     ("client/include/", ("common/runtime", "common/wire", "common/transport", "common/rpc", "proto/", "boost/", "grpcpp/",
                          "google/")),
 ]
+# Controllers and segment stores both read the records of a cluster.
+EXCEPTIONS = {("common/cluster/records.h", "proto/records/cluster.pb.h")}
 
 # Headers of libraries and of the kernel: (what is named, who may name it). Tests may name all of it.
 OUTSIDE = [
@@ -167,7 +169,7 @@ def problems(root):
                 target = included.group(1)
                 if not is_test(name):
                     for prefix, banned in FORBIDDEN:
-                        if name.startswith(prefix) and target.startswith(banned):
+                        if name.startswith(prefix) and target.startswith(banned) and (name, target) not in EXCEPTIONS:
                             yield f"{where}: {prefix} may not include {target}"
                     if re.match(r"tests/", target) and not name.startswith("tests/") and "workload" not in name:
                         yield f"{where}: only tests may include {target}"

@@ -46,6 +46,8 @@ public:
     Task<Result<void>> recover();
     // Why recover() or appends wait; empty: they do not.
     std::string trouble() const;
+    // Whether one of its ledgers has fewer healthy members than it should.
+    bool lacks_copies() const;
     // Ends recover() with kClosed.
     void abandon();
 
@@ -100,6 +102,8 @@ private:
     Task<Result<void>> roll();
     // Why the log should move to another ledger; empty: it should not.
     std::string reason_to_roll() const;
+    std::size_t healthy_members(const LedgerRun& run) const;
+    void shed_weak_ledgers();
     void look();
     void ledger_fenced();
     Task<void> find_out_who_fenced();
@@ -126,6 +130,7 @@ private:
     log::Index next_{1};             // the next one to count
     std::deque<AppendPtr> sent_;     // that do not count yet: next_ and what follows
     std::deque<AppendPtr> waiting_;  // for their turn
+    MonotonicTime next_shedding_{};
     log::Index next_at_look_;
     bool stalled_ = false;  // nothing has counted since the last look, though something was sent
     bool closing_ = false;

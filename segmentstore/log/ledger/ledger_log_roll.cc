@@ -18,6 +18,10 @@ using namespace std::chrono_literals;
 constexpr std::chrono::milliseconds kRollRetry = 500ms;
 // A takeover that waits asks so often whether the log is still its own.
 constexpr std::chrono::seconds kProofOfClaim = 2s;
+// While old ledgers lack copies, the log asks this often to be truncated.
+constexpr std::chrono::seconds kShedEvery = 5s;
+// An owner whose ledger is fenced waits this long for ZooKeeper to name the process that fenced it.
+constexpr std::chrono::seconds kFencedPatience = 2s;
 // So often a wait looks at what no signal tells, such as the time that a member has been away.
 constexpr std::chrono::milliseconds kLook = 100ms;
 
@@ -177,7 +181,7 @@ void LedgerLog::make_current(log::Index first) {
     current_since_ = context_.runtime.clock.now();
     counted_bytes_ = kEmptyLedgerBytes;
     const std::size_t ledgers = keeper_->record().ledgers.size();
-    if (ledgers >= kLedgersMax / 2 && context_.options.crowded) context_.options.crowded(id_);
+    if (ledgers >= kLedgersMax / 2 && context_.options.wants_truncation) context_.options.wants_truncation(id_);
 }
 
 std::string LedgerLog::reason_to_roll() const {
@@ -245,11 +249,37 @@ Task<Result<void>> LedgerLog::roll() {
     co_return switched;
 }
 
+std::size_t LedgerLog::healthy_members(const LedgerRun& run) const {
+    return static_cast<std::size_t>(
+        std::ranges::count_if(run.members, [this](const BookieId& one) { return !context_.watch.is_suspect(one); }));
+}
+
+bool LedgerLog::lacks_copies() const {
+    if (is_over()) return false;
+    if (current_ && !current_->gone(0s).empty()) return true;
+    return std::ranges::any_of(keeper_->record().ledgers,
+                               [this](const LedgerRun& run) { return healthy_members(run) < context_.options.copies; });
+}
+
+// Nothing copies a ledger. Its entries become safe by moving to long-term storage, and then the ledger goes.
+void LedgerLog::shed_weak_ledgers() {
+    const MonotonicTime now = context_.runtime.clock.now();
+    if (is_over() || !context_.options.wants_truncation || now < next_shedding_) return;
+    const bool has_weak_ledger = std::ranges::any_of(keeper_->record().ledgers, [this](const LedgerRun& run) {
+        const std::size_t wanted = std::max(run.members.size(), current_->run().members.size());
+        return run.id != current_->run().id && healthy_members(run) < wanted;
+    });
+    if (!has_weak_ledger) return;
+    next_shedding_ = now + kShedEvery;
+    context_.options.wants_truncation(id_);
+}
+
 void LedgerLog::look() {
     stalled_ = !sent_.empty() && next_ == std::exchange(next_at_look_, next_);
     if (current_) current_->look();
     if (next_ledger_) next_ledger_->look();
     reader_.look();
+    shed_weak_ledgers();
     if (!rolling_ && !reason_to_roll().empty()) roll_.notify_all();
 }
 
@@ -259,8 +289,10 @@ void LedgerLog::ledger_fenced() {
 }
 
 Task<void> LedgerLog::find_out_who_fenced() {
+    const Deadline patience = Deadline::after(context_.runtime.clock, kFencedPatience);
     while (!is_over()) {
-        const Result<void> owner = co_await keeper_->call([](OwnedRecord& record) { return record.confirm(); });
+        const Result<void> owner =
+            co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, kFencedPatience);
         if (is_over()) co_return;
         if (owner) {
             const std::string ledger = current_ ? to_string(current_->run().id) : "of its own";
@@ -271,6 +303,9 @@ Task<void> LedgerLog::find_out_who_fenced() {
                      "open the ledger; then open the container again"});
         }
         if (!owner.error().is(ErrorCode::kUnavailable)) co_return fail(owner.error());
+        // A fenced ledger takes no more entries in either case, and writers should look for the successor.
+        if (patience.passed(context_.runtime.clock))
+            co_return fail({ErrorCode::kFenced, "another process fenced log " + to_string(id_)});
         co_await pause(kRollRetry);
     }
 }

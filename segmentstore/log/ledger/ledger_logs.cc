@@ -13,9 +13,9 @@ namespace millrace::ledger {
 
 namespace {
 
-class LedgerLogs final : public log::Logs {
+class LedgerLogsImpl final : public LedgerLogs {
 public:
-    LedgerLogs(Runtime runtime, LogRecords& records, Bookies& bookies, LedgerLogsOptions options)
+    LedgerLogsImpl(Runtime runtime, LogRecords& records, Bookies& bookies, LedgerLogsOptions options)
         : runtime_{std::move(runtime)},
           records_{records},
           options_{std::move(options)},
@@ -54,6 +54,18 @@ public:
         return opening_.empty() && claiming_ == 0 ? "" : records_.trouble();
     }
 
+    std::uint32_t under_replicated() const override {
+        return static_cast<std::uint32_t>(std::ranges::count_if(
+            *living_, [](const auto& one) { return one.second != nullptr && one.second->lacks_copies(); }));
+    }
+
+    Task<Result<void>> confirm_ownership(ContainerId id) override {
+        const auto log = living_->find(id);
+        if (log == living_->end() || log->second == nullptr || std::ranges::count(opening_, log->second) > 0)
+            co_return Error{ErrorCode::kNotFound, "log " + to_string(id) + " is not open here"};
+        co_return co_await log->second->confirm_ownership();
+    }
+
     Task<void> close() override {
         gate_.shut();
         closing_.notify_all();
@@ -69,9 +81,12 @@ private:
     Task<Result<std::unique_ptr<OwnedRecord>>> claim(ContainerId id) {
         while (!gate_.closed()) {
             std::vector<BookieId> members = co_await watch_.choose_reachable(options_.copies, options_.ack_quorum);
+            Result<void> allowed = ok();
+            if (options_.may_claim && !gate_.closed()) allowed = co_await options_.may_claim(id);
             if (gate_.closed()) break;
+            if (!allowed && !allowed.error().is(ErrorCode::kUnavailable)) co_return allowed.error();
             const bool enough = members.size() >= options_.ack_quorum;
-            if (enough) {
+            if (enough && allowed) {
                 ++claiming_;
                 auto claimed = co_await records_.claim(id, std::move(members), options_.ack_quorum);
                 --claiming_;
@@ -102,9 +117,9 @@ private:
 
 }  // namespace
 
-std::unique_ptr<log::Logs> make_ledger_logs(Runtime runtime, LogRecords& records, Bookies& bookies,
-                                            LedgerLogsOptions options) {
-    return std::make_unique<LedgerLogs>(std::move(runtime), records, bookies, std::move(options));
+std::unique_ptr<LedgerLogs> make_ledger_logs(Runtime runtime, LogRecords& records, Bookies& bookies,
+                                             LedgerLogsOptions options) {
+    return std::make_unique<LedgerLogsImpl>(std::move(runtime), records, bookies, std::move(options));
 }
 
 }  // namespace millrace::ledger

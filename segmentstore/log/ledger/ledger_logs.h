@@ -27,13 +27,23 @@ struct LedgerLogsOptions {
     std::chrono::nanoseconds ledger_age_max = std::chrono::minutes{10};
     // A member that does not come back for so long leads to a new ledger without it.
     std::chrono::nanoseconds member_patience = std::chrono::seconds{5};
-    // Called on the executor when a log has so many ledgers that it should be truncated.
-    std::function<void(ContainerId log)> crowded = nullptr;
+    // Called on the executor when a log has many ledgers, or old ones that lack copies.
+    std::function<void(ContainerId log)> wants_truncation = nullptr;
+    // Asked before each attempt to claim a log. After kUnavailable the takeover tries again; any other error ends it.
+    std::function<Task<Result<void>>(ContainerId log)> may_claim = nullptr;
     LedgerMutations mutations = {};
 };
 
+class LedgerLogs : public log::Logs {
+public:
+    // How many of this process's logs have a ledger with fewer than `copies` healthy members.
+    virtual std::uint32_t under_replicated() const = 0;
+    // As DurableLog::confirm_ownership(). kNotFound: the log is not open here.
+    virtual Task<Result<void>> confirm_ownership(ContainerId log) = 0;
+};
+
 // `records` and `bookies` outlive it.
-std::unique_ptr<log::Logs> make_ledger_logs(Runtime runtime, LogRecords& records, Bookies& bookies,
-                                            LedgerLogsOptions options = {});
+std::unique_ptr<LedgerLogs> make_ledger_logs(Runtime runtime, LogRecords& records, Bookies& bookies,
+                                             LedgerLogsOptions options = {});
 
 }  // namespace millrace::ledger

@@ -193,7 +193,7 @@ TEST_F(LedgerLogsTest, LeavesADeadBookieAndComesBackToIt) {
 TEST_F(LedgerLogsTest, RollsBySizeAndFreesWholeLedgers) {
     options_.ledger_bytes_max = 400;
     int asked = 0;
-    options_.crowded = [&](ContainerId log) {
+    options_.wants_truncation = [&](ContainerId log) {
         EXPECT_EQ(log, kScenarioLog);
         ++asked;
     };

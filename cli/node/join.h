@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "cli/node_identity.h"
+#include "cli/node/identity.h"
 #include "common/base/result.h"
 #include "common/metadata/sessions.h"
 #include "common/runtime/runtime.h"
@@ -22,7 +22,7 @@ struct ClusterRequest {
     std::string place;                     // of the cluster in ZooKeeper, for messages
     std::string data_directory;            // for messages
     std::optional<NodeIdentity> identity;  // of a node that was here before
-    std::string storage_root;
+    std::string storage_root;              // empty for a controller, which cannot make a cluster
     // For a new cluster. An existing one must have the same values where the user gave them.
     std::uint32_t containers = 16;
     std::uint32_t copies = 3;
@@ -34,7 +34,7 @@ struct ClusterRequest {
 
 struct Cluster {
     records::ClusterSettings settings;
-    std::unique_ptr<storage::FileStorage> storage;
+    std::unique_ptr<storage::FileStorage> storage;  // null for a controller
 
     ClusterId id() const;
 };
@@ -48,7 +48,7 @@ Task<Result<Cluster>> join_cluster(Runtime runtime, metadata::Sessions& sessions
 Task<Result<std::unique_ptr<storage::FileStorage>>> open_cluster_storage(Runtime runtime, std::string root,
                                                                          const records::ClusterSettings& settings);
 
-// A number that no other node of the cluster gets. kClosed, kCorrupt.
-Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions& sessions);
+// A number that the cluster gives to no other node from now on: `wanted`, or a new one if that is 0. kClosed, kCorrupt.
+Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions& sessions, std::uint32_t wanted);
 
 }  // namespace millrace::cli

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // How nodes find each other and agree, on a simulated ensemble.
-#include "cli/cluster.h"
+#include "cli/node/join.h"
 
 #include <gtest/gtest.h>
 
-#include "cli/active_node.h"
 #include "common/metadata/testing/simulated_ensemble.h"
 #include "tests/sim/world.h"
 
@@ -27,18 +26,8 @@ struct TestNode {
                   co_return store;
               }} {}
 
-    void register_as(std::string id, std::uint64_t place = 1) {
-        records::StoreRegistration mine;
-        mine.set_id(id);
-        mine.set_place(place);
-        mine.mutable_data()->set_host("host" + id);
-        mine.mutable_data()->set_port(12345);
-        active.emplace(machine.runtime(), sessions, mine);
-    }
-
     sim::Node& machine;
     metadata::KeptSessions sessions;
-    std::optional<ActiveNode> active;
 };
 
 class ClusterTest : public testing::Test {
@@ -50,10 +39,7 @@ protected:
     }
     ~ClusterTest() override {
         world_.run([this]() -> Task<void> {
-            for (TestNode* node : {&a_, &b_}) {
-                if (node->active) co_await node->active->close();
-                co_await node->sessions.close();
-            }
+            for (TestNode* node : {&a_, &b_}) co_await node->sessions.close();
         });
     }
 
@@ -102,11 +88,7 @@ TEST_F(ClusterTest, TheFirstNodeMakesWhatOthersJoin) {
 TEST_F(ClusterTest, TwoClustersNeverShareAStorage) {
     EXPECT_EQ(answer(a_, request()).size(), 32u);
     // As if the first cluster were in another place. Its storage has no events yet.
-    world_.run([this]() -> Task<void> {
-        for (const char* path : {"/cluster/vacant", "/cluster"}) {
-            EXPECT_TRUE((co_await a_.sessions.current()->remove(path)).ok());
-        }
-    });
+    world_.run([this]() -> Task<void> { EXPECT_TRUE((co_await a_.sessions.current()->remove("/cluster")).ok()); });
     ClusterRequest other = request();
     other.place = "zk:2181/other";
     EXPECT_NE(answer(a_, other).find("'/shared' is the long-term storage of another cluster"), std::string::npos);
@@ -156,9 +138,11 @@ TEST(ClusterFormationTest, NodesThatStartTogetherMakeOneCluster) {
             world.spawn([&, node]() -> Task<void> {
                 EXPECT_TRUE((co_await node->sessions.start()).ok());
                 co_await sleep_for(world.clock(), std::chrono::microseconds{world.random().between(0, 5000)});
-                const Result<Cluster> cluster = co_await join_cluster(
-                    machine.runtime(), node->sessions,
-                    {.place = "zk:2181/m", .data_directory = "/data", .identity = std::nullopt, .storage_root = "/shared"});
+                const Result<Cluster> cluster = co_await join_cluster(machine.runtime(), node->sessions,
+                                                                      {.place = "zk:2181/m",
+                                                                       .data_directory = "/data",
+                                                                       .identity = std::nullopt,
+                                                                       .storage_root = "/shared"});
                 answers.push_back(cluster ? to_hex(cluster->id()) : cluster.error().detail());
             });
         }
@@ -172,52 +156,28 @@ TEST(ClusterFormationTest, NodesThatStartTogetherMakeOneCluster) {
     }
 }
 
-TEST_F(ClusterTest, NodesServeOneAfterTheOther) {
-    answer(a_, request());
-    a_.register_as("1");
-    b_.register_as("2");
-    EXPECT_TRUE(enters(a_, std::chrono::milliseconds{500})) << "a new cluster has nobody to wait for";
-    EXPECT_FALSE(enters(b_, seconds{60}));
-    EXPECT_EQ(b_.active->other(), "node 1 at host1:12345");
-    // A node whose session ended goes on, and the other one waits.
-    ensemble_.expire(a_.sessions.current()->session());
-    EXPECT_FALSE(enters(b_, seconds{60}));
-    EXPECT_EQ(b_.active->other(), "node 1 at host1:12345");
-    world_.run([this]() -> Task<void> { co_await a_.active->leave(true); });
-    EXPECT_TRUE(enters(b_, std::chrono::milliseconds{500})) << "the first one ended in order";
-    EXPECT_FALSE(enters(a_, seconds{60}));
-    EXPECT_EQ(a_.active->other(), "node 2 at host2:12345");
+TEST_F(ClusterTest, AControllerWaitsForTheFirstStore) {
+    ClusterRequest without_storage = request();
+    without_storage.storage_root.clear();
+    std::optional<Result<Cluster>> joined;
+    world_.spawn([&]() -> Task<void> {
+        joined.emplace(co_await join_cluster(b_.machine.runtime(), b_.sessions, without_storage));
+    });
+    EXPECT_FALSE(world_.run_until([&] { return joined.has_value(); }, seconds{30}));
+    const std::string id = answer(a_, request());
+    ASSERT_TRUE(world_.run_until([&] { return joined.has_value(); }, seconds{1}));
+    EXPECT_EQ(to_hex(joined->value().id()), id);
 }
 
-TEST_F(ClusterTest, ANodeTakesOverFromOneThatIsLost) {
+TEST_F(ClusterTest, NewNodeNumbersAvoidThoseThatOperatorsChose) {
     answer(a_, request());
-    a_.register_as("1");
-    b_.register_as("2");
-    EXPECT_TRUE(enters(a_, seconds{5}));
-    EXPECT_FALSE(enters(b_, seconds{5}));
-    a_.machine.pause();
-    EXPECT_TRUE(enters(b_, seconds{10}));
-    a_.machine.resume();
-    // It registers no more, and its owner hears of the successor by the logs.
-    world_.run_for(seconds{30});
-    EXPECT_EQ(a_.active->other(), "node 2 at host2:12345");
-}
-
-TEST_F(ClusterTest, ANodeThatStartsAgainNeedNotWaitForItself) {
-    answer(a_, request());
-    a_.register_as("1");
-    EXPECT_TRUE(enters(a_, seconds{5}));
-    // As another process on the same data directory.
-    b_.register_as("1");
-    EXPECT_TRUE(enters(b_, std::chrono::milliseconds{500}));
-}
-
-TEST_F(ClusterTest, ANodeOnACopyOfADataDirectoryWaits) {
-    answer(a_, request());
-    a_.register_as("1", 1);
-    EXPECT_TRUE(enters(a_, seconds{5}));
-    b_.register_as("1", 2);
-    EXPECT_FALSE(enters(b_, seconds{60}));
+    const auto number = [this](std::uint32_t wanted) {
+        return world_.run([&] { return new_node_number(a_.machine.runtime(), a_.sessions, wanted); }).value();
+    };
+    EXPECT_EQ(number(0), 1u);
+    EXPECT_EQ(number(5), 5u);
+    EXPECT_EQ(number(3), 3u);
+    EXPECT_EQ(number(0), 6u);
 }
 
 TEST(NodeIdentityTest, IsReadAsItWasWrittenAndNotWhenDamaged) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/node_identity.h"
+#include "cli/node/identity.h"
 
 #include <algorithm>
 #include <array>

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/cluster.h"
+#include "cli/node/join.h"
 
 #include <algorithm>
 #include <chrono>
 #include <utility>
 
-#include "cli/active_node.h"
 #include "common/metadata/settled_store.h"
 #include "common/model/segment_name.h"
 #include "common/telemetry/log.h"
@@ -50,6 +49,7 @@ public:
         : runtime_{runtime}, store_{session, runtime.clock}, request_{request} {}
 
     Task<Result<Cluster>> run() {
+        bool logged_waiting = false;
         for (;;) {
             const std::string path{kSettingsPath};
             const Result<metadata::Node> node = co_await store_.get(path, Freshness::kLatest);
@@ -59,7 +59,12 @@ public:
                 co_return refuse("ZooKeeper has no cluster at " + request_.place + ", but the data directory '" +
                                  request_.data_directory + "' belongs to one. Check the path in --zookeeper");
             }
-            MR_CO_TRY(const bool alone, co_await begin_to_form());
+            bool alone = false;
+            if (!request_.storage_root.empty()) {
+                MR_CO_TRY(alone, co_await begin_to_form());
+            } else if (!std::exchange(logged_waiting, true)) {
+                MR_LOG_INFO("waiting for the first segment store to make the cluster", {"zookeeper", request_.place});
+            }
             if (alone)
                 MR_CO_TRY_VOID(co_await form());
             else
@@ -124,6 +129,7 @@ private:
         MR_CO_TRY_VOID(agree("containers", settings.containers(), request_.containers, request_.containers_given));
         MR_CO_TRY_VOID(agree("copies", settings.copies(), request_.copies, request_.copies_given));
         MR_CO_TRY_VOID(agree("acks", settings.acks(), request_.acks, request_.acks_given));
+        if (request_.storage_root.empty()) co_return cluster;
         MR_CO_TRY(cluster.storage, co_await open_cluster_storage(runtime_, request_.storage_root, settings));
         co_return cluster;
     }
@@ -216,7 +222,6 @@ private:
         std::vector<Operation> operations;
         operations.emplace_back(metadata::Remove{std::string{kFormingPath}});
         operations.emplace_back(Create{std::string{kSettingsPath}, settings.SerializeAsString()});
-        operations.emplace_back(Create{std::string{kVacantPath}, ""});
         MR_CO_TRY_VOID(co_await store_.multi(std::move(operations)));
         MR_LOG_INFO("made a new cluster", {"zookeeper", request_.place}, {"cluster", to_hex(id)},
                     {"containers", request_.containers}, {"storage", request_.storage_root});
@@ -275,12 +280,13 @@ Task<Result<Cluster>> join_cluster(Runtime runtime, metadata::Sessions& sessions
                                            Joining joining{runtime, session, request};
                                            MR_CO_TRY(const bool ledgers, co_await joining.has_bookkeeper_root());
                                            MR_CO_TRY(Cluster cluster, co_await joining.run());
-                                           if (!ledgers) MR_CO_TRY_VOID(co_await joining.make_bookkeeper_root());
+                                           if (!ledgers && cluster.storage)
+                                               MR_CO_TRY_VOID(co_await joining.make_bookkeeper_root());
                                            co_return cluster;
                                        });
 }
 
-Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions& sessions) {
+Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions& sessions, std::uint32_t wanted) {
     co_return co_await insist<std::uint32_t>(
         runtime, sessions, [&](metadata::MetadataStore& session) -> Task<Result<std::uint32_t>> {
             SettledStore store{session, runtime.clock};
@@ -292,7 +298,8 @@ Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions&
                 if (node && !counter.ParseFromString(node->value)) {
                     co_return Error{ErrorCode::kCorrupt, path + " in ZooKeeper is no counter"};
                 }
-                const auto number = static_cast<std::uint32_t>(std::max<std::uint64_t>(counter.next(), 1));
+                if (wanted != 0 && wanted < counter.next()) co_return wanted;
+                const auto number = static_cast<std::uint32_t>(std::max<std::uint64_t>({counter.next(), wanted, 1}));
                 counter.set_version(1);
                 counter.set_next(number + 1);
                 const Result<metadata::ChangeId> taken =

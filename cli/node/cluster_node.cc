@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/node/cluster_node.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/cluster/status.h"
+#include "common/telemetry/log.h"
+
+namespace millrace::cli {
+
+using cluster::NodeState;
+
+ClusterNode::ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, ClusterNodeOptions options)
+    : runtime_{runtime},
+      sessions_{sessions},
+      rpc_{rpc},
+      options_{std::move(options)},
+      view_{runtime, sessions, options_.containers} {
+    registration_.id = options_.id;
+    registration_.place = options_.place;
+}
+
+Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions options) {
+    options.store.containers = options_.containers;
+    store_.emplace(runtime_, sessions_, view_, options_.id);
+    MR_CO_TRY_VOID(co_await store_->start(std::move(options)));
+    const std::uint16_t port = store_->store().local().port;
+    registration_.data = Endpoint{options_.advertise, port};
+    registration_.data_inside = {options_.advertise_inside, port};
+    co_return ok();
+}
+
+Task<Result<void>> ClusterNode::start_controller(controller::ControllerOptions options) {
+    controller_options_ = std::move(options);
+    controller_options_.advertise = {options_.advertise, 0};
+    controller_options_.cluster = {&view_, options_.id, options_.times};
+    MR_CO_TRY_VOID(co_await open_controller());
+    // A port that the system chose stays the same in later sessions.
+    controller_options_.listen.port = controller_->local().port;
+    registration_.controller = Endpoint{options_.advertise, controller_->local().port};
+    co_return ok();
+}
+
+Task<Result<void>> ClusterNode::open_controller() {
+    while (!ending_) {
+        if (view_.is_current()) {
+            controller_session_ = view_.session();
+            auto started =
+                co_await controller::Controller::start(runtime_, rpc_, *controller_session_, controller_options_);
+            if (started) {
+                controller_ = std::move(*started);
+                co_return ok();
+            }
+            const Error& error = started.error();
+            const bool zookeeper_is_away =
+                error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut);
+            if (!zookeeper_is_away) co_return error;
+            MR_LOG_WARN("the controller cannot start yet", {"reason", error.to_string()});
+        }
+        co_await view_.wait();
+    }
+    co_return Error{ErrorCode::kClosed, "the node stops"};
+}
+
+Task<void> ClusterNode::close_controller() {
+    if (!controller_) co_return;
+    // Calls on an ended session cannot succeed. They only get the time to say so.
+    const bool is_over = controller_session_->state() == metadata::SessionState::kExpired;
+    co_await controller_->close(Deadline::after(runtime_.clock, is_over ? cluster::View::kTick : options_.stop_grace));
+    controller_.reset();
+}
+
+Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
+    membership_.emplace(runtime_, view_, registration_);
+    gate_.spawn(runtime_.executor, [this, ready] { return follow_cluster(ready); });
+    Result<void> result = ok();
+    while (!ending_ && result) {
+        // A controller lives in one session, so that none of its old beliefs survives. A store only registers again.
+        if (controller_ && view_.is_current() && view_.session() != controller_session_) {
+            co_await close_controller();
+            result = co_await open_controller();
+        } else {
+            co_await view_.wait();
+        }
+    }
+    end();
+    const Deadline deadline = Deadline::after(runtime_.clock, kLeavePatience);
+    const std::set<ContainerId> served = registration_.containers.serving;
+    while (awaits_successors(served) && !deadline.passed(runtime_.clock)) co_await view_.wait();
+    co_return result;
+}
+
+void ClusterNode::end() {
+    ending_ = true;
+    view_.wake();
+}
+
+Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
+    const Deadline patience = Deadline::after(runtime_.clock, kOpeningPatience);
+    while (!gate_.closed()) {
+        if (store_) registration_.containers = store_->follow_map(ending_);
+        if (ending_) {
+            registration_.state = NodeState::kLeaving;
+        } else if (view_.is_registered_here(options_.id) && (has_its_containers() || patience.passed(runtime_.clock))) {
+            registration_.state = NodeState::kServing;
+        }
+        membership_->update(registration_);
+        if (ready && registration_.state == NodeState::kServing && membership_->is_published()) {
+            std::exchange(ready, nullptr)();
+        }
+        update_metrics();
+        co_await view_.wait();
+    }
+}
+
+bool ClusterNode::has_its_containers() const {
+    const cluster::ClusterState& state = view_.state();
+    // The leader assigns the first containers together with its first mention of the node.
+    if (state.leader() != cluster::kNoNode && !state.map.known.contains(options_.id)) return false;
+    for (std::uint32_t number = 0; number < state.containers(); ++number) {
+        const bool is_served = registration_.containers.serving.contains(ContainerId{number});
+        if (state.map.assigned[number] == options_.id && !is_served) return false;
+    }
+    return true;
+}
+
+bool ClusterNode::awaits_successors(const std::set<ContainerId>& served) const {
+    const cluster::ClusterState& state = view_.state();
+    const bool has_containers =
+        std::ranges::count(state.map.assigned, options_.id) > 0 ||
+        std::ranges::any_of(served, [&state](ContainerId container) { return !state.is_in_place(container); });
+    const bool has_successor = std::ranges::any_of(
+        state.members, [this](const auto& one) { return one.first != options_.id && one.second.takes_containers(); });
+    return has_containers && has_successor && state.leader() != cluster::kNoNode &&
+           view_.is_registered_here(options_.id);
+}
+
+Task<void> ClusterNode::close() {
+    gate_.shut();
+    view_.wake();
+    co_await gate_.close();
+    co_await close_controller();
+    if (store_) co_await store_->close();
+    // This also ends the calls of the other two to a ZooKeeper that hangs.
+    co_await sessions_.close();
+    if (membership_) co_await membership_->close();
+    co_await view_.close();
+}
+
+void ClusterNode::update_metrics() {
+    const cluster::Status status = cluster::status_of(view_.state());
+    metrics_.nodes.set(static_cast<double>(view_.state().members.size()));
+    metrics_.leader.set(view_.is_registered_here(options_.id) && status.leader == options_.id ? 1 : 0);
+    metrics_.served.set(static_cast<double>(registration_.containers.serving.size()));
+    metrics_.unserved.set(status.unserved());
+    metrics_.under_replicated.set(registration_.containers.under_replicated);
+}
+
+void ClusterNode::report(telemetry::Health& health) const {
+    const auto counted = [](std::uint32_t count, const std::string& what) {
+        return count == 0 ? "" : what + " " + std::to_string(count) + (count == 1 ? " container" : " containers");
+    };
+    const std::string away = view_.trouble();
+    health.degraded("ZooKeeper", away.empty() ? ""
+                                              : away +
+                                                    "; running writers and readers go on, but new ones cannot start, "
+                                                    "streams cannot change, and no node can take over");
+    health.degraded("node", membership_ ? membership_->conflict() : "");
+    const cluster::Status status = cluster::status_of(view_.state());
+    const std::string lack =
+        status.leader == cluster::kNoNode ? "no controller runs" : counted(status.unserved(), "no node serves");
+    health.degraded("cluster", view_.is_registered_here(options_.id) ? lack : "");
+    if (!registration_.data) return;
+    health.degraded("logs", store_->store().journal_trouble());
+    health.degraded("copies",
+                    counted(registration_.containers.under_replicated, "too few bookies hold the newest events of"));
+    health.degraded("long-term storage", store_->storage_trouble());
+    health.degraded("damage", store_->store().halted());
+}
+
+}  // namespace millrace::cli

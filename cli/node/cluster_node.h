@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The life of a node in its cluster: it opens its ports, registers, serves as a controller, a segment store or both,
+// and passes its containers on when it ends (docs/internals/decisions/failover.md).
+// Thread rule: one executor. Lifetime: close() must have completed before destruction; sessions and rpc outlive it.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "cli/node/node_metrics.h"
+#include "common/cluster/membership.h"
+#include "common/telemetry/health.h"
+#include "controller/server/controller.h"
+#include "segmentstore/cluster/cluster_store.h"
+
+namespace millrace::cli {
+
+struct ClusterNodeOptions {
+    cluster::NodeId id = cluster::kNoNode;
+    std::uint64_t place = 0;  // see Registration::place
+    std::uint32_t containers = 0;
+    std::string advertise;         // the host for clients
+    std::string advertise_inside;  // the host for other nodes
+    controller::FailoverTimes times;
+    std::chrono::nanoseconds stop_grace = std::chrono::seconds{5};  // for running controller calls
+};
+
+class ClusterNode {
+public:
+    // Logs whose bookies are away may take long to open. After this time the node counts as serving all the same.
+    static constexpr std::chrono::seconds kOpeningPatience{10};
+    // A node that ends waits this long for others to take its containers.
+    static constexpr std::chrono::seconds kLeavePatience{15};
+
+    // `sessions` has a session, and the cluster exists.
+    ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, ClusterNodeOptions options);
+
+    // Call one or both, the store first: a client that insists on its old address should get an answer there early.
+    // kInUse: the port is taken. kClosed: end() was called.
+    Task<Result<void>> start_store(segmentstore::ClusterStoreOptions options);
+    // Waits while ZooKeeper is away.
+    Task<Result<void>> start_controller(controller::ControllerOptions options);
+
+    // Serves until end(), then passes the containers on. Calls `ready` once. An error: the controller cannot restart.
+    Task<Result<void>> run(std::function<void()> ready);
+    void end();
+    // Also closes the sessions, which ends the registration. REQUIRES: the calls above have completed.
+    Task<void> close();
+
+    // The addresses for clients; empty for a role that the node does not have.
+    const std::optional<Endpoint>& controller_address() const { return registration_.controller; }
+    const std::optional<Endpoint>& store_address() const { return registration_.data; }
+    const cluster::View& view() const { return view_; }
+    void report(telemetry::Health& health) const;
+
+private:
+    Task<Result<void>> open_controller();
+    Task<void> close_controller();
+    Task<void> follow_cluster(std::function<void()> ready);
+    bool has_its_containers() const;
+    bool awaits_successors(const std::set<ContainerId>& served) const;
+    void update_metrics();
+
+    const Runtime runtime_;
+    metadata::KeptSessions& sessions_;
+    rpc::Rpc& rpc_;
+    const ClusterNodeOptions options_;
+    NodeMetrics metrics_;
+    cluster::View view_;
+    cluster::Registration registration_;
+    std::optional<cluster::Membership> membership_;
+    std::optional<segmentstore::ClusterStore> store_;
+    controller::ControllerOptions controller_options_;
+    std::shared_ptr<metadata::MetadataStore> controller_session_;
+    std::unique_ptr<controller::Controller> controller_;
+    bool ending_ = false;
+    Gate gate_;
+};
+
+}  // namespace millrace::cli

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The cluster as one node sees it.
+#pragma once
+
+#include "common/telemetry/metrics.h"
+
+namespace millrace::cli {
+
+struct NodeMetrics {
+    telemetry::Gauge& nodes =
+        telemetry::gauge("millrace_cluster_nodes_count", "Nodes that are registered in ZooKeeper");
+    telemetry::Gauge& leader = telemetry::gauge("millrace_cluster_leader_count", "1 on the leader, 0 on other nodes");
+    telemetry::Gauge& served =
+        telemetry::gauge("millrace_cluster_served_containers_count", "Containers that this node serves");
+    telemetry::Gauge& unserved =
+        telemetry::gauge("millrace_cluster_unserved_containers_count", "Containers that no node serves");
+    telemetry::Gauge& under_replicated = telemetry::gauge("millrace_cluster_under_replicated_containers_count",
+                                                          "Containers of this node whose logs have too few copies");
+};
+
+}  // namespace millrace::cli

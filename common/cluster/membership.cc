@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/cluster/membership.h"
+
+#include <utility>
+
+#include "common/telemetry/log.h"
+
+namespace millrace::cluster {
+
+Membership::Membership(Runtime runtime, View& view, Registration mine)
+    : runtime_{runtime}, view_{view}, mine_{std::move(mine)} {
+    gate_.spawn(runtime_.executor, [this] { return keep(); });
+}
+
+void Membership::update(const Registration& mine) {
+    if (mine == mine_) return;
+    mine_ = mine;
+    view_.wake();
+}
+
+bool Membership::is_published() const {
+    return view_.is_registered_here(mine_.id) &&
+           mine_ == static_cast<const Registration&>(*view_.state().member(mine_.id));
+}
+
+std::string Membership::conflict() const {
+    const Member* const other = view_.state().member(mine_.id);
+    if (other == nullptr || other->place == mine_.place) return {};
+    return "another process is registered as node " + std::to_string(mine_.id) + ", at " +
+           other->address().to_string() +
+           ". This one waits until it is gone. Give each node its own --node-id and its own data directory";
+}
+
+Task<void> Membership::close() {
+    gate_.shut();
+    view_.wake();
+    co_await gate_.close();
+}
+
+std::vector<metadata::Operation> Membership::next_change() const {
+    if (!view_.is_current() || is_published()) return {};
+    const std::string path = registration_path(mine_.id);
+    const metadata::Create create{path, encode(mine_), metadata::Lifetime::kEphemeral};
+    const Member* const found = view_.state().member(mine_.id);
+    if (found == nullptr) return {create};
+    if (view_.is_registered_here(mine_.id)) return {metadata::Set{path, create.value, found->stat.version}};
+    // The previous process in this place is dead, because this one holds its directory and ports. One transaction
+    // replaces its registration, so the leader never misses the node and moves no container.
+    if (found->place == mine_.place && !was_registered_) return {metadata::Remove{path, found->stat.version}, create};
+    return {};
+}
+
+Task<void> Membership::keep() {
+    std::string logged_conflict;
+    while (!gate_.closed()) {
+        was_registered_ = was_registered_ || view_.is_registered_here(mine_.id);
+        if (const std::string now = conflict(); std::exchange(logged_conflict, now) != now && !now.empty()) {
+            MR_LOG_WARN("this node cannot register", {"reason", now});
+        }
+        std::vector<metadata::Operation> change = next_change();
+        if (change.empty()) {
+            co_await view_.wait();
+            continue;
+        }
+        const std::shared_ptr<metadata::MetadataStore> session = view_.session();
+        const Result<metadata::ChangeId> written = co_await session->multi(std::move(change));
+        // The next look at the view settles a write of unknown fate as well.
+        (void)co_await view_.refresh(Deadline::after(runtime_.clock, View::kTick));
+        if (!written && !gate_.closed()) co_await sleep_for(runtime_.clock, View::kTick);
+    }
+}
+
+}  // namespace millrace::cluster

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Keeps this node's registration in ZooKeeper, and registers again when a session has ended. The registration ends with
+// the last session.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction; the view outlives it.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "common/cluster/view.h"
+
+namespace millrace::cluster {
+
+class Membership {
+public:
+    Membership(Runtime runtime, View& view, Registration mine);
+
+    // Other nodes see the change a moment later.
+    void update(const Registration& mine);
+    bool is_published() const;
+    // Says so while another process holds this node's id; otherwise empty.
+    std::string conflict() const;
+
+    Task<void> close();
+
+private:
+    Task<void> keep();
+    // The change that makes ZooKeeper agree with `mine_`; empty when there is nothing to do now.
+    std::vector<metadata::Operation> next_change() const;
+
+    const Runtime runtime_;
+    View& view_;
+    Registration mine_;
+    bool was_registered_ = false;
+    Gate gate_;
+};
+
+}  // namespace millrace::cluster

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Conversions that all protobuf records of this room share. Pure; any thread.
+#pragma once
+
+#include <string>
+
+#include "common/cluster/state.h"
+#include "proto/records/cluster.pb.h"
+
+namespace millrace::cluster {
+
+inline constexpr std::uint32_t kRecordVersion = 1;
+
+inline void set_address(records::Address* address, const Endpoint& endpoint) {
+    address->set_host(endpoint.host);
+    address->set_port(endpoint.port);
+}
+
+inline Endpoint to_endpoint(const records::Address& address) {
+    return {address.host(), static_cast<std::uint16_t>(address.port())};
+}
+
+inline Result<NodeState> to_state(records::NodeState state) {
+    if (records::NodeState_IsValid(state)) return static_cast<NodeState>(state);
+    return Error{ErrorCode::kCorrupt, "a node has the unknown state " + std::to_string(state)};
+}
+
+// `what` names the record in errors.
+template <class Record>
+Result<Record> parse_record(const std::string& bytes, const std::string& what) {
+    Record record;
+    if (!record.ParseFromString(bytes) || record.version() == 0)
+        return Error{ErrorCode::kCorrupt, what + " is damaged"};
+    if (record.version() == kRecordVersion) return record;
+    return Error{ErrorCode::kUnsupported,
+                 "a newer version of Millrace wrote " + what + " (layout " + std::to_string(record.version()) + ")"};
+}
+
+}  // namespace millrace::cluster

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/cluster/state.h"
+
+#include "common/cluster/records.h"
+
+namespace millrace::cluster {
+
+std::string registration_path(NodeId node) { return std::string{kNodesPath} + "/" + std::to_string(node); }
+
+std::string_view to_string(NodeState state) {
+    switch (state) {
+        case NodeState::kStarting:
+            return "starting";
+        case NodeState::kServing:
+            return "serving";
+        case NodeState::kLeaving:
+            return "leaving";
+        case NodeState::kGone:
+            break;
+    }
+    return "gone";
+}
+
+const Member* ClusterState::member(NodeId node) const {
+    const auto found = members.find(node);
+    return found == members.end() ? nullptr : &found->second;
+}
+
+const Member* ClusterState::assignee(ContainerId container) const {
+    const Member* const node = member(map.assigned.at(container.number()));
+    return node != nullptr && node->data ? node : nullptr;
+}
+
+bool ClusterState::is_in_place(ContainerId container) const {
+    const Member* const node = assignee(container);
+    return node != nullptr && node->containers.serving.contains(container);
+}
+
+const Member* ClusterState::server(ContainerId container) const {
+    if (is_in_place(container)) return assignee(container);
+    for (const auto& [id, node] : members) {
+        if (node.data && node.containers.serving.contains(container)) return &node;
+    }
+    return nullptr;
+}
+
+NodeId ClusterState::leader() const {
+    const Member* oldest = nullptr;
+    for (const auto& [id, node] : members) {
+        if (node.controller && (oldest == nullptr || node.stat.created < oldest->stat.created)) oldest = &node;
+    }
+    return oldest == nullptr ? kNoNode : oldest->id;
+}
+
+std::string encode(const Registration& registration) {
+    records::NodeRegistration record;
+    record.set_version(kRecordVersion);
+    record.set_id(registration.id);
+    record.set_place(registration.place);
+    record.set_state(static_cast<records::NodeState>(registration.state));
+    if (registration.controller) set_address(record.mutable_controller(), *registration.controller);
+    if (registration.data) {
+        set_address(record.mutable_data(), *registration.data);
+        set_address(record.mutable_data_inside(), registration.data_inside);
+    }
+    for (const ContainerId container : registration.containers.serving) record.add_serving(container.number());
+    for (const ContainerId container : registration.containers.unservable) record.add_unservable(container.number());
+    record.set_under_replicated(registration.containers.under_replicated);
+    return record.SerializeAsString();
+}
+
+Result<Registration> decode_registration(const std::string& bytes) {
+    MR_TRY(const auto record, parse_record<records::NodeRegistration>(bytes, "the registration of a node"));
+    if (record.id() == kNoNode) return Error{ErrorCode::kCorrupt, "the registration of a node has no id"};
+    Registration registration;
+    registration.id = record.id();
+    registration.place = record.place();
+    MR_TRY(registration.state, to_state(record.state()));
+    if (record.has_controller()) registration.controller = to_endpoint(record.controller());
+    if (record.has_data()) {
+        registration.data = to_endpoint(record.data());
+        registration.data_inside = to_endpoint(record.data_inside());
+    }
+    for (const std::uint32_t number : record.serving()) registration.containers.serving.emplace(number);
+    for (const std::uint32_t number : record.unservable()) registration.containers.unservable.emplace(number);
+    registration.containers.under_replicated = record.under_replicated();
+    return registration;
+}
+
+std::string encode(const ContainerMap& map) {
+    records::ContainerMap record;
+    record.set_version(kRecordVersion);
+    for (const NodeId node : map.assigned) record.add_assigned(node);
+    for (const auto& [id, address] : map.known) {
+        records::ContainerMap::Node& node = *record.add_known();
+        node.set_id(id);
+        set_address(node.mutable_address(), address);
+    }
+    return record.SerializeAsString();
+}
+
+Result<ContainerMap> decode_map(const std::string& bytes, std::uint32_t containers) {
+    MR_TRY(const auto record, parse_record<records::ContainerMap>(bytes, "the map of containers"));
+    ContainerMap map;
+    map.assigned.assign(record.assigned().begin(), record.assigned().end());
+    if (map.assigned.size() != containers) {
+        return Error{ErrorCode::kCorrupt, "the map has " + std::to_string(map.assigned.size()) +
+                                              " containers, but the cluster has " + std::to_string(containers)};
+    }
+    for (const records::ContainerMap::Node& node : record.known()) map.known[node.id()] = to_endpoint(node.address());
+    return map;
+}
+
+}  // namespace millrace::cluster

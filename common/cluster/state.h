@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The shared state of a cluster: a registration for each running node, and the map of containers
+// (docs/internals/decisions/failover.md). This state only decides which node tries to serve a container. The epoch in
+// the log's record decides which one owns it, so stale state costs time and never data. Values; any thread.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/base/result.h"
+#include "common/metadata/metadata_store.h"
+#include "common/model/ids.h"
+#include "common/runtime/network.h"
+
+namespace millrace::cluster {
+
+using NodeId = std::uint32_t;
+inline constexpr NodeId kNoNode = 0;
+
+inline constexpr std::string_view kNodesPath = "/cluster/nodes";
+inline constexpr std::string_view kMapPath = "/cluster/map";
+std::string registration_path(NodeId node);
+
+// The numbers are those of records::NodeState. A registration never says kGone.
+enum class NodeState : std::uint8_t { kStarting = 0, kServing = 1, kLeaving = 2, kGone = 3 };
+std::string_view to_string(NodeState state);
+
+// A segment store's report on its containers.
+struct ContainerReport {
+    std::set<ContainerId> serving;
+    std::set<ContainerId> unservable;    // another node should try these
+    std::uint32_t under_replicated = 0;  // logs with entries on too few bookies
+    bool operator==(const ContainerReport&) const = default;
+};
+
+struct Registration {
+    NodeId id = kNoNode;
+    // The same after a restart. It differs for another machine, and for a copy of the data directory.
+    std::uint64_t place = 0;
+    NodeState state = NodeState::kStarting;
+    std::optional<Endpoint> controller;  // empty: the node is no controller
+    std::optional<Endpoint> data;        // for clients; empty: the node is no segment store
+    Endpoint data_inside;                // the same port, for controllers
+    ContainerReport containers;
+
+    // The address by which people know the node.
+    Endpoint address() const { return controller.value_or(data.value_or(Endpoint{})); }
+    bool takes_containers() const { return data && state != NodeState::kLeaving; }
+    bool operator==(const Registration&) const = default;
+};
+
+struct Member : Registration {
+    metadata::Stat stat;  // of its znode
+};
+
+struct ContainerMap {
+    std::vector<NodeId> assigned;      // by container
+    std::map<NodeId, Endpoint> known;  // nodes that the leader has seen, also those that are gone
+    bool operator==(const ContainerMap&) const = default;
+};
+
+struct ClusterState {
+    std::map<NodeId, Member> members;
+    ContainerMap map;
+    metadata::Version map_version;
+
+    std::uint32_t containers() const { return static_cast<std::uint32_t>(map.assigned.size()); }
+    // Null: the node is not registered.
+    const Member* member(NodeId node) const;
+    // The node that should serve the container, if it is a registered segment store.
+    const Member* assignee(ContainerId container) const;
+    // Whether that node says that it does.
+    bool is_in_place(ContainerId container) const;
+    // A node that says that it serves the container: its assignee, or else the previous owner during a move.
+    const Member* server(ContainerId container) const;
+    // The controller with the oldest registration. No older one can appear, so two never take themselves for the
+    // leader.
+    NodeId leader() const;
+};
+
+std::string encode(const Registration& registration);
+std::string encode(const ContainerMap& map);
+// kCorrupt; kUnsupported when a newer version wrote the record.
+Result<Registration> decode_registration(const std::string& bytes);
+Result<ContainerMap> decode_map(const std::string& bytes, std::uint32_t containers);
+
+}  // namespace millrace::cluster

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/cluster/status.h"
+
+#include <algorithm>
+
+#include "common/cluster/records.h"
+
+namespace millrace::cluster {
+
+std::uint32_t Status::unserved() const {
+    std::uint32_t left = containers;
+    for (const Node& node : nodes) left -= std::min(left, node.containers);
+    return left;
+}
+
+Status status_of(const ClusterState& state) {
+    Status status;
+    status.containers = state.containers();
+    status.leader = state.leader();
+    std::map<NodeId, Status::Node> nodes;
+    for (const auto& [id, address] : state.map.known) nodes[id] = {id, NodeState::kGone, 0, address};
+    for (const auto& [id, member] : state.members) {
+        nodes[id] = {id, member.state, 0, member.address()};
+        status.under_replicated += member.containers.under_replicated;
+    }
+    // During a move, two nodes report the same log.
+    status.under_replicated = std::min(status.under_replicated, status.containers);
+    for (std::uint32_t number = 0; number < status.containers; ++number) {
+        if (const Member* const server = state.server(ContainerId{number})) ++nodes[server->id].containers;
+    }
+    for (const auto& [id, node] : nodes) status.nodes.push_back(node);
+    return status;
+}
+
+std::string encode(const Status& status) {
+    records::ClusterStatus record;
+    record.set_version(kRecordVersion);
+    for (const Status::Node& node : status.nodes) {
+        records::ClusterStatus::Node& row = *record.add_nodes();
+        row.set_id(node.id);
+        row.set_state(static_cast<records::NodeState>(node.state));
+        row.set_containers(node.containers);
+        set_address(row.mutable_address(), node.address);
+    }
+    record.set_containers(status.containers);
+    record.set_under_replicated(status.under_replicated);
+    record.set_leader(status.leader);
+    return record.SerializeAsString();
+}
+
+Result<Status> decode_status(const std::string& bytes) {
+    MR_TRY(const auto record, parse_record<records::ClusterStatus>(bytes, "the status of the cluster"));
+    Status status;
+    for (const records::ClusterStatus::Node& row : record.nodes()) {
+        MR_TRY(const NodeState state, to_state(row.state()));
+        status.nodes.push_back({row.id(), state, row.containers(), to_endpoint(row.address())});
+    }
+    status.containers = record.containers();
+    status.under_replicated = record.under_replicated();
+    status.leader = record.leader();
+    return status;
+}
+
+}  // namespace millrace::cluster

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A summary of the cluster for people: the answer to `millrace cluster status`. Values; any thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/cluster/state.h"
+
+namespace millrace::cluster {
+
+// Millrace's own call on the controller's port. Its request is empty.
+inline constexpr std::string_view kStatusMethod = "/millrace.Cluster/getStatus";
+
+struct Status {
+    struct Node {
+        NodeId id = kNoNode;
+        NodeState state = NodeState::kGone;
+        std::uint32_t containers = 0;  // that it serves now
+        Endpoint address;
+        bool operator==(const Node&) const = default;
+    };
+
+    std::vector<Node> nodes;  // by id
+    std::uint32_t containers = 0;
+    std::uint32_t under_replicated = 0;
+    NodeId leader = kNoNode;
+
+    // Containers that no node serves now.
+    std::uint32_t unserved() const;
+    bool operator==(const Status&) const = default;
+};
+
+Status status_of(const ClusterState& state);
+
+std::string encode(const Status& status);
+// kCorrupt, kUnsupported.
+Result<Status> decode_status(const std::string& bytes);
+
+}  // namespace millrace::cluster

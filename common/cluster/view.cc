@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/cluster/view.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/telemetry/log.h"
+
+namespace millrace::cluster {
+
+using metadata::SessionState;
+
+View::View(Runtime runtime, metadata::Sessions& sessions, std::uint32_t containers)
+    : runtime_{runtime}, sessions_{sessions}, containers_{containers}, session_{sessions.current()} {
+    state_.map = empty_map();
+    gate_.spawn(runtime_.executor, [this] { return follow(); });
+}
+
+ContainerMap View::empty_map() const { return {.assigned = std::vector<NodeId>(containers_, kNoNode), .known = {}}; }
+
+bool View::is_current() const { return current_since_ && session_->state() == SessionState::kConnected; }
+
+std::chrono::nanoseconds View::current_for() const {
+    return is_current() ? runtime_.clock.now() - *current_since_ : std::chrono::nanoseconds{0};
+}
+
+std::string View::trouble() const {
+    if (is_current()) return {};
+    const std::string away = sessions_.trouble();
+    return away.empty() ? error_ : away;
+}
+
+bool View::is_registered_here(NodeId node) const {
+    const Member* const member = state_.member(node);
+    return is_current() && member != nullptr && member->stat.ephemeral_owner == session_->session();
+}
+
+Task<Result<void>> View::refresh(Deadline deadline) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    const std::uint64_t needed = syncs_begun_ + 1;
+    watches_->sync = true;
+    watches_->work.notify_all();
+    while (syncs_done_ < needed) {
+        if (gate_.closed() || deadline.passed(runtime_.clock)) {
+            co_return Error{ErrorCode::kUnavailable, is_current() ? "ZooKeeper does not answer in time" : trouble()};
+        }
+        co_await changed_.wait_until(runtime_.clock, deadline.when());
+    }
+    co_return ok();
+}
+
+Task<void> View::wait() { co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + kTick); }
+
+Task<void> View::close() {
+    gate_.shut();
+    watches_->work.notify_all();
+    changed_.notify_all();
+    co_await gate_.close();
+}
+
+Task<void> View::follow() {
+    while (!gate_.closed()) {
+        if (session_ != sessions_.current()) {
+            session_ = sessions_.current();
+            watches_ = std::make_shared<Watches>();
+            current_since_.reset();
+        }
+        bool failed = session_->state() != SessionState::kConnected;
+        if (!failed && (watches_->read_again || watches_->sync)) {
+            const Result<void> read = co_await read_changes();
+            if (read) continue;
+            failed = true;
+            error_ = read.error().detail();
+        }
+        if (failed) {
+            current_since_.reset();
+            watches_->sync = true;
+        }
+        if (!gate_.closed()) co_await watches_->work.wait_until(runtime_.clock, runtime_.clock.now() + kTick);
+    }
+}
+
+Task<Result<void>> View::read_changes() {
+    if (std::exchange(watches_->sync, false)) {
+        ++syncs_begun_;
+        // Watchers of all earlier changes run before this call completes.
+        MR_CO_TRY_VOID(co_await session_->stat(std::string{kMapPath}, {.freshness = metadata::Freshness::kLatest}));
+    }
+    watches_->read_again = false;
+    MR_CO_TRY_VOID(co_await read_names());
+    for (const std::string& path : listed_) MR_CO_TRY_VOID(co_await read_member(path));
+    MR_CO_TRY_VOID(co_await read_map());
+    state_ = reading_;
+    syncs_done_ = syncs_begun_;
+    if (!current_since_) current_since_ = runtime_.clock.now();
+    changed_.notify_all();
+    co_return ok();
+}
+
+metadata::ReadOptions View::watch(const std::string& path) {
+    watches_->unchanged.insert(path);
+    return {.watcher = [watches = watches_, path](const metadata::WatchEvent&) {
+        watches->unchanged.erase(path);
+        watches->read_again = true;
+        watches->work.notify_all();
+    }};
+}
+
+Task<Result<void>> View::ensure(std::string path, std::string value) {
+    const Result<metadata::ChangeId> made = co_await session_->create(std::move(path), std::move(value));
+    if (!made && !made.error().is(ErrorCode::kAlreadyExists)) co_return made.error();
+    co_return ok();
+}
+
+Task<Result<void>> View::read_names() {
+    const std::string path{kNodesPath};
+    if (watches_->unchanged.contains(path)) co_return ok();
+    const Result<std::vector<std::string>> names = co_await session_->children(path, watch(path));
+    if (!names) {
+        watches_->unchanged.erase(path);
+        if (!names.error().is(ErrorCode::kNotFound)) co_return names.error();
+        MR_CO_TRY_VOID(co_await ensure(path, ""));
+        co_return co_await read_names();
+    }
+    listed_.clear();
+    for (const std::string& name : *names) listed_.insert(path + "/" + name);
+    std::erase_if(reading_.members,
+                  [this](const auto& one) { return !listed_.contains(registration_path(one.first)); });
+    co_return ok();
+}
+
+Task<Result<void>> View::read_member(std::string path) {
+    if (watches_->unchanged.contains(path)) co_return ok();
+    const Result<metadata::Node> node = co_await session_->get(path, watch(path));
+    std::erase_if(reading_.members, [&path](const auto& one) { return registration_path(one.first) == path; });
+    if (!node) {
+        watches_->unchanged.erase(path);
+        if (node.error().is(ErrorCode::kNotFound)) co_return ok();
+        co_return node.error();
+    }
+    const Result<Registration> registration = decode_registration(node->value);
+    if (registration && registration_path(registration->id) == path) {
+        reading_.members[registration->id] = {*registration, node->stat};
+    } else {
+        MR_LOG_WARN("ignoring a registration", {"path", path},
+                    {"reason", registration ? "it names another node" : registration.error().detail()});
+    }
+    co_return ok();
+}
+
+Task<Result<void>> View::read_map() {
+    const std::string path{kMapPath};
+    if (watches_->unchanged.contains(path)) co_return ok();
+    const Result<metadata::Node> node = co_await session_->get(path, watch(path));
+    if (!node) {
+        watches_->unchanged.erase(path);
+        if (!node.error().is(ErrorCode::kNotFound)) co_return node.error();
+        MR_CO_TRY_VOID(co_await ensure(path, encode(empty_map())));
+        co_return co_await read_map();
+    }
+    const Result<ContainerMap> map = decode_map(node->value, containers_);
+    // Nothing is lost with a map: the leader makes a new one from the registrations.
+    if (!map) MR_LOG_WARN("ignoring the map of containers", {"reason", map.error().detail()});
+    reading_.map = map ? *map : empty_map();
+    reading_.map_version = node->stat.version;
+    co_return ok();
+}
+
+}  // namespace millrace::cluster

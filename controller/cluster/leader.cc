@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/cluster/leader.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
+
+namespace millrace::controller {
+
+Leader::Leader(Runtime runtime, cluster::View& view, metadata::MetadataStore& session, cluster::NodeId node,
+               FailoverTimes times, Duties duties)
+    : runtime_{runtime}, view_{view}, session_{session}, node_{node}, duties_{std::move(duties)}, timers_{times} {
+    gate_.spawn(runtime_.executor, [this] { return place(); });
+}
+
+Task<void> Leader::close() {
+    gate_.shut();
+    view_.wake();
+    co_await gate_.close();
+}
+
+bool Leader::leads() const {
+    return view_.session().get() == &session_ && view_.is_registered_here(node_) && view_.state().leader() == node_;
+}
+
+Task<void> Leader::place() {
+    bool elected = false;
+    while (!gate_.closed()) {
+        const NodeVerdicts verdicts = timers_.judge(view_.state(), runtime_.clock.now(), view_.current_for());
+        if (leads()) {
+            if (!std::exchange(elected, true)) {
+                MR_LOG_INFO("this node is the leader", {"node", node_});
+                duties_.elected();
+                gate_.spawn(runtime_.executor, [this] { return adopt(); });
+            }
+            if (cluster::ContainerMap next = place_containers(view_.state(), verdicts); next != view_.state().map) {
+                if (!verdicts.gone.empty()) MR_PROBE("cluster.node_is_gone");
+                co_await write(std::move(next));
+                continue;
+            }
+        }
+        co_await view_.wait();
+    }
+}
+
+Task<void> Leader::write(cluster::ContainerMap map) {
+    std::map<std::pair<cluster::NodeId, cluster::NodeId>, std::uint32_t> moves;
+    for (std::size_t number = 0; number < map.assigned.size(); ++number) {
+        const cluster::NodeId from = view_.state().map.assigned[number];
+        if (from != map.assigned[number]) ++moves[{from, map.assigned[number]}];
+    }
+    const Result<metadata::ChangeId> written =
+        co_await session_.set(std::string{cluster::kMapPath}, encode(map), view_.state().map_version);
+    if (written) {
+        for (const auto& [nodes, count] : moves) {
+            MR_LOG_INFO("containers assigned", {"count", count}, {"from_node", nodes.first}, {"to_node", nodes.second});
+        }
+    } else {
+        co_await sleep_for(runtime_.clock, cluster::View::kTick);
+    }
+    // The next decision starts from what ZooKeeper has, whatever became of this write.
+    (void)co_await view_.refresh(Deadline::after(runtime_.clock, cluster::View::kTick));
+}
+
+std::set<metadata::ChangeId> Leader::controller_registrations() const {
+    std::set<metadata::ChangeId> registrations;
+    for (const auto& [id, member] : view_.state().members) {
+        if (member.controller) registrations.insert(member.stat.created);
+    }
+    return registrations;
+}
+
+// A controller that restarts has a new registration, and has forgotten its workflows just like one that stays dead.
+Task<void> Leader::adopt() {
+    std::set<metadata::ChangeId> before;
+    MonotonicTime due = runtime_.clock.now();
+    while (!gate_.closed()) {
+        const std::set<metadata::ChangeId> now = controller_registrations();
+        if (!std::ranges::includes(now, std::exchange(before, now))) due = runtime_.clock.now();
+        if (leads() && runtime_.clock.now() >= due && co_await duties_.adopt_workflows()) {
+            due = runtime_.clock.now() + kAdoptEvery;
+        }
+        if (!gate_.closed()) co_await view_.wait();
+    }
+}
+
+}  // namespace millrace::controller

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Tracks since when each node is registered or missing, and judges from that. Every controller does this, so that a new
+// leader need not start counting when it takes office. Pure; one thread.
+#pragma once
+
+#include <chrono>
+#include <map>
+
+#include "common/runtime/clock.h"
+#include "controller/cluster/placement.h"
+
+namespace millrace::controller {
+
+struct FailoverTimes {
+    std::chrono::nanoseconds session_timeout = std::chrono::seconds{10};
+    // A node that returns must stay up this long before containers move back to it. 0: they never do.
+    std::chrono::nanoseconds rebalance_after = std::chrono::seconds{60};
+};
+
+class NodeTimers {
+public:
+    // A healthy node that lost only its session registers again within this time.
+    static constexpr std::chrono::seconds kGrace{1};
+
+    explicit NodeTimers(FailoverTimes times) : times_{times} {}
+
+    // `current_for`: how long this process has heard ZooKeeper without a break.
+    NodeVerdicts judge(const cluster::ClusterState& state, MonotonicTime now, std::chrono::nanoseconds current_for);
+
+private:
+    struct Arrival {
+        metadata::ChangeId registration;
+        MonotonicTime stable_from;
+    };
+
+    std::set<cluster::NodeId> gone(const cluster::ClusterState& state, MonotonicTime now,
+                                   std::chrono::nanoseconds current_for);
+    std::set<cluster::NodeId> stable(const cluster::ClusterState& state, MonotonicTime now);
+
+    const FailoverTimes times_;
+    std::map<cluster::NodeId, MonotonicTime> missing_since_;
+    std::map<cluster::NodeId, Arrival> arrivals_;
+};
+
+}  // namespace millrace::controller

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/cluster/placement.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+
+#include "common/runtime/random.h"
+#include "controller/cluster/node_timers.h"
+
+namespace millrace::controller {
+namespace {
+
+using namespace std::chrono_literals;
+using cluster::NodeId;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+// Each of the nodes serves what the map assigns to it.
+cluster::ClusterState cluster_of(const std::set<NodeId>& nodes, std::vector<NodeId> assigned) {
+    cluster::ClusterState state;
+    for (const NodeId id : nodes) {
+        cluster::Member& member = state.members[id];
+        member.id = id;
+        member.data = Endpoint{"host" + std::to_string(id), 12345};
+        for (std::uint32_t number = 0; number < assigned.size(); ++number) {
+            if (assigned[number] == id) member.containers.serving.emplace(number);
+        }
+    }
+    state.map.assigned = std::move(assigned);
+    return state;
+}
+
+TEST(ContainerPlacement, MovesOnlyTheContainersOfANodeThatIsGone) {
+    const cluster::ClusterState state = cluster_of({1, 2}, {1, 1, 2, 3, 3, 3});
+    EXPECT_EQ(place_containers(state, {}).assigned, state.map.assigned) << "it may be back in a moment";
+    EXPECT_THAT(place_containers(state, {.gone = {3}, .stable = {}}).assigned, ElementsAre(1, 1, 2, 2, 1, 2));
+}
+
+TEST(ContainerPlacement, GivesNothingToControllersAndLeavingNodes) {
+    cluster::ClusterState state = cluster_of({1, 2, 3}, {0, 1, 2});
+    state.members[1].state = cluster::NodeState::kLeaving;
+    state.members[2].data.reset();
+    EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1, 2, 3}}).assigned, ElementsAre(3, 3, 3));
+    state.members.erase(3);
+    EXPECT_EQ(place_containers(state, {}).assigned, state.map.assigned);
+}
+
+TEST(ContainerPlacement, MovesAnUnservableContainerUnlessEveryStoreDeclinesIt) {
+    cluster::ClusterState state = cluster_of({1, 2}, {1, 2, 2});
+    state.members[1].containers.unservable.emplace(0);
+    EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1, 2}}).assigned, ElementsAre(2, 2, 2));
+    state.members[2].containers.unservable.emplace(0);
+    EXPECT_EQ(place_containers(state, {}).assigned, state.map.assigned);
+}
+
+TEST(ContainerPlacement, BalancesWithTheFewestMoves) {
+    for (std::uint64_t seed = 1; seed <= 200; ++seed) {
+        SeededRandom random{seed};
+        std::vector<std::size_t> loads(random.between(1, 7));
+        std::vector<NodeId> assigned;
+        std::set<NodeId> nodes;
+        for (std::size_t& load : loads) {
+            nodes.insert(static_cast<NodeId>(nodes.size() + 1));
+            load = random.between(0, 12);
+            assigned.insert(assigned.end(), load, *nodes.rbegin());
+        }
+        std::ranges::sort(loads, std::greater{});
+        std::size_t needed = 0;
+        for (std::size_t i = 0; i < loads.size(); ++i) {
+            needed +=
+                loads[i] - std::min(loads[i], assigned.size() / loads.size() + (i < assigned.size() % loads.size()));
+        }
+        std::size_t moves = 0;
+        for (std::size_t now = 1; now > 0 && moves <= needed; moves += now) {
+            const auto next = place_containers(cluster_of(nodes, assigned), {.gone = {}, .stable = nodes}).assigned;
+            now = 0;
+            for (std::size_t i = 0; i < next.size(); ++i) now += next[i] != assigned[i];
+            EXPECT_LE(now, kMovesAtOnce);
+            assigned = next;
+        }
+        EXPECT_EQ(moves, needed) << "seed " << seed;
+    }
+}
+
+TEST(ContainerPlacement, RemembersABoundedNumberOfNodesUntilTheyAreReplaced) {
+    cluster::ClusterState state = cluster_of({1}, {1});
+    state.map.known = {{2, {"host1", 12345}}, {3, {"host3", 12345}}};
+    EXPECT_THAT(place_containers(state, {}).known, ElementsAre(::testing::Key(1), ::testing::Key(3)));
+    for (NodeId id = 4; id < 1000; ++id) state.map.known[id] = {"elsewhere", 1};
+    EXPECT_EQ(place_containers(state, {}).known.size(), 1 + kGoneNodesMax);
+}
+
+TEST(NodeTimersTest, ANodeIsGoneAfterTheGraceIfZooKeeperAnsweredThroughout) {
+    NodeTimers timers{{}};
+    const cluster::ClusterState state = cluster_of({1, 2}, {1, 2, 3});
+    EXPECT_THAT(timers.judge(state, MonotonicTime{0s}, 1h).gone, IsEmpty());
+    EXPECT_THAT(timers.judge(state, MonotonicTime{1s}, 9s).gone, IsEmpty());
+    EXPECT_THAT(timers.judge(state, MonotonicTime{1s}, 10s).gone, ElementsAre(3));
+}
+
+TEST(NodeTimersTest, WaitsAnotherSessionWhenMostNodesAreMissing) {
+    NodeTimers timers{{}};
+    const cluster::ClusterState state = cluster_of({1}, {1, 2, 3});
+    EXPECT_THAT(timers.judge(state, MonotonicTime{0s}, 1h).gone, IsEmpty());
+    EXPECT_THAT(timers.judge(state, MonotonicTime{10s}, 1h).gone, IsEmpty());
+    EXPECT_THAT(timers.judge(state, MonotonicTime{11s}, 1h).gone, ElementsAre(2, 3));
+}
+
+TEST(NodeTimersTest, ANewNodeIsStableAtOnceAndEachRestartBeginsTheWaitAgain) {
+    cluster::ClusterState state = cluster_of({1, 2}, {1});
+    state.map.known[1] = {};
+    NodeTimers timers{{}};
+    NodeTimers never{{.rebalance_after = 0s}};
+    EXPECT_THAT(timers.judge(state, MonotonicTime{0s}, 1h).stable, ElementsAre(2));
+    state.members[1].stat.created = metadata::ChangeId{5};
+    EXPECT_THAT(timers.judge(state, MonotonicTime{60s}, 1h).stable, ElementsAre(2));
+    EXPECT_THAT(timers.judge(state, MonotonicTime{120s}, 1h).stable, ElementsAre(1, 2));
+    for (const auto time : {0h, 24h}) EXPECT_THAT(never.judge(state, MonotonicTime{time}, 1h).stable, ElementsAre(2));
+}
+
+}  // namespace
+}  // namespace millrace::controller

@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/cluster/store_links.h"
+
+#include <utility>
+
+#include "common/model/segment_name.h"
+
+namespace millrace::controller {
+
+struct StoreLinks::Link {
+    Link(Runtime runtime, const cluster::Member& store)
+        : node{store.id}, calls{runtime, store.data_inside}, probes{runtime, store.data_inside} {}
+
+    const cluster::NodeId node;
+    segments::WireSegments calls;
+    // A late answer closes its connection, and probes have little time. So they get a connection of their own.
+    segments::WireSegments probes;
+    std::uint64_t probes_begun = 0;
+    std::uint64_t probes_done = 0;
+    bool answered = false;
+    Signal probed;
+};
+
+StoreLinks::StoreLinks(Runtime runtime, cluster::View& view) : runtime_{runtime}, view_{view} {
+    gate_.spawn(runtime_.executor, [this] { return close_stale_links(); });
+}
+
+template <class T>
+Task<Result<T>> StoreLinks::route(std::string segment, Deadline deadline,
+                                  std::function<Task<Result<T>>(Segments&)> call) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    const ContainerId container = container_of(segment, view_.state().containers());
+    std::string reason = "no node serves it";
+    while (!gate_.closed() && !deadline.passed(runtime_.clock)) {
+        if (const cluster::Member* const server = view_.state().server(container)) {
+            const std::shared_ptr<Link> link = link_to(server->id);
+            Result<T> result = co_await call(link->calls);
+            if (result) co_return result;
+            const Error& error = result.error();
+            const bool may_have_moved =
+                error.is(ErrorCode::kWrongHost) || error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed);
+            if (!may_have_moved) co_return result;
+            reason = error.detail();
+        }
+        // Without ZooKeeper, this controller will not learn of a successor.
+        if (gate_.closed() || !view_.is_current()) break;
+        co_await view_.wait();
+    }
+    co_return Error{ErrorCode::kWrongHost,
+                    "container " + to_string(container) + " of segment " + segment + " is unavailable: " + reason,
+                    Fate::kUnknown};
+}
+
+Task<Result<void>> StoreLinks::create(std::string segment, segments::CreateOptions options, Deadline deadline) {
+    return route<void>(segment, deadline, [=](Segments& store) { return store.create(segment, options, deadline); });
+}
+
+Task<Result<void>> StoreLinks::seal(std::string segment, Deadline deadline) {
+    return route<void>(segment, deadline, [=](Segments& store) { return store.seal(segment, deadline); });
+}
+
+Task<Result<void>> StoreLinks::truncate(std::string segment, std::int64_t offset, Deadline deadline) {
+    return route<void>(segment, deadline, [=](Segments& store) { return store.truncate(segment, offset, deadline); });
+}
+
+Task<Result<void>> StoreLinks::remove(std::string segment, Deadline deadline) {
+    return route<void>(segment, deadline, [=](Segments& store) { return store.remove(segment, deadline); });
+}
+
+Task<Result<std::int64_t>> StoreLinks::length(std::string segment, Deadline deadline) {
+    return route<std::int64_t>(segment, deadline, [=](Segments& store) { return store.length(segment, deadline); });
+}
+
+Task<bool> StoreLinks::answers(cluster::NodeId node) {
+    const Result<Gate::Pass> pass = gate_.enter();
+    const std::shared_ptr<Link> link = pass ? link_to(node) : nullptr;
+    if (!link) co_return false;
+    // The caller's client may have seen the store die a moment ago, so an earlier probe proves nothing.
+    const std::uint64_t needed = link->probes_begun + 1;
+    while (link->probes_done < needed) {
+        if (link->probes_begun > link->probes_done) {
+            co_await link->probed.wait();
+            continue;
+        }
+        ++link->probes_begun;
+        link->answered = (co_await link->probes.ping(Deadline::after(runtime_.clock, kProbeTime))).ok();
+        ++link->probes_done;
+        link->probed.notify_all();
+    }
+    co_return link->answered;
+}
+
+Task<bool> StoreLinks::owns(cluster::NodeId node, std::string segment) {
+    const Result<Gate::Pass> pass = gate_.enter();
+    const std::shared_ptr<Link> link = pass ? link_to(node) : nullptr;
+    if (!link) co_return false;
+    // A store may try ZooKeeper for two seconds before it asks its bookies.
+    const auto length =
+        co_await link->probes.length(std::move(segment), Deadline::after(runtime_.clock, 3 * kProbeTime));
+    co_return length.ok() || length.error().is(ErrorCode::kNotFound);
+}
+
+std::shared_ptr<StoreLinks::Link> StoreLinks::link_to(cluster::NodeId node) {
+    const cluster::Member* const store = view_.state().member(node);
+    if (store == nullptr || !store->data) return nullptr;
+    std::shared_ptr<Link>& link = links_[store->stat.created];
+    if (!link) link = std::make_shared<Link>(runtime_, *store);
+    return link;
+}
+
+// A frozen store resets no connection. Closing its link sends the waiting calls on to its successor.
+Task<void> StoreLinks::close_stale_links() {
+    while (!gate_.closed()) {
+        std::erase_if(links_, [this](const auto& entry) {
+            const std::shared_ptr<Link> link = entry.second;
+            const cluster::Member* const store = view_.state().member(link->node);
+            if (store != nullptr && store->stat.created == entry.first) return false;
+            gate_.spawn(runtime_.executor, [link]() -> Task<void> {
+                co_await link->calls.close();
+                co_await link->probes.close();
+            });
+            return true;
+        });
+        co_await view_.wait();
+    }
+}
+
+Task<void> StoreLinks::close() {
+    gate_.shut();
+    view_.wake();
+    for (const auto& [registration, link] : links_) {
+        co_await link->calls.close();
+        co_await link->probes.close();
+    }
+    co_await gate_.close();
+}
+
+}  // namespace millrace::controller

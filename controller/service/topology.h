@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Where the servers are, as a controller tells its clients. Thread rule: one executor.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/cluster/status.h"
+#include "common/runtime/task.h"
+
+namespace millrace::controller::service {
+
+class Topology {
+public:
+    virtual ~Topology() = default;
+
+    // This controller's address for clients. The real port is known only once the server listens.
+    void set_own_address(Endpoint address) { own_address_ = std::move(address); }
+
+    // This controller is among them.
+    virtual std::vector<Endpoint> controllers() const = 0;
+    // The segment need not exist. This may wait for a failover. kUnavailable.
+    virtual Task<Result<Endpoint>> store_of(std::string segment) = 0;
+    virtual Task<Result<cluster::Status>> status() = 0;
+    // Ends the calls that wait.
+    virtual void stop() {}
+
+protected:
+    const Endpoint& own_address() const { return own_address_; }
+
+private:
+    Endpoint own_address_;
+};
+
+// One controller, and one segment store that serves every container.
+class SingleServer final : public Topology {
+public:
+    SingleServer(Endpoint controller, Endpoint store, std::uint32_t containers)
+        : store_{std::move(store)}, containers_{containers} {
+        set_own_address(std::move(controller));
+    }
+
+    std::vector<Endpoint> controllers() const override { return {own_address()}; }
+    Task<Result<Endpoint>> store_of(std::string) override { co_return store_; }
+    Task<Result<cluster::Status>> status() override {
+        co_return cluster::Status{.nodes = {{1, cluster::NodeState::kServing, containers_, own_address()}},
+                                  .containers = containers_,
+                                  .leader = 1};
+    }
+
+private:
+    const Endpoint store_;
+    const std::uint32_t containers_;
+};
+
+}  // namespace millrace::controller::service

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/cluster/assignments.h"
+
+#include <algorithm>
+
+#include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
+
+namespace millrace::segmentstore {
+
+void Assignments::Backoff::extend(MonotonicTime now, std::chrono::seconds first) {
+    constexpr int kDoublingsMax = 5;
+    until = now + first * (1 << times);
+    times = std::min(times + 1, kDoublingsMax);
+}
+
+Assignments::Assignments(Clock& clock, SegmentStore& store, const cluster::View& view, cluster::NodeId node)
+    : clock_{clock},
+      store_{store},
+      view_{view},
+      node_{node},
+      history_(view.state().containers()),
+      excused_until_{clock.now()} {}
+
+bool Assignments::is_assigned_here(ContainerId container) const {
+    return view_.is_registered_here(node_) && view_.state().map.assigned[container.number()] == node_;
+}
+
+cluster::ContainerReport Assignments::follow(const Conditions& conditions) {
+    if (!view_.is_current() || !conditions.cluster_has_bookies) excused_until_ = clock_.now();
+    cluster::ContainerReport report;
+    for (std::uint32_t number = 0; number < history_.size(); ++number) {
+        const ContainerId container{number};
+        const ContainerStatus status = store_.status(container);
+        if (view_.is_current()) open_or_close(container, status, conditions.leaving);
+        if (status.serving) report.serving.insert(container);
+        if (declines(container, status, conditions.lost_storage)) report.unservable.insert(container);
+    }
+    return report;
+}
+
+void Assignments::open_or_close(ContainerId container, const ContainerStatus& status, bool leaving) {
+    if (!is_assigned_here(container)) {
+        const bool is_needed = status.serving && !view_.state().is_in_place(container);
+        if ((status.wanted || status.halted) && !is_needed) store_.serve(container, false);
+        return;
+    }
+    if (status.wanted || leaving) return;
+    if (status.halted) {
+        Backoff& halted = history_[container.number()].halted;
+        if (clock_.now() < halted.until) return;
+        halted.extend(clock_.now(), kReopenAfter);
+    }
+    store_.serve(container, true);
+}
+
+bool Assignments::declines(ContainerId container, const ContainerStatus& status, bool lost_storage) {
+    History& history = history_[container.number()];
+    const MonotonicTime now = clock_.now();
+    const bool is_stuck = status.waiting_since && now - std::max(*status.waiting_since, excused_until_) >= kStuckAfter;
+    const bool fails = is_stuck || status.failing || lost_storage;
+    if (is_assigned_here(container)) {
+        if (status.serving && !fails) history = {};
+        if (fails && now >= history.declined.until) {
+            MR_PROBE("cluster.container_declined");
+            history.declined.extend(now, kDeclineFor);
+            MR_LOG_WARN("this node cannot serve a container; another one should try",
+                        {"container", container.number()});
+        }
+    }
+    return lost_storage || now < history.declined.until;
+}
+
+}  // namespace millrace::segmentstore

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Opens and closes a store's containers as the cluster's map says, and reports which ones it serves or cannot serve.
+// A container that the map assigns elsewhere stays open until the new owner serves it: that node may never get so far.
+// Thread rule: one executor. Lifetime: store and view outlive it.
+#pragma once
+
+#include <chrono>
+#include <vector>
+
+#include "common/cluster/view.h"
+#include "segmentstore/server/segment_store.h"
+
+namespace millrace::segmentstore {
+
+class Assignments {
+public:
+    // When a container has waited this long for its bookies, another node should try.
+    static constexpr std::chrono::seconds kStuckAfter{10};
+    // The node then declines the container for this long, and twice as long each further time.
+    static constexpr std::chrono::seconds kDeclineFor{60};
+    // A shared file system may show a new object late, which looks like damage. So a halted container opens again
+    // after this time, which doubles as well.
+    static constexpr std::chrono::seconds kReopenAfter{10};
+
+    // The store's situation apart from single containers.
+    struct Conditions {
+        bool leaving = false;
+        // False while too few bookies are registered: then no other node would do better.
+        bool cluster_has_bookies = true;
+        bool lost_storage = false;
+    };
+
+    Assignments(Clock& clock, SegmentStore& store, const cluster::View& view, cluster::NodeId node);
+
+    bool is_assigned_here(ContainerId container) const;
+    // Call this after every change of the view or of a container, and several times a second.
+    cluster::ContainerReport follow(const Conditions& conditions);
+
+private:
+    struct Backoff {
+        MonotonicTime until = MonotonicTime::min();
+        int times = 0;
+        void extend(MonotonicTime now, std::chrono::seconds first);
+    };
+    struct History {
+        Backoff declined;
+        Backoff halted;
+    };
+
+    void open_or_close(ContainerId container, const ContainerStatus& status, bool leaving);
+    bool declines(ContainerId container, const ContainerStatus& status, bool lost_storage);
+
+    Clock& clock_;
+    SegmentStore& store_;
+    const cluster::View& view_;
+    const cluster::NodeId node_;
+    std::vector<History> history_;  // by container
+    // Waiting before this time was the fault of ZooKeeper or the bookies, not of this node.
+    MonotonicTime excused_until_;
+};
+
+}  // namespace millrace::segmentstore

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/cluster/cluster_store.h"
+
+#include <utility>
+
+#include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
+#include "segmentstore/log/ledger/bookies.h"
+
+namespace millrace::segmentstore {
+
+Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
+    check_storage_ = std::move(options.check_storage);
+    ack_quorum_ = options.logs.ack_quorum;
+    bookies_ = ledger::make_bookies(runtime_, sessions_, options.records.password);
+    records_ = ledger::make_log_records(runtime_, sessions_, std::move(options.records));
+    options.logs.may_claim = [this](ContainerId log) { return may_claim(log); };
+    options.logs.wants_truncation = [this](ContainerId log) { store_->shorten_log(log); };
+    std::unique_ptr<ledger::LedgerLogs> logs =
+        ledger::make_ledger_logs(runtime_, *records_, *bookies_, std::move(options.logs));
+    logs_ = logs.get();
+    options.store.container_changed = [this] { view_.wake(); };
+    MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), std::move(logs),
+                                                   std::move(options.storage)));
+    assignments_.emplace(runtime_.clock, *store_, view_, node_);
+    gate_.spawn(runtime_.executor, [this] { return watch_storage(); });
+    gate_.spawn(runtime_.executor, [this] { return watch_isolation(); });
+    co_return ok();
+}
+
+cluster::ContainerReport ClusterStore::follow_map(bool leaving) {
+    cluster::ContainerReport report = assignments_->follow(
+        {.leaving = leaving,
+         .cluster_has_bookies = bookies_->writable().size() >= ack_quorum_,
+         .lost_storage = storage_missing_since_ && runtime_.clock.now() - *storage_missing_since_ >= kStoragePatience});
+    report.under_replicated = logs_->under_replicated();
+    return report;
+}
+
+// A claim fences the present owner. It must not rest on an old map, or come from a node that cannot replace that owner.
+Task<Result<void>> ClusterStore::may_claim(ContainerId container) {
+    if (const Result<void> mounted = co_await check_storage(); !mounted) {
+        co_return Error{ErrorCode::kFailedPrecondition, mounted.error().detail()};
+    }
+    MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, std::chrono::seconds{1})));
+    if (assignments_->is_assigned_here(container)) co_return ok();
+    store_->serve(container, false);
+    co_return Error{ErrorCode::kCancelled, "the map no longer assigns the container to this node"};
+}
+
+Task<Result<void>> ClusterStore::check_storage() {
+    // Before the call, because a call to a lost file server may never return.
+    if (!storage_missing_since_) storage_missing_since_ = runtime_.clock.now();
+    Result<void> mounted = co_await check_storage_();
+    if (mounted) storage_missing_since_.reset();
+    storage_error_ = mounted ? "" : mounted.error().detail();
+    co_return mounted;
+}
+
+Task<bool> ClusterStore::wait_for_next_check() {
+    if (!gate_.closed()) co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + kCheckEvery);
+    co_return !gate_.closed();
+}
+
+Task<void> ClusterStore::watch_storage() {
+    while (co_await wait_for_next_check()) (void)co_await check_storage();
+}
+
+// A node that reaches neither ZooKeeper nor bookies never hears of its successors, and its clients would wait for ever.
+// Without their connections they ask a controller again. The containers stay open, in case there is no successor.
+Task<void> ClusterStore::watch_isolation() {
+    while (co_await wait_for_next_check()) {
+        if (!co_await is_isolated()) continue;
+        MR_LOG_WARN("this node reaches neither ZooKeeper nor its bookies; disconnecting its clients");
+        MR_PROBE("cluster.node_is_isolated");
+        store_->disconnect_clients();
+    }
+}
+
+Task<bool> ClusterStore::is_isolated() {
+    // One log can stall for reasons of its own.
+    constexpr int kLogsToAsk = 2;
+    int unproven = 0;
+    for (std::uint32_t number = 0; number < view_.state().containers() && unproven < kLogsToAsk; ++number) {
+        if (view_.is_current() || gate_.closed()) co_return false;
+        if (!store_->status(ContainerId{number}).serving) continue;
+        if (co_await logs_->confirm_ownership(ContainerId{number})) co_return false;
+        ++unproven;
+    }
+    co_return unproven > 0 && !view_.is_current() && !gate_.closed();
+}
+
+Task<void> ClusterStore::close() {
+    gate_.shut();
+    closing_.notify_all();
+    if (store_) co_await store_->close();
+    co_await gate_.close();
+    if (bookies_) co_await bookies_->close();
+}
+
+}  // namespace millrace::segmentstore

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The segment store of a cluster's node: its logs lie on bookies, and it serves the containers that the map assigns to
+// it. Thread rule: one executor. Lifetime: close() must have completed before destruction; sessions and view outlive
+// it.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "common/cluster/view.h"
+#include "segmentstore/cluster/assignments.h"
+#include "segmentstore/log/ledger/ledger_logs.h"
+#include "segmentstore/log/ledger/log_records.h"
+#include "segmentstore/server/segment_store.h"
+
+namespace millrace::segmentstore {
+
+struct ClusterStoreOptions {
+    SegmentStoreOptions store;
+    ledger::LogRecordsOptions records;
+    ledger::LedgerLogsOptions logs;
+    std::unique_ptr<storage::ObjectStorage> storage;
+    // Fails when this machine does not have the shared storage now.
+    std::function<Task<Result<void>>()> check_storage;
+};
+
+class ClusterStore {
+public:
+    static constexpr std::chrono::seconds kCheckEvery{5};
+    // Writing goes on without the shared storage, so a node keeps its containers through a short outage.
+    static constexpr std::chrono::minutes kStoragePatience{5};
+
+    ClusterStore(Runtime runtime, metadata::Sessions& sessions, cluster::View& view, cluster::NodeId node)
+        : runtime_{runtime}, sessions_{sessions}, view_{view}, node_{node} {}
+
+    // Opens the data port, with no container yet. Errors as Network::listen.
+    Task<Result<void>> start(ClusterStoreOptions options);
+    // See Assignments::follow(). A container that opens or closes wakes the view's waiters.
+    cluster::ContainerReport follow_map(bool leaving);
+    const SegmentStore& store() const { return *store_; }
+    std::string storage_trouble() const { return storage_error_.empty() ? store_->storage_trouble() : storage_error_; }
+
+    Task<void> close();
+
+private:
+    Task<Result<void>> may_claim(ContainerId container);
+    Task<Result<void>> check_storage();
+    Task<void> watch_storage();
+    Task<void> watch_isolation();
+    Task<bool> is_isolated();
+    // False: the store closes.
+    Task<bool> wait_for_next_check();
+
+    const Runtime runtime_;
+    metadata::Sessions& sessions_;
+    cluster::View& view_;
+    const cluster::NodeId node_;
+    std::function<Task<Result<void>>()> check_storage_;
+    std::uint32_t ack_quorum_ = 0;
+    std::unique_ptr<ledger::Bookies> bookies_;
+    std::unique_ptr<ledger::LogRecords> records_;
+    ledger::LedgerLogs* logs_ = nullptr;  // the store owns them
+    std::unique_ptr<SegmentStore> store_;
+    std::optional<Assignments> assignments_;
+    std::optional<MonotonicTime> storage_missing_since_;
+    std::string storage_error_;
+    Signal closing_;
+    Gate gate_;
+};
+
+}  // namespace millrace::segmentstore

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The condition of one container in one store. A value; any thread.
+#pragma once
+
+#include <optional>
+
+#include "common/runtime/clock.h"
+
+namespace millrace::segmentstore {
+
+struct ContainerStatus {
+    bool wanted = false;  // it serves here, or the store tries to open it
+    bool serving = false;
+    bool halted = false;   // by damage
+    bool failing = false;  // the last attempt to open it failed, and another follows
+    // Since when a takeover or a commit has waited for the log's servers.
+    std::optional<MonotonicTime> waiting_since;
+};
+
+}  // namespace millrace::segmentstore
