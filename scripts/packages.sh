@@ -58,3 +58,11 @@ $(for package in "${missing[@]}"; do known "$package"; done | paste -sd ' ')"
 Debian 12 (bookworm) or 13 (trixie), main: check the sources in /etc/apt and the network, then run this again."
     fi
 }
+
+# Checks the executable that the variable MILLRACE names, if it is set, and makes its path absolute.
+resolve_millrace() {
+    [[ -n ${MILLRACE:-} ]] || return 0
+    local found
+    found=$(type -P -- "$MILLRACE") || die "${0##*/}: MILLRACE is '$MILLRACE', which is not an executable. Correct or unset it."
+    MILLRACE=$(realpath --no-symlinks -- "$found")
+}

@@ -9,16 +9,16 @@ input ends. Tests use the class Ensemble.
 import os
 import re
 import shutil
-import socket
 import subprocess
 import sys
+from pathlib import Path
 
-import maven
 from harness import wait_for
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-PROJECT = os.path.join(HERE, "bookkeeper")
-BUILD = os.environ.get("BOOKIES_BUILD", os.path.join(HERE, "..", "..", "build", "bookies"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts"))
+from local_cluster import apache
+from local_cluster.apache import listens
+
 CAN_RUN = shutil.which("mvn") is not None and shutil.which("java") is not None
 
 ZOOKEEPER_PORT = 2181
@@ -33,22 +33,14 @@ def own_address(number):
     return f"127.{1 + (process >> 14) % 250}.{(process >> 6) & 0xFF}.{(process & 0x3F) * 4 + number}"
 
 
-def listens(address, port):
-    with socket.socket() as probe:
-        return probe.connect_ex((address, port)) == 0
-
-
 class Java:
     """A Java program of the ensemble. stop() is kill -9."""
 
     def __init__(self, ensemble, name, heap_mb, *arguments):
         self.name = name
         self.log_path = os.path.join(ensemble.directory, f"{name}.log")
-        # The programs are short-lived and shall start fast. setpriv ends them with a test that is killed itself.
-        self.command = ["setpriv", "--pdeathsig", "KILL", "java", f"-Xmx{heap_mb}m", "-XX:MaxDirectMemorySize=128m", "-Xss512k",
-                        "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
-                        f"-Dlog4j2.configurationFile={PROJECT}/log4j2.properties", "-Dzookeeper.forceSync=no",
-                        "-cp", ensemble.classes, *arguments]
+        # setpriv ends the program with a test that is killed itself. ZooKeeper need not sync, because no test cuts the power.
+        self.command = ["setpriv", "--pdeathsig", "KILL", *apache.java(heap_mb), "-Dzookeeper.forceSync=no", *arguments]
         self.directory = ensemble.directory
         self.process = None
 
@@ -81,30 +73,23 @@ class Ensemble:
 
     def __init__(self, directory, count=3):
         self.directory = os.path.abspath(directory)
-        self.classes = f"{maven.libraries(PROJECT, BUILD)}/*"
         os.makedirs(self.directory, exist_ok=True)
         self.address = own_address(0)
         self.zookeeper_at = f"{self.address}:{ZOOKEEPER_PORT}"
         with open(os.path.join(self.directory, "zookeeper.cfg"), "w") as config:
-            config.write(f"tickTime=1000\ndataDir=zookeeper\nclientPort={ZOOKEEPER_PORT}\nclientPortAddress={self.address}\n"
-                         "admin.enableServer=false\nmaxClientCnxns=0\nminSessionTimeout=1000\n")
-        self.zookeeper = Java(self, "zookeeper", 128, "org.apache.zookeeper.server.ZooKeeperServerMain", "zookeeper.cfg")
+            config.write(apache.zookeeper_settings(self.address, ZOOKEEPER_PORT))
+        self.zookeeper = Java(self, "zookeeper", 128, apache.ZOOKEEPER, "zookeeper.cfg")
         self.bookies = {}  # by id
         for number in range(1, count + 1):
             self.configure(number)
-            bookie = Java(self, f"bookie{number}", 128, "org.apache.bookkeeper.server.Main", "--conf", f"bookie{number}.conf")
+            bookie = Java(self, f"bookie{number}", 128, apache.BOOKIE, "--conf", f"bookie{number}.conf")
             self.bookies[f"{own_address(number)}:{BOOKIE_PORT}"] = bookie
 
     def configure(self, number, *more):
-        lines = [f"metadataServiceUri=zk+hierarchical://{self.zookeeper_at}/ledgers", f"zkTimeout={SESSION_MS}",
-                 f"advertisedAddress={own_address(number)}", "listeningInterface=lo", "allowLoopback=true", f"bookiePort={BOOKIE_PORT}",
-                 f"journalDirectories=bookie{number}/journal", f"ledgerDirectories=bookie{number}/ledgers",
-                 "journalFlushWhenQueueEmpty=true", "journalMaxSizeMB=64", "journalPreAllocSizeMB=4", "skipListSizeLimit=8388608",
-                 "diskUsageThreshold=0.99", "diskUsageWarnThreshold=0.98", "verifyMetadataOnGC=true",
-                 "serverNumIOThreads=1", "numReadWorkerThreads=1", "numHighPriorityWorkerThreads=1", "numLongPollWorkerThreads=1",
-                 *more]
+        settings = apache.bookie_settings(f"bookie{number}", own_address(number), BOOKIE_PORT, self.zookeeper_at,
+                                          f"zkTimeout={SESSION_MS}", *more)
         with open(os.path.join(self.directory, f"bookie{number}.conf"), "w") as config:
-            config.write("\n".join(lines) + "\n")
+            config.write(settings)
 
     def start(self):
         self.start_zookeeper()
@@ -118,7 +103,7 @@ class Ensemble:
     def shell(self, *arguments):
         """Runs BookKeeper's own shell; returns what it says."""
         first = next(iter(self.bookies.values()))
-        done = subprocess.run([*first.command[:-3], "org.apache.bookkeeper.bookie.BookieShell", "-conf", first.command[-1], *arguments],
+        done = subprocess.run([*first.command[:-3], apache.SHELL, "-conf", first.command[-1], *arguments],
                               cwd=self.directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         if done.returncode != 0:
             raise AssertionError(f"BookKeeper's shell failed in {arguments}: {done.stdout[-4000:]}")
@@ -133,7 +118,7 @@ class Ensemble:
         self.wait_for_bookie(name)
 
     def wait_for_bookie(self, name):
-        self.bookies[name].wait_until_ready(lambda: "Started component bookie-server" in self.bookies[name].log())
+        self.bookies[name].wait_until_ready(lambda: apache.BOOKIE_READY in self.bookies[name].log())
 
     def set_read_only(self, name, value):
         """Starts the bookie again, with or without a disk that takes entries."""

@@ -1,0 +1,181 @@
+# SPDX-License-Identifier: Apache-2.0
+"""ZooKeeper, three bookies and three nodes in one directory."""
+
+import contextlib
+import json
+import subprocess
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from . import ClusterError, apache
+from .daemon import PATIENCE_SECONDS, Daemon, kill, stop, wait_for
+from .ports import HOST
+from .state import State
+
+NUMBERS = (1, 2, 3)
+BOOKIES_NEEDED = 2
+JAVA_MEMORY_MB = 512
+
+
+def say(message: str) -> None:
+    """Reports progress on stderr, because programs read stdout."""
+    print(f"cluster.sh: {message}", file=sys.stderr)
+
+
+class Cluster:
+    def __init__(self, directory: Path, state: State) -> None:
+        self._directory = directory
+        self._state = state
+        first = state.first_port
+        self.zookeeper = Daemon(directory, "zookeeper", [first])
+        self.nodes = {n: Daemon(directory, f"node{n}", [first + n, first + 3 + n, first + 6 + n]) for n in NUMBERS}
+        self.bookies = {n: Daemon(directory, f"bookie{n}", [first + 9 + n]) for n in NUMBERS}
+        self.daemons = [self.zookeeper, *self.bookies.values(), *self.nodes.values()]
+        self.controllers = ",".join(node.address for node in self.nodes.values())
+
+    def start(self) -> None:
+        """Starts the processes that do not run, and waits until the nodes share the containers evenly."""
+        self._check_node_options()
+        with self._undo_on_failure():
+            if not self.zookeeper.runs():
+                self._start_zookeeper()
+            # Bookies come first, so that every log begins with three copies.
+            self._start_bookies([n for n in NUMBERS if not self.bookies[n].runs()])
+            for number, node in self.nodes.items():
+                if not node.runs():
+                    say(f"starting node {number}")
+                    node.launch(self._node_command(number))
+            say("waiting until the nodes share the containers")
+            self._wait_until_serving(NUMBERS, evenly=True)
+
+    def kill(self, number: int) -> None:
+        running = [daemon for daemon in (self.nodes[number], self.bookies[number]) if daemon.runs()]
+        kill(running)
+        names = " and ".join(daemon.name for daemon in running)
+        say(f"killed {names}" if running else f"node {number} and its bookie are already down")
+
+    def restart(self, number: int) -> None:
+        if not self.zookeeper.runs():
+            raise ClusterError(f"the ZooKeeper of {self._directory} does not run. Use 'start' instead of 'restart'.")
+        self._check_node_options()
+        node = self.nodes[number]
+        # The node needs its bookie while it passes its containers on.
+        stop([node])
+        stop([self.bookies[number]])
+        with self._undo_on_failure():
+            self._start_bookies([number])
+            say(f"starting node {number}")
+            node.launch(self._node_command(number))
+            if sum(bookie.runs() for bookie in self.bookies.values()) < BOOKIES_NEEDED:
+                node.wait_until(lambda: any(apache.listens(HOST, port) for port in node.ports))
+                say(f"node {number} runs, but the cluster needs {BOOKIES_NEEDED} bookies. Restart another node.")
+                return
+            node.wait_until_logged("ready controller=")
+            self._wait_until_serving([n for n in NUMBERS if self.nodes[n].runs()], evenly=False)
+        say(f"node {number} serves")
+
+    def stop(self) -> None:
+        # Each part needs the later ones to stop cleanly.
+        stop(list(self.nodes.values()))
+        stop(list(self.bookies.values()))
+        stop([self.zookeeper])
+        say(f"stopped; the data stay in {self._directory}")
+
+    def ask_status(self, output: str) -> subprocess.CompletedProcess[str]:
+        running = ",".join(node.address for node in self.nodes.values() if node.runs())
+        return self._run(self._state.executable, "cluster", "status", "--controller", running, "--output", output)
+
+    @contextlib.contextmanager
+    def _undo_on_failure(self) -> Iterator[None]:
+        down = [daemon for daemon in self.daemons if not daemon.runs()]
+        try:
+            yield
+        except BaseException:
+            kill(down)
+            raise
+
+    def _start_zookeeper(self) -> None:
+        say("starting ZooKeeper (the first start in a clone downloads 100 MB)")
+        port = self.zookeeper.ports[0]
+        (self._directory / "zookeeper.cfg").write_text(apache.zookeeper_settings(HOST, port))
+        self.zookeeper.launch([*apache.java(JAVA_MEMORY_MB), apache.ZOOKEEPER, "zookeeper.cfg"])
+        self.zookeeper.wait_until(lambda: apache.listens(HOST, port))
+
+    def _start_bookies(self, numbers: Sequence[int]) -> None:
+        java = apache.java(JAVA_MEMORY_MB)
+        for bookie in self.bookies.values():
+            if not bookie.runs():
+                settings = apache.bookie_settings(bookie.name, HOST, bookie.ports[0], self.zookeeper.address)
+                (self._directory / f"{bookie.name}.conf").write_text(settings)
+        if not any((self._directory / bookie.name).exists() for bookie in self.bookies.values()):
+            self._create_ledger_root()
+        for number in numbers:
+            say(f"starting bookie {number}")
+            # A bookie ends when it cannot register again after a lost session.
+            self.bookies[number].launch([*java, apache.BOOKIE, "--conf", f"bookie{number}.conf"], restarts=True)
+        for number in numbers:
+            self.bookies[number].wait_until_logged(apache.BOOKIE_READY)
+
+    def _create_ledger_root(self) -> None:
+        shell = [*apache.java(JAVA_MEMORY_MB), apache.SHELL, "-conf", "bookie1.conf"]
+        created = self._run(*shell, "initnewcluster")
+        # An interrupted start may have created the root already.
+        if created.returncode != 0 and self._run(*shell, "whatisinstanceid").returncode != 0:
+            raise ClusterError(f"BookKeeper cannot create its root:\n{(created.stdout + created.stderr)[-2000:]}")
+
+    def _node_command(self, number: int) -> list[str]:
+        controller, segmentstore, http = self.nodes[number].ports
+        settings = {
+            "--node-id": number,
+            "--data-dir": self._directory / f"node{number}",
+            "--zookeeper": f"{self.zookeeper.address}/millrace",
+            "--storage": f"file:{self._directory / 'storage'}",
+            "--bind": HOST,
+            "--controller-port": controller,
+            "--segmentstore-port": segmentstore,
+            "--http-port": http,
+        }
+        for option in self._state.node_options:
+            if option.partition("=")[0] in settings:
+                raise ClusterError(f"the script chooses {option.partition('=')[0]} itself. Leave this option out.")
+        words = [str(word) for setting in settings.items() for word in setting]
+        return [self._state.executable, "node", *words, *self._state.node_options]
+
+    def _check_node_options(self) -> None:
+        """Reports a typing error before anything starts or stops."""
+        checked = self._run(*self._node_command(1), "--print-settings")
+        if checked.returncode != 0:
+            raise ClusterError(f"{self._state.executable} cannot run a node:\n{checked.stderr.strip()}")
+
+    def _wait_until_serving(self, numbers: Sequence[int], *, evenly: bool) -> None:
+        def serves() -> bool:
+            for number in numbers:
+                self.nodes[number].check_runs()
+            answer = self.ask_status("json")
+            if answer.returncode != 0:
+                return False
+            status = json.loads(answer.stdout)
+            # A killed node stays in the list until its session expires.
+            counts = [n["containers"] for n in status["nodes"] if n["id"] in numbers and n["state"] == "serving"]
+            if len(counts) != len(numbers) or sum(counts) != status["containers"]:
+                return False
+            return not evenly or max(counts) - min(counts) <= 1
+
+        if not wait_for(serves, interval=0.25):
+            answer = self.ask_status("table")
+            raise ClusterError(
+                f"the cluster is not ready after {PATIENCE_SECONDS} s. "
+                f"See the logs in {self._directory}.\n{answer.stdout}{answer.stderr}"
+            )
+
+    def _run(self, *command: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            command,
+            cwd=self._directory,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            errors="replace",
+            timeout=PATIENCE_SECONDS,
+            check=False,
+        )

@@ -1,0 +1,34 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the directory of a cluster remembers between commands."""
+
+import dataclasses
+import json
+import os
+from pathlib import Path
+
+from . import ClusterError
+
+FILE = "cluster.json"
+
+
+@dataclasses.dataclass
+class State:
+    first_port: int
+    executable: str
+    node_options: list[str]
+
+    @staticmethod
+    def load(directory: Path) -> "State":
+        path = directory / FILE
+        try:
+            return State(**json.loads(path.read_text()))
+        except (ValueError, TypeError) as error:
+            raise ClusterError(f"{path} is damaged: {error}. Correct it, or use another directory.") from error
+
+    def save(self, directory: Path) -> None:
+        # A bookie's port is part of its identity, so this file must survive a power cut.
+        temporary = directory / f"{FILE}.tmp"
+        with temporary.open("w") as file:
+            print(json.dumps(dataclasses.asdict(self), indent=2), file=file, flush=True)
+            os.fsync(file.fileno())
+        temporary.replace(directory / FILE)
