@@ -1,14 +1,33 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# quickstart.sh [FILE]: from a clone on a fresh Debian 12 or 13 to events that survived kill -9. Installs,
-# builds, starts a server on a directory of its own, writes a real file into a stream of four
+# quickstart.sh [--cluster] [FILE]: from a clone on a fresh Debian 12 or 13 to events that survived kill -9.
+# Installs, builds, starts a server on a directory of its own, writes a real file into a stream of four
 # segments while one segment is split, two are merged and the server is killed and restarted, then
 # reads everything back and checks every line. FILE: by default the system's own package log.
+# With --cluster, three nodes run instead of the server, and the killed node stays dead.
+# The variable MILLRACE names an executable to use instead of building one.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-millrace=$root/build/release/bin/millrace
+usage="Usage: scripts/quickstart.sh [--cluster] [FILE]"
+cluster='' own_file=''
+for argument; do
+    case $argument in
+    --cluster) cluster=yes ;;
+    -h | --help) say "$usage" && exit ;;
+    -*) die "quickstart.sh: '$argument' is not an option. $usage" ;;
+    *)
+        [[ -z $own_file ]] || die "$usage"
+        [[ -f $argument && -r $argument ]] || die "quickstart.sh: '$argument' is not a file that can be read."
+        own_file=$argument
+        ;;
+    esac
+done
+resolve_millrace
+
+millrace=${MILLRACE:-$root/build/release/bin/millrace}
+file=${own_file:-/var/log/dpkg.log}
 lines_min=1000
 lines_made=50000
 feed_batches=200  # the file is fed in this many pieces, so that there is time to do things meanwhile
@@ -17,20 +36,22 @@ stream=quickstart/events
 # The package is the fourth word of a line of dpkg.log, and the fifth of its "status" lines.
 package_key='^\S+ \S+ (?:status \S+|\S+) (\S+)'
 
-work= server= writer= feeder= step=preparing finished=
+work='' server='' writer='' feeder='' step=preparing finished=''
 
 on_exit() {
     local code=$?
     set +e
+    exec 3>&-
     for pid in $feeder $writer $server; do kill "$pid" 2>/dev/null; done
     for pid in $feeder $writer $server; do wait "$pid" 2>/dev/null; done
     if [[ -z $finished ]]; then
+        [[ -z $work || ! -d $work/cluster ]] || cluster_do stop
         ((code != 0)) || code=1
         echo >&2
         echo "quickstart.sh failed while $step." >&2
         if [[ -n $work && -d $work ]]; then
-            echo "Logs and data are kept in $work; the server's log ends with:" >&2
-            tail -n 5 "$work/server.log" >&2 2>/dev/null
+            echo "Logs and data are kept in $work." >&2
+            [[ ! -f $work/server.log ]] || { echo "The server's log ends with:" && tail -n 5 "$work/server.log"; } >&2
             echo "If the reason is not clear from them, run scripts/quickstart.sh again after removing that directory." >&2
         else
             echo "The message above says why; the logs of installing and building are in $logs." >&2
@@ -50,6 +71,7 @@ announce() {
     printf '[%2d] %s\n' "$number" "$1"
 }
 result() { printf '     %s\n' "$*"; }
+indent() { sed 's/^/     /'; }
 
 # Polls every 20 ms. wait_for SECONDS COMMAND...: fails when the command has not succeeded by then.
 wait_for() {
@@ -67,9 +89,9 @@ server_up_or_dead() { ready_line >/dev/null || ! kill -0 "$server" 2>/dev/null; 
 start_server() {
     : >"$work/ready"
     "$millrace" standalone --data-dir "$work/data" --controller-port "$1" --segmentstore-port "$2" --http-port "$3" \
-        >"$work/ready" 2>>"$work/server.log" &
+        >"$work/ready" 2>>"$work/server.log" 3>&- &
     server=$!
-    wait_for 30 server_up_or_dead && ready_line >/dev/null || die "The server did not start; see $work/server.log."
+    { wait_for 30 server_up_or_dead && ready_line >/dev/null; } || die "The server did not start; see $work/server.log."
     local ready
     ready=$(ready_line)
     result "$ready (pid $server)"
@@ -79,49 +101,91 @@ start_server() {
     export MILLRACE_CONTROLLER=$controller
 }
 
-fed_at_least() { (($(stat -c %s "$work/fed" 2>/dev/null || echo 0) >= $1)); }
-# Waits until so many percent of the file have gone to the writer.
-wait_fed() {
-    wait_for 120 fed_at_least $(($1 * batches / 100)) || die "The writer stopped taking lines; see $work/write.log."
-    kill -0 "$writer" 2>/dev/null || die "The writer ended early: $(tail -n 2 "$work/write.log")"
+crash_server() {
+    announce "killing the server with kill -9 in the middle of writing"
+    { kill -9 "$server" && wait "$server"; } 2>/dev/null || true  # bash would report the death too
+    result "pid $server is gone; the writer (pid $writer) does not know yet and will reconnect"
+    announce "restarting it on the same directory and ports"
+    start_server "${controller##*:}" "${segmentstore##*:}" "${http##*:}"
 }
 
-file=${1:-/var/log/dpkg.log}
-[[ $# -le 1 ]] || die "Usage: scripts/quickstart.sh [FILE]"
-if [[ $# -eq 1 ]]; then [[ -f $file && -r $file ]] || die "quickstart.sh: '$file' is not a file that can be read."; fi
+cluster_do() { "$root/scripts/cluster.sh" "$1" "$work/cluster" "${@:2}"; }
+start_cluster() {
+    { cluster_do start >"$work/ready"; } 2>&1 | indent
+    result "$(ready_line)"
+    MILLRACE_CONTROLLER=$(ready_line | cut -d= -f2)
+    export MILLRACE_CONTROLLER
+    "$millrace" cluster status | indent
+}
+# Prints the node that has taken the most events. Another node may have no segment of the stream.
+busiest_node() {
+    local node address
+    cluster_do status | sed -n 's/^node\([123]\) .* http=/\1 /p' | while read -r node address; do
+        curl -fsS --noproxy '*' "http://$address/metrics" |
+            awk -v node="$node" '/^millrace_segmentstore_appended_events_total/ { n += $NF } END { print n + 0, node }'
+    done | sort -n | tail -n 1 | cut -d' ' -f2
+}
+crash_node() {
+    announce "killing node $1, the busiest, and its bookie with kill -9 in the middle of writing"
+    cluster_do kill "$1" 2>&1 | indent
+    result "the other nodes take over when ZooKeeper has missed it for 10 seconds"
+}
 
-announce "installing packages (a few minutes on a fresh machine)"
-"$root/scripts/install-build.sh"
-announce "building (some minutes the first time)"
-# The client library is made of the same objects: its link takes a second, and the tour of the README installs it.
-"$root/scripts/build.sh" release millrace millrace_client_shared
+wait_fed() {
+    [[ -z $feeder ]] || wait "$feeder" || die "The writer ended early: $(tail -n 2 "$work/write.log")"
+    feeder=
+}
+# feed FROM TO: passes these percent of the file to the writer in the background, after the part before. The last line
+# waits for the last part, so even a short file is still being written at the kill.
+feed() {
+    local first=$(($1 * ${#batches[@]} / 100)) end=$(($2 * ${#batches[@]} / 100)) batch
+    wait_fed
+    for batch in "${batches[@]:first:end-first}"; do
+        cat "$batch"
+        sleep "$feed_pause"
+    done >&3 &
+    feeder=$!
+}
+
+if [[ -z ${MILLRACE:-} ]]; then
+    announce "installing packages (a few minutes on a fresh machine)"
+    "$root/scripts/install-build.sh"
+    announce "building (some minutes the first time)"
+    # The client library is made of the same objects: its link takes a second, and the tour of the README installs it.
+    "$root/scripts/build.sh" release millrace millrace_client_shared
+elif [[ -n $cluster ]] && ! command -v curl >/dev/null; then
+    install_packages "quick start packages" install-quickstart.log curl
+fi
 
 mkdir -p "$root/build"
 work=$(mktemp -d "$root/build/quickstart.XXXXXX")
 input=$work/input
 
 announce "choosing lines to write"
-have=0
-[[ ! -r $file ]] || have=$(wc -l <"$file")
-key_words=()
-if ((have < lines_min)); then
-    result "$file has $have lines, fewer than $lines_min: making $lines_made in the format of a package log"
+if [[ ! -r $file ]]; then
+    : >"$input"
+elif [[ $(od -An -N2 -tx1 <"$file") =~ ff\ fe|fe\ ff ]]; then
+    result "$file is UTF-16: converting a copy to UTF-8"
+    iconv -f UTF-16 -t UTF-8 <"$file" >"$input"
+else
+    cat "$file" >"$input"
+fi
+have=$(awk 'END { print NR }' "$input")
+key_words=(--key-regex "$package_key")
+if [[ -n $own_file ]] && ((have > 0)); then
+    key_words=(--key-field 1)
+elif ((have < lines_min)); then
+    result "$file has $have lines, too few to show anything: making $lines_made in the format of a package log"
     awk -v n=$lines_made 'BEGIN {
         split("install configure upgrade trigproc", actions, " ")
         for (i = 0; i < n; i++)
             if (i % 3) printf "2026-01-01 %02d:%02d:%02d status installed package-%d:amd64 1.%d\n", i / 3600 % 24, i / 60 % 60, i % 60, i * 7919 % 997, i
             else printf "2026-01-01 %02d:%02d:%02d %s package-%d:amd64 1.%d 1.%d\n", i / 3600 % 24, i / 60 % 60, i % 60, actions[i % 4 + 1], i * 7919 % 997, i, i + 1
     }' >"$input"
-    key_words=(--key-regex "$package_key")
-elif [[ $# -eq 0 ]]; then
-    cp "$file" "$input"
-    key_words=(--key-regex "$package_key")
-else
-    cp "$file" "$input"
-    key_words=(--key-field 1)
 fi
 lines=$(awk 'END { print NR }' "$input")
 bytes=$(stat -c %s "$input")
+# shellcheck disable=SC2016  # the fields are awk's
 if [[ ${key_words[0]} == --key-regex ]]; then
     result "$lines lines, $bytes bytes, keyed by package"
     awk_key='($4 == "status" ? $6 : $5)'
@@ -130,50 +194,47 @@ else
     awk_key='$2'
 fi
 
-announce "starting a server on $work/data"
-start_server 0 0 0
+if [[ -n $cluster ]]; then
+    announce "starting ZooKeeper, three bookies and three nodes in $work/cluster"
+    start_cluster
+else
+    announce "starting a server on $work/data"
+    start_server 0 0 0
+fi
 
 announce "creating scope and stream with 4 segments"
 "$millrace" scope create quickstart >/dev/null
 "$millrace" stream create "$stream" --segments 4 >/dev/null
-"$millrace" stream describe "$stream" | sed 's/^/     /'
+"$millrace" stream describe "$stream" | indent
 
 announce "writing, each line with its number before it"
-batches=$feed_batches
-per_batch=$(((lines + batches - 1) / batches))
-batches=$(((lines + per_batch - 1) / per_batch))
+split --lines=$(((lines + feed_batches - 1) / feed_batches)) -d -a 3 "$input" "$work/batch."
+batches=("$work"/batch.*)
 mkfifo "$work/pipe"
-: >"$work/fed"
-"$millrace" write "$stream" "$work/pipe" --number "${key_words[@]}" 2>"$work/write.log" &
+"$millrace" write "$stream" --number "${key_words[@]}" --retry-timeout 2m <"$work/pipe" 2>"$work/write.log" &
 writer=$!
-# Passes the lines on in batches and grows "fed" by one byte after each.
-LC_ALL=C awk -v per="$per_batch" -v pause="$feed_pause" -v fed="$work/fed" '
-    { print }
-    NR % per == 0 { fflush(); printf "." >>fed; fflush(fed); system("sleep " pause) }
-    END { printf "." >>fed }' "$input" >"$work/pipe" &
-feeder=$!
+exec 3>"$work/pipe"
 
-wait_fed 20
+feed 0 20
+feed 20 40
 announce "splitting segment 0 while it is being written"
-"$millrace" stream scale "$stream" --seal 0 --ranges 0-0.125,0.125-0.25 | sed 's/^/     /'
-wait_fed 40
+"$millrace" stream scale "$stream" --seal 0 --ranges 0-0.125,0.125-0.25 | indent
+feed 40 60
 announce "merging segments 2 and 3 while they are being written"
-"$millrace" stream scale "$stream" --seal 2,3 --ranges 0.5-1 | sed 's/^/     /'
+"$millrace" stream scale "$stream" --seal 2,3 --ranges 0.5-1 | indent
 announce "looking at the epochs of the stream"
-"$millrace" stream epochs "$stream" | sed 's/^/     /'
-wait_fed 60
-announce "killing the server with kill -9 in the middle of writing"
-{ kill -9 "$server" && wait "$server"; } 2>/dev/null || true  # bash would report the death too
-result "pid $server is gone; the writer (pid $writer) does not know yet and will reconnect"
-announce "restarting it on the same directory and ports"
-start_server "${controller##*:}" "${segmentstore##*:}" "${http##*:}"
+"$millrace" stream epochs "$stream" | indent
+[[ -z $cluster ]] || victim=$(busiest_node)
+feed 60 80
+if [[ -n $cluster ]]; then crash_node "$victim"; else crash_server; fi
 announce "waiting for the writer to finish"
+feed 80 100
+wait_fed
+exec 3>&-
 wait "$writer" || { cat "$work/write.log" >&2; die "The writer failed."; }
 writer=
-wait "$feeder"
-feeder=
 result "$(tail -n 1 "$work/write.log")"
-[[ $(tail -n 1 "$work/write.log") == "acknowledged $lines events" ]] || die "That should have been $lines events."
+[[ $(tail -n 1 "$work/write.log") == "acknowledged $lines event"* ]] || die "That should have been $lines events."
 
 announce "reading everything back"
 "$millrace" read "$stream" >"$work/output"
@@ -186,21 +247,41 @@ sort "$work/output" >"$work/output.sorted"
 if ! cmp -s "$work/expected.sorted" "$work/output.sorted"; then
     comm -23 "$work/expected.sorted" "$work/output.sorted" | head -n 3 | sed 's/^/     lost: /' >&2
     comm -13 "$work/expected.sorted" "$work/output.sorted" | head -n 3 | sed 's/^/     doubled or damaged: /' >&2
-    die "What came back is not what was written: this is a bug in Millrace. Please report it with $work/server.log."
+    die "What came back is not what was written: this is a bug in Millrace. Please report it with the logs in $work."
 fi
 result "$lines of $lines lines, none lost, none doubled"
 
 announce "checking that the lines of each key came back in order"
-awk "{ key = $awk_key
+awk -F '[ \t]+' "{ key = $awk_key
        if (!(key in last)) keys++
        else if (\$1 + 0 <= last[key]) { print \"     line \" \$1 \" of key \" key \" came after line \" last[key]; bad = 1 }
        last[key] = \$1 + 0 }
      END { if (bad) exit 1; print \"     \" keys \" keys, all in order\" }" "$work/output" ||
-    die "A key's lines came back out of order: this is a bug in Millrace. Please report it with $work/server.log."
+    die "A key's lines came back out of order: this is a bug in Millrace. Please report it with the logs in $work."
+
+if [[ -n $cluster ]]; then
+    announce "looking at the cluster without node $victim"
+    "$millrace" cluster status | indent
+    announce "stopping the cluster"
+    cluster_do stop 2>"$work/stop.log" || die "$(<"$work/stop.log")"
+    finished=yes
+    cat <<END
+
+Everything that was written came back, in order, through a split, a merge and the loss of a node.
+How to go on:
+  export PATH=${millrace%/*}:\$PATH
+  export MILLRACE_CONTROLLER=\$(scripts/cluster.sh start ~/millrace-cluster | cut -d= -f2)
+  millrace cluster status
+  scripts/cluster.sh kill ~/millrace-cluster 2
+  scripts/cluster.sh restart ~/millrace-cluster 2
+  scripts/cluster.sh stop ~/millrace-cluster
+END
+    exit
+fi
 
 announce "measuring throughput on another stream: 1,000,000 events of 100 bytes, durable"
 "$millrace" stream create quickstart/bench --segments 4 >/dev/null
-"$millrace" bench write quickstart/bench --events 1000000 --size 100 --writers 2 | sed 's/^/     /'
+"$millrace" bench write quickstart/bench --events 1000000 --size 100 --writers 2 | indent
 begin=$(date +%s%N)
 events=$("$millrace" read quickstart/bench | wc -l)
 ((events == 1000000)) || die "Only $events of 1000000 events came back."
@@ -216,7 +297,7 @@ cat <<END
 
 Everything that was written came back, in order, through a split, a merge and a kill -9.
 How to go on:
-  export PATH=$root/build/release/bin:\$PATH
+  export PATH=${millrace%/*}:\$PATH
   millrace standalone --data-dir ~/millrace-data        # a server of your own; stop it with Ctrl-C
   millrace scope create logs && millrace stream create logs/mine --segments 4
   millrace write logs/mine /var/log/dpkg.log --key-field 5

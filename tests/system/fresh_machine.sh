@@ -3,7 +3,8 @@
 #
 # fresh_machine.sh [bookworm|trixie] [DIRECTORY] [COMMAND...]: follows the README in a Debian (12, or that one) that has nothing but
 # git: debootstraps one into DIRECTORY (default: a temporary one, kept when something fails), clones this repository's HEAD into it,
-# and runs there, in this order, scripts/quickstart.sh, the whole tour, and scripts/test.sh; or COMMAND... instead.
+# and runs there, in this order, scripts/quickstart.sh, the whole tour, the quick start of a cluster, and scripts/test.sh; or
+# COMMAND... instead.
 # Needs root and debootstrap, some 6 GB, and the better part of an hour.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/bare_debian.sh"
@@ -16,7 +17,8 @@ directory=${1:-$temporary}
 shift || true
 commands=("$@")
 # The tour comes after the first command alone, as for its readers: what only a whole build has is not there yet.
-((${#commands[@]} > 0)) || commands=(scripts/quickstart.sh "python3 -B tests/system/tour_test.py" scripts/test.sh)
+((${#commands[@]} > 0)) ||
+    commands=(scripts/quickstart.sh "python3 -B tests/system/tour_test.py" "scripts/quickstart.sh --cluster" scripts/test.sh)
 
 trap '[[ -z $directory ]] || echo "The machine is left in $directory; rm -rf it when done."' EXIT
 bare_debian "$release" "$directory" git,ca-certificates

@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""scripts/cluster.sh and scripts/quickstart.sh --cluster, as people use them."""
+
+import os
+import re
+import signal
+import socket
+import subprocess
+import unittest
+from pathlib import Path
+
+from bookies import CAN_RUN
+from harness import MILLRACE, Result, SystemTest, run, wait_for
+
+SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
+# The path is relative and has a blank.
+CLUSTER = "my cluster"
+SHORT_WAITS = ("--zookeeper-session-seconds", "4", "--rebalance-after-seconds", "1")
+
+
+@unittest.skipUnless(CAN_RUN, "needs Java and Maven")
+class ClusterScriptTest(SystemTest):
+    def script(self, name: str, *arguments: str, **variables: str) -> Result:
+        environment = {**os.environ, "MILLRACE": str(Path(MILLRACE).resolve()), **variables}
+        # A server that kept one of the pipes open would block this call.
+        done = subprocess.run(
+            [str(SCRIPTS / name), *arguments], cwd=self.directory, env=environment, capture_output=True, text=True
+        )
+        return Result(done.returncode, done.stdout, done.stderr)
+
+    def cluster(self, command: str, *arguments: str, **variables: str) -> Result:
+        if command == "start":
+            self.addCleanup(self.cluster, "stop")
+        return self.script("cluster.sh", command, CLUSTER, *arguments, **variables)
+
+    def running(self) -> dict[str, int]:
+        rows = re.findall(r"^(\w+) +running +(\d+)", self.cluster("status").out, re.MULTILINE)
+        return {name: int(pid) for name, pid in rows}
+
+    def test_mistakes_get_a_message(self) -> None:
+        self.refused(self.script("cluster.sh"), 2, "Usage")
+        self.refused(self.script("cluster.sh", "start", "--containers", "4"), 2, "a directory must follow")
+        self.refused(self.cluster("begin"), 2, "'begin' is not a command")
+        self.refused(self.cluster("kill", "4"), 2, "1, 2 or 3")
+        self.refused(self.cluster("status"), 1, "has no cluster")
+        self.refused(self.cluster("start", MILLRACE="./absent"), 1, "not an executable")
+        self.refused(self.cluster("start", "--no-such-option"), 1, "--no-such-option")
+        self.refused(self.cluster("start", "--bind=127.0.0.2"), 1, "chooses --bind itself")
+        self.refused(self.cluster("restart", "1"), 1, "Use 'start'")
+        self.refused(self.cluster("status"), 3, "no node runs")
+
+    def test_a_stale_pid_file_kills_nobody(self) -> None:
+        self.refused(self.cluster("start", "--no-such-option"), 1)
+        with subprocess.Popen(["cat"], stdin=subprocess.PIPE, start_new_session=True) as stranger:
+            Path(self.directory, CLUSTER, "node1.pid").write_text(f"{stranger.pid}\n")
+            self.done(self.cluster("kill", "1"))
+            self.done(self.cluster("stop"))
+        self.assertEqual(stranger.returncode, 0)
+
+    def fail_to_start(self) -> None:
+        """Takes a bookie's port, so that the start fails after it has launched other servers."""
+        self.refused(self.cluster("start", "--no-such-option"), 1)
+        (port,) = re.findall(r"^bookie2 .*:(\d+)$", self.cluster("status").out, re.MULTILINE)
+        with socket.create_server(("127.0.0.1", int(port))):
+            self.refused(self.cluster("start"), 1, f"{port}: address in use")
+        self.assertEqual(self.running(), {})
+
+    def test_events_survive_kill_restart_and_stop(self) -> None:
+        self.fail_to_start()
+        ready = self.done(self.cluster("start", *SHORT_WAITS)).out
+        self.assertRegex(ready, r"\Aready controllers=127\.0\.0\.1:\d+(,127\.0\.0\.1:\d+){2}\n\Z")
+        controllers = ready.strip().partition("=")[2]
+        everything = self.running()
+        self.assertEqual(len(everything), 7)
+        self.assertEqual(self.done(self.cluster("start")).out, ready)
+        self.refused(self.cluster("start", "--log-level", "debug"), 1, "other options")
+        self.assertEqual(self.running(), everything)
+
+        self.done(run("scope", "create", "a", controller=controllers))
+        self.done(run("stream", "create", "a/b", controller=controllers))
+        self.done(run("write", "a/b", stdin=b"one\n", controller=controllers))
+
+        # Bookie 3 ends without the script, so it must return. The cluster needs it as the second bookie.
+        loop = everything["bookie3"]
+        os.kill(int(subprocess.check_output(["pgrep", "--parent", str(loop)])), signal.SIGKILL)
+        for number in ("1", "2", "2"):
+            self.done(self.cluster("kill", number))
+        self.done(self.cluster("restart", "1"))
+        log = Path(self.directory, CLUSTER, "bookie3.log")
+        wait_for(lambda: log.read_text().count("Started component bookie-server") == 2, "bookie 3 to return")
+        self.assertEqual(everything.keys() - self.running().keys(), {"node2", "bookie2"})
+        self.done(run("write", "a/b", stdin=b"two\n", controller=controllers))
+
+        self.done(self.cluster("stop"))
+        self.assertEqual(self.running(), {})
+        self.assertEqual(self.done(self.cluster("start")).out, ready)
+        self.assertEqual(self.done(run("read", "a/b", controller=controllers)).out, b"one\ntwo\n")
+
+    def test_quick_start_with_a_file_from_windows(self) -> None:
+        lines = [line for number in range(25) for line in (f"key{number % 7} größer {number}", "", "same", "same")]
+        Path(self.directory, "my file").write_bytes("\r\n".join(lines).encode("utf-8-sig"))
+        result = self.script("quickstart.sh", "--cluster", "my file", MILLRACE_ZOOKEEPER_SESSION_SECONDS="4")
+        self.done(result)
+        self.assertRegex(result.out, r"killed node(\d) and bookie\1")
+        self.assertIn("100 of 100 lines, none lost, none doubled", result.out)
+        self.assertIn("all in order", result.out)
+
+
+if __name__ == "__main__":
+    unittest.main()
