@@ -8,12 +8,13 @@
 #   fuzz        each fuzzer for two minutes
 #   kills       real servers under kill -9: 30, 200 and 200 times; nodes, bookies and ZooKeeper of a cluster: 50 times
 #   java        the Java client with 100,000 events, five kills and a stopped server
+#   compose     the Docker image from source, and the cluster of docker/compose.yml (skipped where no engine runs)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
 # Without PART, all of them, after scripts/test.sh. A failed part does not stop the others; the last line names it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz kills java machines)
+all=(tests sanitizers seeds images fuzz kills java compose machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -50,6 +51,7 @@ night_java() {
     CHECK_HISTORY=$root/build/release/tests/history/millrace_check_history JAVA_CASES_BUILD=$root/build/release/java \
         JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 python3 -B "$system/java_test.py"
 }
+night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/compose_test.py" -v; }
 night_machines() {
     install_packages "packages that make machines" install-machines.log debootstrap systemd-container
     "$system/fresh_machine.sh" bookworm

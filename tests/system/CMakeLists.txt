@@ -67,11 +67,15 @@ millrace_made_in(release millrace_real_bookies)
 millrace_system_test(bookies bookies_test.py)
 millrace_system_test(cluster cluster_test.py)
 millrace_system_test(cluster_kill_loop cluster_kill_loop.py 3)
-set_property(TEST system.bookies system.cluster system.cluster_kill_loop APPEND PROPERTY ENVIRONMENT
+millrace_system_test(cluster_script cluster_script_test.py)
+millrace_system_test(compose compose_test.py)
+# The first run builds an image.
+set_tests_properties(system.compose PROPERTIES SKIP_REGULAR_EXPRESSION "compose_test.py: skipped" TIMEOUT 1200)
+set_property(TEST system.bookies system.cluster_script system.cluster system.cluster_kill_loop APPEND PROPERTY ENVIRONMENT
   "REAL_BOOKIES=$<TARGET_FILE:millrace_real_bookies>" "BOOKIES_BUILD=${CMAKE_BINARY_DIR}/bookies")
 millrace_system_test(java java_test.py)
 set_property(TEST system.java APPEND PROPERTY ENVIRONMENT
   "CHECK_HISTORY=$<TARGET_FILE:millrace_check_history>" "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 # They keep all processors busy, and would disturb the others' waits.
 set_tests_properties(system.kill_loop system.raw_kill_loop system.java system.bookies system.cluster_kill_loop system.cluster
-  PROPERTIES PROCESSORS 2)
+  system.cluster_script system.compose PROPERTIES PROCESSORS 2)

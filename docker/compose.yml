@@ -1,0 +1,161 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# A cluster on one machine: ZooKeeper, three bookies and three nodes.
+#   docker compose -f docker/compose.yml up -d        # or docker-compose, from version 1.29
+# docs/operate/docker.md explains the variables. None begins with MILLRACE_, because millrace refuses unknown ones.
+
+x-image: &image
+  image: ${CLUSTER_IMAGE:-millrace-cluster}
+  # No registry has this image.
+  pull_policy: never
+  init: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+x-server: &server
+  <<: *image
+  restart: unless-stopped
+  # A node needs up to 15 seconds to pass its containers on.
+  stop_grace_period: 30s
+  # Docker would ask outside name servers for the name of a stopped service. They may be slow, or know another "node1".
+  dns: 127.0.0.1
+  dns_search: .
+  logging:
+    driver: json-file
+    options: {max-size: 10m, max-file: "3"}
+
+x-check: &check
+  interval: 3s
+  timeout: 10s
+  retries: 5
+  start_period: 3m
+
+x-bookie: &bookie
+  <<: *server
+  command: [apache-service, bookie]
+  healthcheck:
+    <<: *check
+    test: [CMD, apache-service, check-bookie]
+  depends_on:
+    zookeeper: {condition: service_healthy}
+
+x-node: &node
+  <<: *server
+  command: [millrace, node]
+  healthcheck:
+    <<: *check
+    test: [CMD-SHELL, "curl -fsS --noproxy '*' http://127.0.0.1:$$MILLRACE_HTTP_PORT/health"]
+  # Bookies come first, so that every log begins with three copies.
+  depends_on:
+    bookie1: {condition: service_healthy}
+    bookie2: {condition: service_healthy}
+    bookie3: {condition: service_healthy}
+
+x-node-settings: &node-settings
+  MILLRACE_ZOOKEEPER: zookeeper:2181/millrace
+  MILLRACE_ZOOKEEPER_SESSION_SECONDS: ${CLUSTER_SESSION_SECONDS:-10}
+  MILLRACE_STORAGE: file:/storage
+  MILLRACE_DATA_DIR: /data
+  MILLRACE_BIND: 0.0.0.0
+
+services:
+  zookeeper:
+    <<: *server
+    # Only the first service builds the image, so that Compose compiles the server once.
+    build:
+      context: ..
+      dockerfile: docker/Dockerfile
+      args:
+        BASE: ${CLUSTER_BASE:-debian:bookworm-slim}
+        EXECUTABLE: ${CLUSTER_EXECUTABLE:-}
+    command: [apache-service, zookeeper]
+    healthcheck:
+      <<: *check
+      test: [CMD, apache-service, check-zookeeper]
+    volumes: ["zookeeper:/data"]
+
+  bookie1:
+    <<: *bookie
+    hostname: bookie1
+    volumes: ["bookie1:/data"]
+
+  bookie2:
+    <<: *bookie
+    hostname: bookie2
+    volumes: ["bookie2:/data"]
+
+  bookie3:
+    <<: *bookie
+    hostname: bookie3
+    volumes: ["bookie3:/data"]
+
+  # A node tells clients the ports that it listens on, so each port has the same number on the host.
+  node1:
+    <<: *node
+    environment:
+      <<: *node-settings
+      MILLRACE_NODE_ID: 1
+      MILLRACE_ADVERTISE: ${NODE1_HOST:-127.0.0.1}
+      MILLRACE_ADVERTISE_INSIDE: node1
+      MILLRACE_CONTROLLER_PORT: ${NODE1_CONTROLLER_PORT:-9090}
+      MILLRACE_SEGMENTSTORE_PORT: ${NODE1_SEGMENTSTORE_PORT:-12345}
+      MILLRACE_HTTP_PORT: ${NODE1_HTTP_PORT:-10080}
+    ports:
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_CONTROLLER_PORT:-9090}:${NODE1_CONTROLLER_PORT:-9090}
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_SEGMENTSTORE_PORT:-12345}:${NODE1_SEGMENTSTORE_PORT:-12345}
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_HTTP_PORT:-10080}:${NODE1_HTTP_PORT:-10080}
+    volumes: ["node1:/data", "storage:/storage"]
+
+  node2:
+    <<: *node
+    environment:
+      <<: *node-settings
+      MILLRACE_NODE_ID: 2
+      MILLRACE_ADVERTISE: ${NODE2_HOST:-127.0.0.1}
+      MILLRACE_ADVERTISE_INSIDE: node2
+      MILLRACE_CONTROLLER_PORT: ${NODE2_CONTROLLER_PORT:-9091}
+      MILLRACE_SEGMENTSTORE_PORT: ${NODE2_SEGMENTSTORE_PORT:-12346}
+      MILLRACE_HTTP_PORT: ${NODE2_HTTP_PORT:-10081}
+    ports:
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE2_CONTROLLER_PORT:-9091}:${NODE2_CONTROLLER_PORT:-9091}
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE2_SEGMENTSTORE_PORT:-12346}:${NODE2_SEGMENTSTORE_PORT:-12346}
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE2_HTTP_PORT:-10081}:${NODE2_HTTP_PORT:-10081}
+    volumes: ["node2:/data", "storage:/storage"]
+
+  node3:
+    <<: *node
+    environment:
+      <<: *node-settings
+      MILLRACE_NODE_ID: 3
+      MILLRACE_ADVERTISE: ${NODE3_HOST:-127.0.0.1}
+      MILLRACE_ADVERTISE_INSIDE: node3
+      MILLRACE_CONTROLLER_PORT: ${NODE3_CONTROLLER_PORT:-9092}
+      MILLRACE_SEGMENTSTORE_PORT: ${NODE3_SEGMENTSTORE_PORT:-12347}
+      MILLRACE_HTTP_PORT: ${NODE3_HTTP_PORT:-10082}
+    ports:
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE3_CONTROLLER_PORT:-9092}:${NODE3_CONTROLLER_PORT:-9092}
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE3_SEGMENTSTORE_PORT:-12347}:${NODE3_SEGMENTSTORE_PORT:-12347}
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE3_HTTP_PORT:-10082}:${NODE3_HTTP_PORT:-10082}
+    volumes: ["node3:/data", "storage:/storage"]
+
+  # The command line: docker compose -f docker/compose.yml run --rm -T cli cluster status
+  cli:
+    <<: *image
+    profiles: [cli]
+    entrypoint: [millrace]
+    # The nodes advertise addresses of the host.
+    network_mode: host
+    environment:
+      MILLRACE_CONTROLLER: "${NODE1_HOST:-127.0.0.1}:${NODE1_CONTROLLER_PORT:-9090},\
+        ${NODE2_HOST:-127.0.0.1}:${NODE2_CONTROLLER_PORT:-9091},\
+        ${NODE3_HOST:-127.0.0.1}:${NODE3_CONTROLLER_PORT:-9092}"
+
+volumes:
+  zookeeper:
+  bookie1:
+  bookie2:
+  bookie3:
+  node1:
+  node2:
+  node3:
+  storage:
