@@ -2,11 +2,19 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Installs what testing Millrace needs beyond building it: Java and Maven, for the client that users have, ZooKeeper (the
-# package starts no server), rsync for commands of the pages, and the shells that complete commands. Runs as root or with sudo;
-# does nothing when everything is there.
+# package starts no server), rsync for commands of the pages, the shells that complete commands, and the tools of lint.sh.
+# Runs as root or with sudo; does nothing when everything is there.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 "$root/scripts/install-build.sh"
 install_packages "test packages" install-tests.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven zookeeper \
-    rsync zsh fish
+    procps rsync zsh fish clang-format-19 mypy shellcheck python3-venv
+
+# Debian has no ruff. The version is fixed, because a new one brings new rules.
+ruff_version=0.12.12
+if [[ $("$root/build/lint/bin/ruff" --version 2>/dev/null) != "ruff $ruff_version" ]]; then
+    say "ruff: installing $ruff_version into build/lint"
+    /usr/bin/python3 -m venv "$root/build/lint"
+    "$root/build/lint/bin/pip" install --quiet "ruff==$ruff_version"
+fi

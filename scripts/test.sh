@@ -3,6 +3,7 @@
 #
 # test.sh [--begin-within MINUTES] [PART...]: installs what the tests need, builds, and runs the tests. The parts, in this order:
 #   install  packages
+#   lint     format, types and common mistakes, in the files that scripts/lint.sh lists
 #   quick    the executable, and a first verdict: a server takes and returns events, also through the command line's errors
 #   asan     most unit, simulation and conformance tests, with the address and undefined-behaviour sanitizers
 #   tsan     tests of code that meets threads, with the thread sanitizer
@@ -21,11 +22,11 @@ if [[ ${1:-} == --begin-within ]]; then
     shift 2
 fi
 parts=("$@")
-((${#parts[@]} > 0)) || parts=(install quick asan tsan release java)
+((${#parts[@]} > 0)) || parts=(install lint quick asan tsan release java)
 for part in "${parts[@]}"; do
     case $part in
-    install | quick | asan | tsan | release | java) ;;
-    *) die "test.sh: '$part' is not a part; the parts are install, quick, asan, tsan, release and java." ;;
+    install | lint | quick | asan | tsan | release | java) ;;
+    *) die "test.sh: '$part' is not a part; the parts are install, lint, quick, asan, tsan, release and java." ;;
     esac
 done
 jobs=$(nproc)
@@ -33,7 +34,7 @@ failed=()
 left_out=()
 
 # What a part may take on two cores with an empty compiler cache, in minutes. Reported, not enforced: machines are shared.
-declare -A budget=([install]=2 [quick]=8 [asan]=12 [tsan]=5 [release]=10 [java]=3)
+declare -A budget=([install]=2 [lint]=1 [quick]=8 [asan]=12 [tsan]=5 [release]=13 [java]=3)
 # part NAME: runs the function test_NAME if the part is wanted, says how long it took, remembers a failure and goes on.
 part() {
     local name=$1 begin=$SECONDS
@@ -65,6 +66,7 @@ quick='^system\.(usage|no_server|standalone|stream|data)$'
 java='^system\.java$'
 
 test_install() { "$root/scripts/install-tests.sh"; }
+test_lint() { "$root/scripts/lint.sh"; }
 test_quick() {
     "$root/scripts/build.sh" release millrace
     run_ctest release -R "$quick"
@@ -87,7 +89,7 @@ test_java() {
     run_ctest release -R "$java"
 }
 
-for name in install quick asan tsan release java; do part "$name"; done
+for name in install lint quick asan tsan release java; do part "$name"; done
 ((${#left_out[@]} == 0)) || say "== left out, because $begin_within minutes had passed: ${left_out[*]}. scripts/nightly.sh runs everything."
 ((${#failed[@]} == 0)) || die "== failed: ${failed[*]}"
 say "== all parts that ran have passed in $((SECONDS / 60)) minutes"

@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: Apache-2.0
+#
+# Checks format, types and common mistakes in the files that the lists below name. Add new code to the lists.
+# scripts/install-tests.sh installs the tools.
+set -euo pipefail
+source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
+cd "$root"
+shopt -s globstar nullglob
+
+python=(scripts/local_cluster tests/system/{cluster_script,compose}_test.py)
+shell=(scripts/{cluster,install-tests,lint,quickstart}.sh docker/*.sh)
+cpp=({common/cluster,controller/cluster,segmentstore/cluster,cli/node}/**/*.{h,cc} client/control/controllers*)
+
+PATH=$root/build/lint/bin:$PATH
+failed=()
+check() {
+    command -v "$1" >/dev/null || die "lint.sh: $1 is not installed; run scripts/install-tests.sh first."
+    "$@" </dev/null || failed+=("$1")
+}
+check ruff check --quiet --no-cache --config scripts/ruff.toml "${python[@]}"
+check ruff format --quiet --no-cache --config scripts/ruff.toml --diff "${python[@]}"
+# The tests call a harness that has no annotations.
+check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir build/lint/mypy "${python[@]}"
+check shellcheck --external-sources --source-path=SCRIPTDIR "${shell[@]}"
+check clang-format-19 --dry-run -Werror "${cpp[@]}"
+((${#failed[@]} == 0)) || die "lint.sh: these tools found mistakes: ${failed[*]}"
