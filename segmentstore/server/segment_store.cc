@@ -170,6 +170,10 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
     logs_ = std::move(logs);
     storage_ = std::move(storage);
     make_host();
+    shared_.is_elsewhere = [this](ContainerId id) {
+        const ContainerHandle& here = containers_.find(id);
+        return here ? here->stopped() : !containers_.is_opening(id) && !host_->status(id).halted;
+    };
     // Before the containers: a client that insists on this address gets an answer here.
     MR_CO_TRY_VOID(co_await listen());
     host_->start();

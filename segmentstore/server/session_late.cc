@@ -24,6 +24,8 @@ void Session::send_wrong_host(const std::string& segment, wire::RequestId reques
 
 void Session::turn_away(SessionWriter& writer, wire::RequestId request, const char* why) {
     writer.failed = true;
+    // Only WrongHost makes the Java client forget an address. After a closed connection it would return here for 20 s.
+    if (shared_.is_elsewhere(writer.place)) return send_wrong_host(writer.set_up->segment, request, why);
     const auto answer = [this, segment = writer.set_up->segment, request, why] {
         if (in_use())
             send_wrong_host(segment, request, why);
@@ -35,7 +37,7 @@ void Session::turn_away(SessionWriter& writer, wire::RequestId request, const ch
 
 void Session::refuse_set_up(SessionWriter& writer, wire::RequestId request, const char* why) {
     writer.failed = true;
-    if (in_use())
+    if (in_use() || shared_.is_elsewhere(writer.place))
         send_wrong_host(writer.set_up->segment, request, why);
     else
         end_after_drain();

@@ -51,6 +51,9 @@ struct SessionShared {
     // When the last of the late answers goes.
     MonotonicTime late_until{};
     std::size_t held_bytes = 0;  // of the requests that all connections hold
+
+    // Whether clients should look for the container at another store. Never so outside a cluster.
+    std::function<bool(ContainerId)> is_elsewhere = [](ContainerId) { return false; };
 };
 
 }  // namespace millrace::segmentstore

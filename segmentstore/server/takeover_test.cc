@@ -151,7 +151,7 @@ TEST_F(TakeoverTest, ASecondStoreTakesOverAndClientsAreSentAway) {
     start(second_);
     wait_until_opened(second_);
     // The replaced store finds out as soon as it is asked for something.
-    writer->send(block(test_writer(0), 6, 1, "too late"));
+    EXPECT_TRUE(call<wire::WrongHost>(*writer, block(test_writer(0), 6, 1, "too late")));
     const ContainerId asked = container_of(segment_of(0), kContainers);
     EXPECT_TRUE(world_.run_until([&] { return !first_.store->status(asked).wanted; }, 10s));
     EXPECT_FALSE(first_.store->status(asked).halted);
@@ -170,6 +170,22 @@ TEST_F(TakeoverTest, ASecondStoreTakesOverAndClientsAreSentAway) {
         EXPECT_EQ(all.substr(0, 6), "before");
     }
     for (const auto& client : {&writer, &reader, &next}) world_.run([client] { return (*client)->close(); });
+}
+
+TEST_F(TakeoverTest, AWriterWithItsOwnConnectionHearsOfAMoveAtOnce) {
+    start(first_);
+    wait_until_opened(first_);
+    const auto writer = connect(first_);
+    const wire::SetupAppend set_up{2, test_writer(0), segment_of(0), ""};
+    EXPECT_TRUE(call<wire::SegmentCreated>(*writer, wire::CreateSegment{1, segment_of(0), 0, 0, "", 0}));
+    EXPECT_TRUE(call<wire::AppendSetup>(*writer, set_up));
+    start(second_);
+    wait_until_opened(second_);
+    const MonotonicTime began = world_.now();
+    EXPECT_TRUE(call<wire::WrongHost>(*writer, block(test_writer(0), 1, 1, "too late")));
+    EXPECT_TRUE(call<wire::WrongHost>(*writer, set_up));
+    EXPECT_LT(world_.now() - began, 500ms);
+    world_.run([&] { return writer->close(); });
 }
 
 TEST_F(TakeoverTest, ThePortIsOpenWhileLogsWait) {
