@@ -10,6 +10,7 @@
 #include <list>
 #include <utility>
 
+#include "common/runtime/permits.h"
 #include "common/runtime/signal.h"
 #include "proto/records/cluster.pb.h"
 #include "segmentstore/log/bookkeeper/ledger_metadata.h"
@@ -58,6 +59,8 @@ struct Shared {
     // Ids of ledgers that only this process may use, counted from options.first_ledger.
     std::uint64_t next_id = 0;
     std::uint64_t end_id = 0;
+    // Hundreds of logs that open together must not all race for the counter.
+    Permits taking_ids{1};
 };
 
 // The record of one log, and one call on it at a time.
@@ -393,12 +396,13 @@ Task<Result<LedgerId>> LogNode::new_ledger() {
     const std::int64_t first = shared.options.first_ledger.number();
     const std::int64_t highest = stored_.highest.number();
     const std::uint64_t lowest = highest < first ? 0 : static_cast<std::uint64_t>(highest - first) + 1;
+    const auto has_id = [&] { return shared.next_id < shared.end_id && shared.next_id >= lowest; };
     for (;;) {
         if (closed_) co_return closed();
-        if (shared.next_id < shared.end_id && shared.next_id >= lowest) {
-            co_return LedgerId{first + static_cast<std::int64_t>(shared.next_id++)};
-        }
+        if (has_id()) co_return LedgerId{first + static_cast<std::int64_t>(shared.next_id++)};
         MR_CO_TRY(const Session session, co_await this->session());
+        const Permits::Permit alone = co_await shared.taking_ids.take();
+        if (closed_ || has_id()) continue;
         const std::string path{kNextLedger};
         const Result<metadata::Node> node = co_await session->get(path, {Freshness::kLatest, {}});
         if (!node && !node.error().is(ErrorCode::kNotFound)) {
