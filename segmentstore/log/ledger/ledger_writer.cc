@@ -90,6 +90,9 @@ void LedgerWriter::connect(std::size_t member) {
 Task<void> LedgerWriter::connect_loop(std::size_t member) {
     Member& m = members_[member];  // the vector stays as it is
     std::chrono::nanoseconds pause = kReconnectAfter;
+    // A port that accepts connections and closes them, as a proxy before a dead bookie does, must not cause a busy
+    // loop.
+    if (m.newest == kNoEntry && !m.trouble.empty()) co_await stop_.wait_until(clock_, clock_.now() + pause);
     while (!is_over() && !m.given_up) {
         Result<ConnectionPtr> connected = co_await watch_.connect(m.id);
         if (is_over()) break;
@@ -143,7 +146,8 @@ Task<LedgerWriter::Check> LedgerWriter::check(std::size_t member, ConnectionPtr 
 void LedgerWriter::disconnected(std::size_t member, std::string reason) {
     Member& m = members_[member];
     m.connection = nullptr;
-    m.gone_since = clock_.now();
+    // A connection alone is no sign of life.
+    if (m.newest != kNoEntry) m.gone_since = clock_.now();
     m.trouble = std::move(reason);
     connect(member);
 }
