@@ -101,8 +101,9 @@ Task<Result<pb::ScaleStatusResponse>> Service::check_scale(pb::ScaleStatusReques
     }
     const Result<store::StoredStream> stream = co_await store_.load(*name);
     if (!stream) {
-        reply.set_status(stream.error().is(ErrorCode::kNotFound) ? pb::ScaleStatusResponse::INVALID_INPUT
-                                                                 : pb::ScaleStatusResponse::INTERNAL_ERROR);
+        // Clients repeat a failed call, perhaps at another controller. INTERNAL_ERROR would make them give up.
+        if (!stream.error().is(ErrorCode::kNotFound)) co_return stream.error();
+        reply.set_status(pb::ScaleStatusResponse::INVALID_INPUT);
         co_return reply;
     }
     const StreamRecord& record = stream->record;

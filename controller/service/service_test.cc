@@ -637,7 +637,7 @@ TEST(Calls, FailAndMayBeRepeatedWhileTheMetadataIsOut) {
     EXPECT_EQ(cluster.call(&Service::create_scope, scope_info("t")).error().code(), ErrorCode::kUnavailable);
     pb::ScaleStatusRequest request;
     *request.mutable_streaminfo() = Cluster::info(kName);
-    EXPECT_EQ(cluster.ask(&Service::check_scale, request).status(), pb::ScaleStatusResponse::INTERNAL_ERROR);
+    EXPECT_EQ(cluster.call(&Service::check_scale, request).error().code(), ErrorCode::kUnavailable);
     cluster.metadata.cut_off(false);
     EXPECT_EQ(cluster.create(kName, 1), pb::CreateStreamStatus::SUCCESS);
 }
