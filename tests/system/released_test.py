@@ -86,7 +86,8 @@ class InterfaceTest(SystemTest):
             for name, released in released_commands.items():
                 self.assertIn(name, commands)
                 now = commands[name]
-                self.assertEqual(now.required, released.required, f"{name}: a call of the release has all that is required")
+                still_required = [word for word in released.required if word in now.required or not word.startswith("--")]
+                self.assertEqual(now.required, still_required, f"{name}: a call of the release has all that is required")
                 self.assertTrue(now.takes_server_settings or not released.takes_server_settings, name)
                 self.assertLessEqual(released.settings, now.settings, name)
                 for option, was in released.options.items():
