@@ -8,6 +8,7 @@
 #   bookies         a client of bookies that break, stall and send nonsense
 #   echo            every fault that the simulator has
 #   endtoend        client, controller and segment store; 10,000 seeds take some minutes
+#   cluster         the same on three nodes with bookies and ZooKeeper: crashes, pauses, partitions, failovers
 #   ledger          the model of the ledger client, for a thousand times COUNT; the log lists the planted mistakes that it noticed
 # A failure prints the command that replays its seed. MILLRACE_FIRST_SEED=n begins elsewhere. At the end: what it took in
 # core-hours, and which unlikely places were reached (probes.py).
@@ -22,12 +23,13 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [owners]=segmentstore/container/millrace_container_owners_test
     [ledgers]=segmentstore/log/ledger/millrace_ledgers_sim_test
     [bookies]=segmentstore/log/ledger/millrace_ledger_bookies_test [echo]=tests/sim/echo/millrace_sim_echo_test
+    [cluster]=tests/endtoend/sim/millrace_sim_nodes_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
 wanted=("$@")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies echo endtoend ledger)
+((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies echo endtoend cluster ledger)
 programs=()
 for name in "${wanted[@]}"; do
-    [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is no workload; there are log, container, owners, ledgers, bookies, echo, endtoend and ledger."
+    [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is no workload; there are log, container, owners, ledgers, bookies, echo, endtoend, cluster and ledger."
     programs+=("${known[$name]}")
 done
 "$root/scripts/build.sh" release "${programs[@]##*/}"

@@ -49,6 +49,11 @@ void SimulatedEnsemble::Servers::arrive_at_follower(std::shared_ptr<SimulatedCli
     const auto found = sessions.find(session);
     const bool kept_out = found != sessions.end() && clock_.now() < found->second.not_before;
     const bool behind = followers_[follower].applied < seen && options.defect != Defect::kGoesBackInTime;
+    // A long outage must not cost a message for each round trip of it.
+    if (constexpr std::chrono::milliseconds kPause{100}; kept_out && found->second.not_before - clock_.now() > kPause) {
+        after(kPause, [=, this] { connect(client, client_executor, session, seen); });
+        return;
+    }
     if (kept_out || behind) {
         connect(std::move(client), std::move(client_executor), session, seen);
         return;

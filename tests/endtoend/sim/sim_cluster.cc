@@ -67,7 +67,7 @@ SimCluster::~SimCluster() {
 }
 
 Endpoint SimCluster::store() const { return {machines_.front()->node->name(), kStorePort}; }
-Endpoint SimCluster::controller() const { return {machines_.back()->node->name(), kControllerPort}; }
+std::vector<Endpoint> SimCluster::controllers() const { return {{machines_.back()->node->name(), kControllerPort}}; }
 
 void SimCluster::start() {
     for (std::size_t i = 0; i < machines_.size(); ++i) begin(i);

@@ -59,7 +59,7 @@ constexpr const char* kToBeReached[] = {
 
 TEST(SimEndToEndRun, MeetsWhatItIsThereFor) {
     std::vector<std::string> missing;
-    SimCluster::Counts sum;
+    SimServers::Counts sum;
     std::uint64_t scales = 0;
     std::uint64_t truncations = 0;
     std::uint64_t reconnects = 0;

@@ -10,6 +10,8 @@
 #include "common/base/crc32c.h"
 #include "common/model/routing_hash.h"
 #include "common/runtime/rare.h"
+#include "tests/endtoend/sim/sim_cluster.h"
+#include "tests/endtoend/sim/sim_nodes.h"
 
 namespace millrace::testing {
 
@@ -57,9 +59,10 @@ Origin origin_of(std::string_view payload) {
     return origin;
 }
 
-sim::FaultPlan draw_plan(SeededRandom& random, const std::optional<sim::FaultPlan>& given) {
+sim::FaultPlan draw_plan(SeededRandom& random, const std::optional<sim::FaultPlan>& given, int stretch) {
     sim::FaultPlan plan = given ? *given : sim::FaultPlan::draw(random);
     plan.pause_max = std::chrono::milliseconds{random.between(100, 2000)};
+    plan.lasts_max *= stretch * stretch;
     return plan;
 }
 
@@ -169,20 +172,29 @@ private:
 
 StreamWorkload::StreamWorkload(std::uint64_t seed, Options options)
     : options_{std::move(options)},
+      stretch_{options_.on_nodes ? 3 : 1},
       world_{seed},
       random_{world_.fork_seed()},
-      plan_{draw_plan(random_, options_.plan)},
+      plan_{draw_plan(random_, options_.plan, stretch_)},
       client_node_{world_.add_node("client")},
-      cluster_{world_,
-               {.one_machine = random_.one_in(2),
-                .containers = static_cast<std::uint32_t>(random_.between(1, 5)),
-                .seed = random_.next(),
-                .disks_fail = disks_fail()},
-               history_},
-      network_{client_node_.runtime().network, client_node_.runtime().clock, random_.next(), cluster_.shared_reply_faults()},
+      cluster_{make_servers()},
+      network_{client_node_.runtime().network, client_node_.runtime().clock, random_.next(), cluster_->shared_reply_faults()},
       runtime_{with_network(client_node_.runtime(), network_)},
       truncates_{random_.one_in(2)},
-      rpc_{world_, client_node_, cluster_.shared_rpc_faults()} {}
+      rpc_{world_, client_node_, cluster_->shared_rpc_faults()} {}
+
+std::unique_ptr<SimServers> StreamWorkload::make_servers() {
+    if (options_.on_nodes) {
+        return std::make_unique<SimNodes>(world_, SimNodes::Options{.containers = static_cast<std::uint32_t>(random_.between(1, 7)),
+                                                                    .rebalance_after = std::chrono::seconds{random_.between(1, 20)},
+                                                                    .tiering_window_bytes = 64u * 1024 << random_.between(0, 6)});
+    }
+    const SimCluster::Options options{.one_machine = random_.one_in(2),
+                                      .containers = static_cast<std::uint32_t>(random_.between(1, 5)),
+                                      .seed = random_.next(),
+                                      .disks_fail = disks_fail()};
+    return std::make_unique<SimCluster>(world_, options, history_);
+}
 
 bool StreamWorkload::disks_fail() const { return plan_fails_disks(plan_); }
 
@@ -204,13 +216,13 @@ StreamWorkload::~StreamWorkload() {
     }
     writers_.clear();
     readers_.clear();
-    cluster_.stop();
+    cluster_->stop();
 }
 
 std::string StreamWorkload::wait(UniqueFunction<bool()> done, std::chrono::nanoseconds limit, const std::string& what) {
     const bool reached = world_.run_until(std::move(done), limit);
     if (reached && problems_.empty()) return {};
-    std::string text = reached ? "" : "waited in vain for " + what + "; cluster: " + cluster_.describe() + "; tasks: " +
+    std::string text = reached ? "" : "waited in vain for " + what + "; cluster: " + cluster_->describe() + "; tasks: " +
                                           world_.blocked_tasks() + "\n";
     for (const std::string& one : problems_) text += one + "\n";
     return text;
@@ -235,10 +247,10 @@ Task<Result<void>> StreamWorkload::make_stream() {
 
 std::string StreamWorkload::set_up() {
     world_.enable_rare();
-    cluster_.start();
-    if (auto problem = wait([this] { return cluster_.serving(); }, 1min, "the cluster's first start"); !problem.empty()) return problem;
+    cluster_->start();
+    if (auto problem = wait([this] { return cluster_->serving(); }, 1min, "the cluster's first start"); !problem.empty()) return problem;
     client_ = std::make_unique<client::ClientCore>(runtime_, client::Home{runtime_.executor, std::this_thread::get_id()},
-                                                   rpc_.channel(cluster_.controller()), cluster_.controller(),
+                                                   rpc_, cluster_->controllers(),
                                                    client::Timeouts{.connect = 1min, .retry = 0s}, options_.mutations);
     admin_ = std::make_unique<client::StreamAdmin>(*client_);
     const Result<void> made = world_.run([this] { return make_stream(); });
@@ -299,7 +311,7 @@ Task<void> StreamWorkload::write_events(std::shared_ptr<Writer> writer) {
             }
             break;
         }
-        if (random.one_in(3)) co_await sleep_for(runtime_.clock, random_ms(random, 0, 60));
+        if (random.one_in(3)) co_await sleep_for(runtime_.clock, stretch_ * stretch_ * random_ms(random, 0, 60));
     }
     if (writer->core) {
         const Result<void> flushed = co_await writer->core->flush(writer->core->staging().begin_flush());
@@ -347,7 +359,7 @@ Task<Result<void>> StreamWorkload::scale_once() {
 
 Task<void> StreamWorkload::scale_now_and_then() {
     while (!stop_scaling_) {
-        co_await sleep_for(runtime_.clock, random_ms(random_, 50, 3000));
+        co_await sleep_for(runtime_.clock, stretch_ * random_ms(random_, 50, 3000));
         if (stop_scaling_) break;
         const Result<void> scaled = co_await scale_once();
         if (scaled) ++scales_;
@@ -388,7 +400,7 @@ Task<Result<void>> StreamWorkload::truncate_once() {
 
 Task<void> StreamWorkload::truncate_now_and_then() {
     while (!stop_scaling_) {
-        co_await sleep_for(runtime_.clock, random_ms(random_, 100, 5000));
+        co_await sleep_for(runtime_.clock, stretch_ * random_ms(random_, 100, 5000));
         if (stop_scaling_) break;
         const Result<void> done = co_await truncate_once();
         if (!done && (done.error().is(ErrorCode::kInternal) || done.error().is(ErrorCode::kBadRequest))) {
@@ -425,11 +437,11 @@ Task<void> StreamWorkload::follow(std::shared_ptr<Reader> reader) {
 }
 
 void StreamWorkload::make_trouble() {
-    std::vector<sim::FaultTarget> targets = cluster_.targets();
+    std::vector<sim::FaultTarget> targets = cluster_->targets();
     targets.push_back({&client_node_, {}, {}});
     injector_ = std::make_unique<sim::FaultInjector>(world_, plan_, std::move(targets));
     if (options_.rpc_faults) {
-        sim::RpcFaults& faults = cluster_.rpc_faults();
+        sim::RpcFaults& faults = cluster_->rpc_faults();
         const auto chance = [this]() -> std::uint32_t {
             return random_.one_in(2) ? static_cast<std::uint32_t>(random_.between(3, 30)) : 0;
         };
@@ -441,7 +453,7 @@ void StreamWorkload::make_trouble() {
         faults.double_reply_one_in = chance();
     }
     if (options_.reply_faults) {
-        ReplyFaults& faults = cluster_.reply_faults();
+        ReplyFaults& faults = cluster_->reply_faults();
         const auto chance = [this](std::uint64_t least, std::uint64_t most) -> std::uint32_t {
             return random_.one_in(2) ? static_cast<std::uint32_t>(random_.between(least, most)) : 0;
         };
@@ -450,7 +462,7 @@ void StreamWorkload::make_trouble() {
         faults.late_max = random_ms(random_, 10, 3000);
         faults.double_one_in = chance(5, 100);
     }
-    cluster_.move_containers(random_.one_in(2));
+    cluster_->set_own_faults(random_.one_in(2));
     injector_->start();
 }
 
@@ -458,12 +470,12 @@ void StreamWorkload::make_trouble() {
 std::string StreamWorkload::settle() {
     strikes_ = injector_->strikes();
     injector_->heal();
-    cluster_.rpc_faults().heal();
-    cluster_.reply_faults().heal();
-    cluster_.move_containers(false);
+    cluster_->rpc_faults().heal();
+    cluster_->reply_faults().heal();
+    cluster_->set_own_faults(false);
     stop_scaling_ = true;
     const history::Time healed = time();
-    if (auto problem = wait([this] { return cluster_.serving(); }, kSettleMax, "the cluster to serve again"); !problem.empty()) {
+    if (auto problem = wait([this] { return cluster_->serving(); }, kSettleMax, "the cluster to serve again"); !problem.empty()) {
         return problem;
     }
     if (auto problem = wait([this] { return writing_ == 0; }, kSettleMax, "the writers"); !problem.empty()) return problem;
@@ -504,8 +516,7 @@ std::string StreamWorkload::read_all() {
 
 Task<Result<std::uint64_t>> StreamWorkload::segments_left() {
     const Deadline deadline = Deadline::after(runtime_.clock, 5min);
-    MR_CO_TRY(auto link, co_await client::SegmentLink::open(runtime_, cluster_.store(), deadline));
-    auto connection = std::make_unique<client::RequestConnection>(runtime_, std::move(link));
+    std::map<std::string, std::unique_ptr<client::RequestConnection>> connections;  // by host
     std::uint64_t left = 0;
     wire::RequestId id = 0;
     std::optional<Error> failed;
@@ -513,13 +524,19 @@ Task<Result<std::uint64_t>> StreamWorkload::segments_left() {
     for (std::int32_t number = 0; number < segments_max_ + 8 && !failed; ++number) {
         for (std::int32_t epoch = 0; epoch <= std::min(number, epochs_max_ + 2) && !failed; ++epoch) {
             const std::string name = segment_name(kStream, SegmentId::of(number, StreamEpoch{epoch}));
+            const Endpoint store = cluster_->store_of(name);
+            std::unique_ptr<client::RequestConnection>& connection = connections[store.host];
+            if (!connection) {
+                auto link = co_await client::SegmentLink::open(runtime_, store, deadline);
+                connection = std::make_unique<client::RequestConnection>(runtime_, std::move(link).value());
+            }
             ++id;
             auto reply = co_await connection->call(wire::GetStreamSegmentInfo{id, name, ""}, id, deadline);
             if (!reply) failed = std::move(reply).error();
             else if (const auto* info = std::get_if<wire::StreamSegmentInfo>(&*reply)) left += info->exists ? 1 : 0;
         }
     }
-    co_await connection->close();
+    for (const auto& [host, connection] : connections) co_await connection->close();
     if (failed) co_return std::move(*failed);
     co_return left;
 }
@@ -532,12 +549,13 @@ std::string StreamWorkload::clean_up() {
     world_.run_for(10s);
     std::uint64_t unfinished = 0;
     std::string names;
-    for (const std::string& path : cluster_.metadata().tree.paths()) {
+    for (const std::string& path : cluster_->metadata_paths()) {
         if (!path.starts_with("/controller/intents/") || path.find('+') == std::string::npos) continue;
         ++unfinished;
         names += path + " ";
     }
     history_.add(history::Measure{"workflows stuck", names, unfinished, 0});
+    if (auto problem = wait([this] { return cluster_->at_rest(); }, kSettleMax, "balance and all copies"); !problem.empty()) return problem;
     const auto left = world_.run([this] { return segments_left(); });
     if (!left) return "looking for segments: " + left.error().to_string();
     history_.add(history::Measure{"segments leaked", kStream.to_string(), *left, 0});
@@ -564,7 +582,7 @@ std::string StreamWorkload::run() {
         truncating_ = true;
         world_.spawn_on(client_node_, [this] { return truncate_now_and_then(); }, "truncator");
     }
-    world_.run_for(random_ms(random_, 3000, 20'000));
+    world_.run_for(stretch_ * random_ms(random_, 3000, 20'000));
     stop_writing_ = random_.one_in(2);
 
     if (auto problem = settle(); !problem.empty()) return problem;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writers, readers, scalers and truncators on a SimCluster by seed, while it and the network fail; what came of it as a history.
+// Writers, readers, scalers and truncators on simulated servers by seed, while servers and network fail. A history records the outcome.
 //
 // 1. A stream is made. Writers write keyed events of many sizes, some of them give up half-way (their outcomes are then what
 //    the client says of them). Segments split and merge. One reader follows from the head, others stop and go on from their
@@ -19,7 +19,7 @@
 #include "client/streams/stream_admin.h"
 #include "client/writer/writer_core.h"
 #include "common/runtime/gate.h"
-#include "tests/endtoend/sim/sim_cluster.h"
+#include "tests/endtoend/sim/sim_servers.h"
 #include "tests/history/check.h"
 
 namespace millrace::testing {
@@ -31,6 +31,7 @@ public:
         bool rpc_faults = true;              // by seed
         bool reply_faults = true;            // by seed
         client::ClientMutations mutations;
+        bool on_nodes = false;  // a cluster of three nodes instead of one store
     };
 
     explicit StreamWorkload(std::uint64_t seed) : StreamWorkload(seed, Options{}) {}
@@ -46,7 +47,7 @@ public:
     std::uint64_t truncations() const { return truncations_; }
     std::uint64_t reconnects() const { return reconnects_; }
     std::uint64_t unknown() const { return unknown_; }
-    const SimCluster::Counts& cluster_counts() const { return cluster_.counts(); }
+    const SimServers::Counts& cluster_counts() const { return cluster_->counts(); }
     std::uint64_t strikes() const { return strikes_; }
     bool disks_fail() const;
 
@@ -54,6 +55,7 @@ private:
     struct Writer;
     class Reader;
 
+    std::unique_ptr<SimServers> make_servers();
     Task<Result<void>> make_stream();
     std::string set_up();
     void make_trouble();
@@ -73,12 +75,14 @@ private:
     history::Time time() const { return world_.now().time_since_epoch().count(); }
 
     const Options options_;
+    // Faults must outlast sessions to cause failovers, so on nodes everything takes this many times as long.
+    const int stretch_;
     sim::World world_;
     SeededRandom random_;
     history::History history_;
     sim::FaultPlan plan_;
     sim::Node& client_node_;
-    SimCluster cluster_;
+    const std::unique_ptr<SimServers> cluster_;
     NetworkWithReplyFaults network_;
     Runtime runtime_;
     const bool truncates_;

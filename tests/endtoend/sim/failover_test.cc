@@ -1,0 +1,317 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One fault at a time in a simulated cluster. Unlike the faults of a seed, these last: the cluster must get around
+// them by itself. Times are simulated.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <thread>
+
+#include "client/streams/stream_admin.h"
+#include "client/writer/writer_core.h"
+#include "tests/endtoend/sim/sim_nodes.h"
+#include "tests/sim/probes.h"
+
+namespace millrace::testing {
+namespace {
+
+using namespace std::chrono_literals;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+class Failover : public ::testing::Test {
+protected:
+    // Enough to lie in every container.
+    static constexpr int kSegments = 32;
+    // The simulated ensemble looks for silent sessions twice per timeout.
+    static constexpr auto kFailoverTime = SimNodes::kSessionTimeout * 3 / 2 + 3s;
+
+    void start(SimNodes::Options options = {}, std::uint32_t running = 3) {
+        nodes_.emplace(world_, std::move(options));
+        for (std::uint32_t node = 1; node <= running; ++node) {
+            nodes_->start(node);
+            world_.run_for(2s);
+        }
+        world_.run_for(10s);
+        ASSERT_TRUE(nodes_->at_rest()) << nodes_->describe();
+        // The client knows only the leader, and must find the others.
+        client_.emplace(runtime_, client::Home{runtime_.executor, std::this_thread::get_id()}, rpc_,
+                        std::vector{nodes_->controllers().front()}, client::Timeouts{.connect = 10s, .retry = 0s});
+        admin_.emplace(*client_);
+        ASSERT_TRUE(world_.run([this] { return admin_->create_scope(stream_.scope); }).ok());
+        ASSERT_TRUE(world_.run([this] { return admin_->create_stream(stream_, {.min_segments = kSegments}); }).ok());
+        open_writer();
+        ASSERT_TRUE(writes_within(1s));
+        world_.run_for(1s);
+    }
+    void open_writer() {
+        if (writer_) world_.run([this] { return writer_->stop(); });
+        writer_ = world_.run([this] { return client::WriterCore::open(*client_, stream_, {}); }).value();
+    }
+    void TearDown() override {
+        world_.heal();
+        if (writer_) world_.run([this] { return writer_->stop(); });
+        if (client_) world_.run([this] { return client_->close(); });
+        nodes_->stop();
+    }
+
+    ::testing::AssertionResult within(std::chrono::nanoseconds limit, UniqueFunction<bool()> done) {
+        if (world_.run_until(std::move(done), limit)) return ::testing::AssertionSuccess();
+        return ::testing::AssertionFailure() << nodes_->describe();
+    }
+    // Writes an event to each segment, and waits for all events so far.
+    ::testing::AssertionResult writes_within(std::chrono::nanoseconds limit) {
+        world_.run([this]() -> Task<void> {
+            for (int i = 0; i < kSegments; ++i, ++written_) {
+                const auto count = [this](const Result<void>& outcome) { acknowledged_ += outcome.ok(); };
+                EXPECT_TRUE(writer_->write((i + 0.5) / kSegments, "event", count).ok());
+            }
+            co_return;
+        });
+        return within(limit, [this] { return acknowledged_ == written_; });
+    }
+    std::vector<std::uint32_t> loads() const {
+        std::vector<std::uint32_t> all;
+        for (const cluster::Status::Node& node : nodes_->status().nodes) all.push_back(node.containers);
+        return all;
+    }
+    std::vector<cluster::NodeId> assigned() const { return nodes_->state().map.assigned; }
+    SegmentId segment_on(const std::string& host) const {
+        SegmentId segment;
+        while (nodes_->store_of(segment_name(stream_, segment)).host != host) ++segment.value;
+        return segment;
+    }
+    // Asks this controller first.
+    std::string address_from(const std::string& host, SegmentId segment) {
+        return world_.run([&]() -> Task<std::string> {
+            const Endpoint address{host, SimNodes::kControllerPort};
+            client::ControllerClient controller{runtime_, rpc_, {address}, 1min};
+            const Result<Endpoint> store = co_await controller.segment_endpoint(stream_, segment);
+            co_await controller.close();
+            co_return store ? store->host : store.error().detail();
+        });
+    }
+    void cut_from_bookies(const std::string& host) {
+        for (const char* bookie : {"bookie1", "bookie2", "bookie3"}) world_.network().partition(host, bookie);
+    }
+    bool has_intent() const {
+        return std::ranges::any_of(nodes_->metadata_paths(), [](const std::string& path) {
+            return path.starts_with("/controller/intents/") && path.find('+') != std::string::npos;
+        });
+    }
+
+    sim::World world_{7};
+    sim::Node& client_host_ = world_.add_node("client");
+    const Runtime runtime_ = client_host_.runtime();
+    sim::SimRpc rpc_{world_, client_host_};
+    const StreamName stream_{"s", "t"};
+    std::optional<SimNodes> nodes_;
+    std::optional<client::ClientCore> client_;
+    std::optional<client::StreamAdmin> admin_;
+    std::shared_ptr<client::WriterCore> writer_;
+    int written_ = 0;
+    int acknowledged_ = 0;
+};
+
+TEST_F(Failover, TheLeaderDiesWithItsBookieAndReturns) {
+    start();
+    EXPECT_THAT(loads(), ElementsAre(2, 2, 2));
+    EXPECT_EQ(nodes_->status().leader, 1u);
+    nodes_->kill(1);
+    nodes_->bookie(1).stop();
+    EXPECT_TRUE(writes_within(kFailoverTime));
+    EXPECT_THAT(loads(), ElementsAre(0, 3, 3));
+    EXPECT_EQ(nodes_->status().nodes[0].state, cluster::NodeState::kGone);
+    EXPECT_EQ(nodes_->status().leader, 2u);
+    EXPECT_EQ(nodes_->status().under_replicated, 6u);
+
+    nodes_->bookie(1).start();
+    nodes_->start(1);
+    world_.run_for(55s);
+    EXPECT_THAT(loads(), ElementsAre(0, 3, 3));
+    EXPECT_EQ(nodes_->status().under_replicated, 0u);
+    EXPECT_TRUE(within(10s, [this] { return nodes_->at_rest(); }));
+    EXPECT_TRUE(writes_within(1s));
+    EXPECT_EQ(nodes_->status().leader, 2u);
+}
+
+TEST_F(Failover, AQuickRestartOrALostSessionMovesNothing) {
+    start();
+    const std::vector<cluster::NodeId> before = assigned();
+    nodes_->kill(1);
+    nodes_->start(1);
+    EXPECT_TRUE(writes_within(2s));
+    for (const std::uint32_t node : {1, 2, 3}) {
+        nodes_->expire_session(node);
+        EXPECT_TRUE(writes_within(100ms));
+        EXPECT_FALSE(within(20s, [&] { return assigned() != before; }));
+    }
+    EXPECT_TRUE(nodes_->at_rest());
+}
+
+TEST_F(Failover, AnOutageOfZooKeeperStopsNoWriterAndMovesNothing) {
+    start();
+    const std::vector<cluster::NodeId> before = assigned();
+    const SegmentId segment = segment_on("node2");
+    for (const std::uint32_t node : {1, 2, 3}) nodes_->cut_from_zookeeper(node, 1min + node * 1500ms);
+    world_.run_for(30s);
+    EXPECT_TRUE(writes_within(100ms));
+    EXPECT_EQ(writer_->stats().reconnects, 0u);
+    EXPECT_EQ(address_from("node1", segment), "node2");
+    EXPECT_FALSE(within(1min, [&] { return assigned() != before; }));
+    EXPECT_TRUE(nodes_->at_rest());
+}
+
+TEST_F(Failover, GetUriWaitsForTheSuccessor) {
+    start();
+    const SegmentId segment = segment_on("node3");
+    nodes_->kill(3);
+    const std::string answer = address_from("node1", segment);
+    EXPECT_NE(answer, "node3");
+    EXPECT_EQ(answer, nodes_->store_of(segment_name(stream_, segment)).host);
+}
+
+TEST_F(Failover, AWriterThatStartsDuringAFailoverSucceeds) {
+    start();
+    nodes_->kill(1);
+    open_writer();
+    EXPECT_TRUE(writes_within(kFailoverTime));
+}
+
+TEST_F(Failover, AFrozenNodeIsReplacedAndFencesNobodyWhenItWakes) {
+    start();
+    nodes_->machine(1).pause();
+    EXPECT_TRUE(writes_within(20s));
+    const std::uint64_t reconnects = writer_->stats().reconnects;
+    nodes_->machine(1).resume();
+    world_.run_for(20s);
+    EXPECT_TRUE(nodes_->state().member(1)->containers.serving.empty());
+    EXPECT_TRUE(writes_within(100ms));
+    EXPECT_EQ(writer_->stats().reconnects, reconnects);
+}
+
+TEST_F(Failover, ANodeWithoutZooKeeperSendsItsClientsToTheSuccessor) {
+    start();
+    const SegmentId segment = segment_on("node1");
+    nodes_->cut_from_zookeeper(1, 2min);
+    world_.run_for(kFailoverTime);
+    EXPECT_TRUE(writes_within(4s));
+    EXPECT_EQ(address_from("node1", segment), nodes_->store_of(segment_name(stream_, segment)).host);
+}
+
+TEST_F(Failover, ANodeWithoutBookiesGivesItsContainersUp) {
+    start();
+    cut_from_bookies("node2");
+    EXPECT_TRUE(writes_within(25s));
+    // Rebalancing offers it containers again. Their owners must not notice.
+    for (int round = 0; round < 60; ++round) {
+        world_.run_for(5s);
+        ASSERT_TRUE(writes_within(100ms));
+    }
+    EXPECT_THAT(loads(), ElementsAre(3, 0, 3));
+}
+
+TEST_F(Failover, ANodeThatOnlyClientsReachDisconnectsThem) {
+    start();
+    nodes_->cut_from_zookeeper(1, 2min);
+    cut_from_bookies("node1");
+    for (const char* other : {"node2", "node3"}) world_.network().partition("node1", other);
+    EXPECT_TRUE(writes_within(40s));
+    EXPECT_TRUE(within(20s, [] { return sim::probe_count("cluster.node_is_isolated") > 0; }));
+}
+
+TEST_F(Failover, ANodeWithoutTheStorageTakesNothingOver) {
+    start();
+    nodes_->set_mounted(2, false);
+    nodes_->kill(3);
+    EXPECT_TRUE(writes_within(kFailoverTime));
+    EXPECT_THAT(loads(), ElementsAre(4, 2, 0));
+    EXPECT_THAT(nodes_->health(2), HasSubstr("not mounted"));
+    EXPECT_TRUE(within(6min, [this] { return loads()[0] == 6; }));
+}
+
+TEST_F(Failover, TwoDeadMachinesStopWritesUntilOneReturns) {
+    start();
+    for (const std::uint32_t number : {1, 2}) {
+        nodes_->kill(number);
+        nodes_->bookie(number).stop();
+    }
+    EXPECT_FALSE(writes_within(2min));
+    EXPECT_EQ(acknowledged_, kSegments);
+    nodes_->bookie(2).start();
+    nodes_->start(2);
+    EXPECT_TRUE(writes_within(10s));
+}
+
+TEST_F(Failover, ANodeThatEndsInOrderPassesItsContainersOnFirst) {
+    start();
+    nodes_->terminate(1);
+    EXPECT_TRUE(writes_within(1s));
+    EXPECT_TRUE(within(1s, [this] { return loads() == std::vector<std::uint32_t>{0, 3, 3}; }));
+    EXPECT_TRUE(writes_within(1s));
+    EXPECT_TRUE(within(10s, [this] { return !nodes_->runs(1); }));
+}
+
+TEST_F(Failover, TheLeaderFinishesTheWorkflowOfADeadController) {
+    start({.machines = {{.store = false}, {.store = false}, {.controller = false}}});
+    // Node 2 leads from now on, and the client stays with node 1.
+    nodes_->expire_session(1);
+    world_.run_for(5s);
+    world_.network().partition("node1", "node3");
+    const client::SegmentRange first =
+        world_.run([this] { return client_->controller.current_segments(stream_, {10s, 0s}); })->front();
+    ASSERT_TRUE(world_.run([&] { return client_->controller.start_scale(stream_, {first.id}, {first.range}); }).ok());
+    world_.run_for(5s);
+    ASSERT_TRUE(has_intent());
+    nodes_->kill(1);
+    world_.run_for(kFailoverTime);
+    EXPECT_FALSE(has_intent());
+    EXPECT_TRUE(writes_within(5s));
+}
+
+TEST_F(Failover, TheNextLeaderRunsRetention) {
+    start();
+    nodes_->kill(1);
+    StreamConfig config{.min_segments = kSegments};
+    config.retention = {.by = RetentionPolicy::By::kMilliseconds, .least = 1000};
+    ASSERT_TRUE(world_.run([&] { return admin_->update_configuration(stream_, config); }).ok());
+    world_.run_for(5min);
+    EXPECT_EQ(world_.run([this] { return admin_->head(stream_); })->offsets,
+              world_.run([this] { return admin_->tail(stream_); })->offsets);
+}
+
+TEST_F(Failover, ASecondProcessWithTheSameIdWaits) {
+    start({.machines = {{}, {}, {}, {.id = 2}}});
+    nodes_->start(4);
+    world_.run_for(1min);
+    EXPECT_THAT(nodes_->health(4), HasSubstr("another process is registered as node 2, at node2:9090"));
+    EXPECT_TRUE(writes_within(100ms));
+    EXPECT_EQ(writer_->stats().reconnects, 0u);
+    nodes_->kill(2);
+    EXPECT_TRUE(writes_within(kFailoverTime));
+    EXPECT_EQ(nodes_->status().nodes[1].address.host, "node4");
+}
+
+TEST_F(Failover, TheLeaderRebuildsADamagedMapWithoutMovingAnything) {
+    start();
+    const std::vector<cluster::NodeId> before = assigned();
+    const std::string path{cluster::kMapPath};
+    ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, "nonsense", metadata::kAnyVersion); }).ok());
+    ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().create("/cluster/nodes/stranger", "nonsense"); }).ok());
+    world_.run_for(5s);
+    EXPECT_EQ(assigned(), before);
+    EXPECT_TRUE(writes_within(100ms));
+}
+
+TEST_F(Failover, HundredsOfContainersFailOverTogether) {
+    nodes_.emplace(world_, SimNodes::Options{.containers = 400});
+    nodes_->start();
+    world_.run_for(20s);
+    ASSERT_TRUE(nodes_->at_rest());
+    nodes_->kill(2);
+    world_.run_for(kFailoverTime);
+    EXPECT_THAT(loads(), ElementsAre(200, 0, 200));
+}
+
+}  // namespace
+}  // namespace millrace::testing

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A whole cluster in a simulated world: real nodes, three fake bookies behind real frames, a simulated ZooKeeper
+// ensemble and a shared storage. Nodes and bookies count from 1, and their hosts are "node1" and "bookie1".
+// Thread rule: the world's thread. Lifetime: the world outlives it; stop() before destruction.
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "common/cluster/status.h"
+#include "common/metadata/testing/simulated_ensemble.h"
+#include "segmentstore/log/ledger/testing/fake_bookie_server.h"
+#include "segmentstore/storage/testing/shared_storage.h"
+#include "tests/endtoend/sim/sim_servers.h"
+
+namespace millrace::testing {
+
+class SimNodes final : public SimServers {
+public:
+    static constexpr std::chrono::seconds kSessionTimeout{4};
+    static constexpr std::uint32_t kBookies = 3;
+
+    struct Roles {
+        bool controller = true;
+        bool store = true;
+        cluster::NodeId id = cluster::kNoNode;  // by default the machine's number
+    };
+    struct Options {
+        std::vector<Roles> machines = std::vector<Roles>(3);
+        std::uint32_t containers = 6;
+        std::chrono::seconds rebalance_after{60};
+        std::uint64_t tiering_window_bytes = 64 * 1024 * 1024;
+    };
+
+    SimNodes(sim::World& world, Options options);
+    ~SimNodes() override;
+
+    void start() override;
+    // Every running node is ready, and running nodes serve all containers.
+    bool serving() const override;
+    bool at_rest() const override;
+    void stop() override;
+    std::vector<sim::FaultTarget> targets() override;
+    // ZooKeeper lags, drops connections and ends sessions, and nodes restart in order.
+    void set_own_faults(bool on) override;
+    std::vector<Endpoint> controllers() const override;
+    Endpoint store_of(const std::string& segment) const override;
+    std::vector<std::string> metadata_paths() const override { return ensemble_.paths(); }
+    std::string describe() const override;
+
+    void start(std::uint32_t node);
+    void kill(std::uint32_t node, sim::Death death = sim::Death::kKill);
+    // As SIGTERM.
+    void terminate(std::uint32_t node);
+    bool runs(std::uint32_t node) const;
+    void cut_from_zookeeper(std::uint32_t node, std::chrono::nanoseconds duration);
+    void expire_session(std::uint32_t node);
+    void set_mounted(std::uint32_t node, bool mounted);
+    sim::Node& machine(std::uint32_t node);
+    ledger::testing::FakeBookie& bookie(std::uint32_t number) { return *bookies_.at(number - 1).bookie; }
+    // A session for the test itself.
+    metadata::MetadataStore& zookeeper();
+
+    // The truth in ZooKeeper.
+    const cluster::ClusterState& state() const;
+    cluster::Status status() const { return cluster::status_of(state()); }
+    // The node's /health page. REQUIRES: it runs.
+    std::string health(std::uint32_t node) const;
+
+private:
+    struct Sessions;
+    struct Process;
+    struct Machine {
+        sim::Node* host = nullptr;
+        Roles roles;
+        bool down = false;  // until start()
+        bool mounted = true;
+        std::shared_ptr<Process> process{};
+    };
+    struct Bookie {
+        sim::Node* host = nullptr;
+        std::shared_ptr<ledger::testing::FakeBookie> bookie;
+        std::unique_ptr<ledger::testing::FakeBookieServer> server;
+    };
+
+    Task<void> live(std::uint32_t node, std::shared_ptr<Process> process);
+    Task<Result<void>> serve(std::uint32_t node, Process& process);
+    Task<void> register_bookies();
+    Task<void> keep_house();
+    void strike();
+
+    sim::World& world_;
+    const Options options_;
+    SeededRandom random_;
+    metadata::SimulatedEnsemble ensemble_;
+    storage::SharedStorage storage_;
+    std::vector<Machine> machines_;
+    std::vector<Bookie> bookies_;
+    std::unique_ptr<Sessions> own_sessions_;
+    mutable cluster::ClusterState state_;
+    mutable metadata::ChangeId state_at_;
+    std::size_t tasks_ = 0;  // stop() waits for them
+    bool own_faults_ = false;
+    bool stopping_ = false;
+};
+
+}  // namespace millrace::testing
