@@ -74,7 +74,8 @@ set_tests_properties(system.compose PROPERTIES SKIP_REGULAR_EXPRESSION "compose_
 set_property(TEST system.bookies system.cluster_script system.cluster system.cluster_kill_loop APPEND PROPERTY ENVIRONMENT
   "REAL_BOOKIES=$<TARGET_FILE:millrace_real_bookies>" "BOOKIES_BUILD=${CMAKE_BINARY_DIR}/bookies")
 millrace_system_test(java java_test.py)
-set_property(TEST system.java APPEND PROPERTY ENVIRONMENT
+set_tests_properties(system.cluster PROPERTIES TIMEOUT 1200)
+set_property(TEST system.java system.cluster APPEND PROPERTY ENVIRONMENT
   "CHECK_HISTORY=$<TARGET_FILE:millrace_check_history>" "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 # They keep all processors busy, and would disturb the others' waits.
 set_tests_properties(system.kill_loop system.raw_kill_loop system.java system.bookies system.cluster_kill_loop system.cluster

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nodes of a cluster on real bookies and ZooKeeper: what is lost, and who goes on."""
+"""Nodes of a cluster on real bookies and ZooKeeper, through the loss of each part.
+
+CI kills each node once. `CLUSTER_ROUNDS=50 python3 cluster_test.py -k in_turn` runs 50 rounds.
+"""
 
 import os
 import re
@@ -9,9 +12,11 @@ import subprocess
 import unittest
 
 from bookies import CAN_RUN, Ensemble
-from harness import Node, SystemTest, run, spawn, wait_for
+from harness import ControllerNode, Node, StoreNode, run, spawn, wait_for
+from java_cases import JavaCases
+from nodes import NUMBERS, STREAM, Load, Nodes, cluster_status
 
-STREAM = "s/t"
+ROUNDS = int(os.environ.get("CLUSTER_ROUNDS", "3"))
 
 
 def http_port():
@@ -22,11 +27,12 @@ def http_port():
 
 
 @unittest.skipUnless(CAN_RUN, "needs Java and Maven")
-class ClusterTest(SystemTest):
+class ClusterTest(JavaCases):
     clusters = 0
 
     @classmethod
     def setUpClass(cls):
+        super().setUpClass()
         cls.ensemble = Ensemble(os.path.join(os.environ.get("TMPDIR", "/tmp"), f"millrace-ensemble-{os.getpid()}"))
         cls.addClassCleanup(subprocess.run, ["rm", "-rf", cls.ensemble.directory], check=False)
         cls.addClassCleanup(cls.ensemble.close)
@@ -38,17 +44,17 @@ class ClusterTest(SystemTest):
         self.zookeeper = f"{self.ensemble.zookeeper_at}/cluster{ClusterTest.clusters}"
 
     def restore(self):
-        """After a test that failed half-way."""
+        """Starts the servers again that a test has killed."""
         if self.ensemble.zookeeper.process.poll() is not None:
             self.ensemble.start_zookeeper()
         for name, bookie in self.ensemble.bookies.items():
             if bookie.process.poll() is not None:
                 self.ensemble.start_bookie(name)
 
-    def node(self, name, *options, ports=(0, 0)):
+    def node(self, name, *options, kind=Node):
         """Not started."""
-        node = Node(self.path(name), "--zookeeper", self.zookeeper, "--storage", f"file:{self.path('storage')}",
-                    "--zookeeper-session-seconds", "4", *options, ports=(*ports, http_port()))
+        node = kind(self.path(name), "--zookeeper", self.zookeeper, "--storage", f"file:{self.path('storage')}",
+                    "--zookeeper-session-seconds", "4", *options, ports=(0, 0, http_port()))
         node.http = f"127.0.0.1:{node.ports[2]}"
         self.addCleanup(node.close)
         return node
@@ -80,57 +86,123 @@ class ClusterTest(SystemTest):
             return any(all(part in reason for part in parts) for reason in reasons)
         wait_for(told, f"health with {parts}")
 
-    def test_another_node_takes_over_from_one_that_is_killed(self):
-        first = self.node("first").start()
-        self.make_stream(first)
-        # Where the first one was, so that a writer finds it without help.
-        second = self.node("second", ports=first.ports[:2])
-        second.launch()
-        self.waits_for(second, "node 1", "serves")
-        writer = spawn("write", STREAM, "--key-field", "1", controller=first.controller, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
-        written = 0
+    def three_nodes(self):
+        self.addCleanup(self.restore)
+        self.nodes = Nodes(self.ensemble, self.directory, "--rebalance-after-seconds", "1")
+        self.addCleanup(self.nodes.close)
+        return self.nodes.start()
 
-        def feed():
-            nonlocal written
-            writer.stdin.write("".join(f"k{i % 7} {i}\n" for i in range(written, written + 500)).encode())
-            writer.stdin.flush()
-            written += 500
-        for _ in range(20):
-            feed()
-        first.kill()
-        feed()
-        second.wait_until_ready()
-        feed()
-        _, said = writer.communicate(timeout=120)
-        self.assertIn(f"acknowledged {written} events", said.decode())
-        self.expect_events(second, written)
+    def controller_uri(self):
+        return f"tcp://{self.nodes.controllers}"
 
-        # And back: the killed one starts again, waits, and takes over at once when the other ends in order.
+    def load(self, controller):
+        load = Load(controller, self.directory)
+        self.addCleanup(load.close)
+        load.wait_for_every_key()
+        return load
+
+    def test_each_node_is_killed_in_turn(self):
+        nodes = self.three_nodes()
+        # The clients know only the first victim.
+        load = self.load(nodes[1].controller)
+        for turn in range(ROUNDS):
+            victim = NUMBERS[turn % 3]
+            others = set(NUMBERS) - {victim}
+            nodes.kill(victim)
+            # A command that starts during the failover waits for it.
+            self.done(run("stream", "create", f"s/during{turn}", "--segments", "16", controller=nodes.controllers))
+            status = nodes.wait_until_shared_by(*others)
+            self.assertIn({"id": victim, "state": "gone", "containers": 0, "address": nodes[victim].controller}, status["nodes"])
+            self.assertIn(status["leader"], others)
+            self.assertGreater(status["under_replicated"], 0)
+            load.wait_for_every_key()
+            nodes.restart(victim)
+            nodes.wait_until_shared_by(*NUMBERS)
+            load.wait_for_every_key()
+        print(load.finish(nodes.controllers))
+        status = nodes.wait_for_status(lambda status: status["under_replicated"] == 0, "all copies")
+        for number in NUMBERS:
+            self.assertEqual(cluster_status(nodes[number].controller), status)
+
+    def test_two_dead_machines_give_no_wrong_answer(self):
+        nodes = self.three_nodes()
+        load = self.load(nodes.controllers)
+        self.done(run("stream", "create", "s/other", "--segments", "16", controller=nodes.controllers))
+        self.done(run("write", "s/other", "--key-field", "1", controller=nodes.controllers, stdin=b"".join(b"%d\n" % i for i in range(100))))
+        nodes.kill(1)
+        nodes.kill(2)
+        reader = spawn("read", "s/other", controller=nodes.controllers, stdout=subprocess.PIPE)
+        writer = spawn("write", "s/other", controller=nodes.controllers, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        for process in (reader, writer):
+            self.addCleanup(process.kill)
+        writer.stdin.write(b"100\n")
+        writer.stdin.close()
+        nodes.wait_for_status(lambda status: [node["state"] for node in status["nodes"]] == ["gone", "gone", "serving"], "two nodes to be gone")
+        self.waits_for(nodes[3], "a log needs 2 bookies")
+        self.assertNotEqual(writer.poll(), 0, "one copy is no acknowledgement")
+        self.assertNotEqual(reader.poll(), 0, "a part of the stream is not all of it")
+        nodes.restart(2)
+        load.wait_for_every_key()
+        read = sorted(int(line) for line in reader.communicate(timeout=120)[0].split())
+        if reader.returncode == 0:
+            self.assertIn(read, (list(range(100)), list(range(101))))
+        writer.wait(timeout=120)
+        load.finish(nodes.controllers)
+
+    def test_the_java_client_writes_and_reads_through_a_failover(self):
+        nodes = self.three_nodes()
+        # These cases spread their calls over all controllers and stores.
+        for case in ("scales", "checkpoints"):
+            self.assert_done(self.launch(case, events=1000, stdin=subprocess.DEVNULL), case)
+            self.assert_history_is_right(case)
+
+        def appended(number):
+            return sum(map(float, re.findall(r"^millrace_segmentstore_appended_events_total\S* (\S+)$", nodes[number].get("/metrics")[1], re.M)))
+        before = {number: appended(number) for number in NUMBERS}
+        client = self.launch("survivors", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.addCleanup(client.stdout.close)
+        self.assert_says(client, "running")
+        victim = max(NUMBERS, key=lambda number: appended(number) - before[number])
+        nodes.kill(victim)
+        nodes.wait_until_shared_by(*set(NUMBERS) - {victim})
+        # The client ends when all that it wrote meanwhile is acknowledged and read. The victim stays dead.
+        client.stdin.close()
+        self.assert_done(client, "survivors")
+        self.assert_history_is_right("survivors")
+
+    def test_a_frozen_node_and_a_rolling_restart(self):
+        nodes = self.three_nodes()
+        load = self.load(nodes.controllers)
+        nodes[1].process.send_signal(signal.SIGSTOP)
+        nodes.wait_until_shared_by(2, 3)
+        load.wait_for_every_key()
+        nodes[1].process.send_signal(signal.SIGCONT)
+        for number in NUMBERS:
+            nodes.wait_until_shared_by(*NUMBERS)
+            self.assertEqual(nodes[number].terminate(), 0)
+            status = cluster_status(nodes.controllers)
+            self.assertEqual(sum(node["containers"] for node in status["nodes"]), 16, "it passed its containers on before it ended")
+            nodes[number].start()
+            load.wait_for_every_key()
+        load.finish(nodes.controllers)
+
+    def test_controllers_and_stores_apart(self):
+        first, second = (self.node(f"controller{number}", "--node-id", str(number), kind=ControllerNode) for number in (101, 102))
         first.launch()
-        self.waits_for(first, "node 2", "serves")
-        self.assertEqual(second.terminate(), 0)
+        self.waits_for(first, "waits for the first segment store")
+        stores = [self.node(f"store{number}", "--node-id", str(number), kind=StoreNode).start() for number in (1, 2)]
         first.wait_until_ready()
-        self.write(first, written, written + 100)
-        self.expect_events(first, written + 100)
-
-    def test_a_node_that_slept_is_locked_out_and_waits(self):
-        first = self.node("first").start()
+        second.start()
+        wait_for(lambda: [node["containers"] for node in cluster_status(second.controller)["nodes"]] == [8, 8, 0, 0], "equal shares")
+        self.assertEqual(cluster_status(second.controller)["leader"], 101)
         self.make_stream(first)
-        self.write(first, 0, 100)
-        second = self.node("second")
-        second.launch()
-        self.waits_for(second, "node 1")
-        first.process.send_signal(signal.SIGSTOP)
-        second.wait_until_ready()
+        self.write(second, 0, 100)
+        first.kill()
+        stores[0].kill()
         self.write(second, 100, 200)
-        first.process.send_signal(signal.SIGCONT)
-        self.waits_for(first, "node 2", "serves")
         self.expect_events(second, 200)
-        second.kill()
-        first.wait_until_ready()
-        self.write(first, 200, 300)
-        self.expect_events(first, 300)
-        self.assertEqual(first.terminate(), 0)
+        wait_for(lambda: cluster_status(second.controller)["leader"] == 102, "the next leader")
+        self.assertEqual((second.terminate(), stores[1].terminate()), (0, 0))
 
     def test_a_node_that_only_lost_its_session_goes_on(self):
         node = self.node("first").start()
@@ -195,18 +267,15 @@ class ClusterTest(SystemTest):
         self.assertIn("acknowledged 100 events", said.decode())
         self.expect_events(node, 300)
 
-    def test_a_node_whose_turn_comes_waits_for_the_storage(self):
+    def test_a_takeover_waits_for_the_storage(self):
         first = self.node("first").start()
         self.make_stream(first)
         self.write(first, 0, 100)
-        second = self.node("second")
-        second.launch()
-        self.waits_for(second, "node 1", "serves")
+        second = self.node("second").start()
         os.rename(self.path("storage"), self.path("unmounted"))
         first.kill()
-        self.waits_for(second, "long-term storage", "Is it mounted")
+        self.waits_for(second, "does not open", "Is it mounted")
         os.rename(self.path("unmounted"), self.path("storage"))
-        second.wait_until_ready()
         self.expect_events(second, 100)
 
     def test_refuses_what_belongs_to_something_else(self):
@@ -220,6 +289,7 @@ class ClusterTest(SystemTest):
         refused("other", "--containers 16", "--containers 8", options=("--containers", "8"))
         refused("other", "Is it mounted", storage="nothing")
         node.terminate()
+        refused("first", "--node-id 7", "belongs to node 1", options=("--node-id", "7"))
         refused("first", "Check the path in --zookeeper", zookeeper=self.zookeeper + "x")
         refused("first", "start it with 'millrace node'", command="standalone")
         refused("other", "is the long-term storage of another cluster", zookeeper=self.zookeeper + "y")

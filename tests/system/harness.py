@@ -21,7 +21,7 @@ MILLRACE = os.environ.get(
 PATIENCE_S = 120
 
 
-def wait_for(condition, what, seconds=PATIENCE_S):
+def wait_for(condition, what, seconds=PATIENCE_S, pause_s=0.01):
     """Polls until condition() is true and returns its value."""
     until = time.monotonic() + seconds
     while True:
@@ -30,7 +30,7 @@ def wait_for(condition, what, seconds=PATIENCE_S):
             return value
         if time.monotonic() > until:
             raise AssertionError(f"waited {seconds} s in vain for {what}")
-        time.sleep(0.01)
+        time.sleep(pause_s)
 
 
 def bytes_below(directory):
@@ -59,12 +59,15 @@ class Server:
         self.environment = {}
         self.process = None
 
+    def store_options(self):
+        return "--data-dir", self.directory, "--segmentstore-port", str(self.ports[1])
+
     def launch(self):
         """Starts the process and does not wait until it is ready."""
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
-                [MILLRACE, *self.COMMAND, "--data-dir", self.directory, "--controller-port", str(self.ports[0]),
-                 "--segmentstore-port", str(self.ports[1]), "--http-port", str(self.ports[2]), *self.options],
+                [MILLRACE, *self.COMMAND, *self.store_options(), "--controller-port", str(self.ports[0]),
+                 "--http-port", str(self.ports[2]), *self.options],
                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, text=True, env={**os.environ, **self.environment})
 
     def start(self):
@@ -120,7 +123,7 @@ class SegmentStore(Server):
 
 
 class Node(Server):
-    """A node of a cluster. It may wait for another one, so that launch() and wait_until_ready() are apart."""
+    """A node of a cluster."""
 
     COMMAND = ("node",)
 
@@ -134,6 +137,19 @@ class Node(Server):
                 return reply.read().decode()
         except urllib.error.HTTPError as refused:  # such as 503 while it waits
             return refused.read().decode()
+
+
+class ControllerNode(Node):
+    COMMAND = ("controller",)
+    READY = re.compile(r"^ready controller=(\S+) ()http=(\S+)\n$")
+
+    def store_options(self):
+        return ()
+
+
+class StoreNode(Node):
+    COMMAND = ("segmentstore",)
+    READY = SegmentStore.READY
 
 
 class Result:

@@ -9,7 +9,6 @@ import glob
 import json
 import os
 import re
-import select
 import shutil
 import signal
 import socket
@@ -18,19 +17,15 @@ import tarfile
 import time
 import unittest
 
-import maven
 import raw_frames
 from frame_proxy import FrameProxy
-from harness import MILLRACE, Server, SystemTest, run, wait_for
+from harness import Server, run, wait_for
+from java_cases import CASE_S, EVENTS, JavaCases
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-BUILD = os.environ.get("JAVA_CASES_BUILD", os.path.join(HERE, "..", "..", "build", "java"))
-CHECK_HISTORY = os.environ.get("CHECK_HISTORY", os.path.join(os.path.dirname(MILLRACE), "..", "tests", "history", "millrace_check_history"))
 RELEASED = os.path.join(HERE, "..", "released")
-EVENTS = int(os.environ.get("JAVA_CASES_EVENTS", "5000"))
 KILLS = int(os.environ.get("JAVA_CASES_KILLS", "2"))
 STOP_S = int(os.environ.get("JAVA_CASES_STOP", "5"))
-CASE_S = 600
 
 
 class Behind(Server):
@@ -55,43 +50,14 @@ class Behind(Server):
 
 
 @unittest.skipUnless(shutil.which("mvn") and shutil.which("java"), "needs Java and Maven")
-class JavaTest(SystemTest):
-    @classmethod
-    def setUpClass(cls):
-        cls.classpath = maven.build(os.path.join(HERE, "java"), BUILD)
-
+class JavaTest(JavaCases):
     def setUp(self):
         super().setUp()
         self.store = Behind(self.path("data"))
         self.addCleanup(self.store.close)
 
-    def launch(self, case, events=EVENTS, **pipes):
-        errors = open(self.path(case + ".err"), "wb")
-        self.addCleanup(errors.close)
-        process = subprocess.Popen(
-            ["java", "-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", self.classpath, "millrace.cases.Main",
-             f"tcp://{self.store.controller}", self.path(case + ".history"), case, str(events)], stderr=errors, text=True, **pipes)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        return process
-
-    def assert_done(self, process, case):
-        try:
-            code = process.wait(timeout=CASE_S)
-        except subprocess.TimeoutExpired:
-            subprocess.run(["jstack", str(process.pid)], check=False)
-            raise
-        with open(self.path(case + ".err"), encoding="utf-8", errors="replace") as errors:
-            self.assertEqual(code, 0, errors.read()[-4000:])
-
-    def assert_says(self, process, line):
-        ready, _, _ = select.select([process.stdout], [], [], 120)
-        self.assertEqual(process.stdout.readline() if ready else None, line + "\n")
-
-    def assert_history_is_right(self, *cases, options=()):
-        done = subprocess.run([CHECK_HISTORY, *options, *(self.path(case + ".history") for case in cases)],
-                              capture_output=True, text=True, check=False)
-        self.assertEqual(done.returncode, 0, done.stdout[-4000:] + done.stderr[-1000:])
+    def controller_uri(self):
+        return f"tcp://{self.store.controller}"
 
     def assert_nothing_went_wrong_here(self):
         """Nor did the client ask for anything that is not offered."""
