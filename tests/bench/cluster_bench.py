@@ -95,20 +95,21 @@ class ClusterBench:
 
     def takeover(self, number):
         cluster = self.new_cluster()
-        first = self.new_node(f"first{number}", cluster, *UNTIERED).start()
+        first = self.new_node(f"first{number}", cluster, *UNTIERED, "--rebalance-after-seconds", "0").start()
         second = self.new_node(f"second{number}", cluster, *UNTIERED)
         try:
+            # A node that has been here before gets no containers until the first one dies.
+            second.start().terminate()
             stream = first.stream("untiered", 16)
             measured("bench", "write", stream, "--events", str(self.untiered_mb * 1024), "--size", "1024", controller=first.controller)
-            second.launch()
-            while "serves" not in second.log_tail():
-                time.sleep(PROBE_S)
+            second.start()
             first.kill()
             killed = time.monotonic()
-            while "taking over" not in second.log_tail():
+            while "containers assigned" not in second.log_tail():
                 time.sleep(PROBE_S)
             begun = time.monotonic()
-            second.wait_until_ready()
+            while "millrace_cluster_served_containers_count 16" not in second.get("/metrics")[1]:
+                time.sleep(10 * PROBE_S)
             ready = time.monotonic()
             self.figures.add("takeover", f"s until {self.untiered_mb} MiB of logs serve again", ready - begun, at_most=3)
             self.figures.add("takeover", "s from the kill, most of which is ZooKeeper's session", ready - killed)
