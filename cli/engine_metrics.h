@@ -9,9 +9,11 @@
 namespace millrace::cli {
 
 struct EngineMetrics {
-    telemetry::Gauge& cache_bytes = telemetry::gauge("millrace_keyvalue_cache_bytes", "Memory for what was read from key-value stores");
+    telemetry::Gauge& cache_bytes =
+        telemetry::gauge("millrace_keyvalue_cache_bytes", "Memory used by the read cache of the key-value stores");
     telemetry::Gauge& write_buffers_bytes =
-        telemetry::gauge("millrace_keyvalue_write_buffers_bytes", "Memory for what is not in the files of key-value stores yet");
+        telemetry::gauge("millrace_keyvalue_write_buffers_bytes",
+                         "Memory used by writes that the key-value stores have not yet flushed to their files");
 
     void sample(const keyvalue::Engine& engine) {
         cache_bytes.set(static_cast<double>(engine.cache_bytes_used()));

@@ -55,9 +55,11 @@ private:
 }  // namespace
 
 RpcMetrics::RpcMetrics(const std::string& method)
-    : calls{telemetry::counter("millrace_rpc_calls_total", "Calls that a server began to answer", of_method(method))},
-      seconds{telemetry::histogram("millrace_rpc_call_seconds", "From a call's arrival to its answer", of_method(method))},
-      errors{"millrace_rpc_errors_total", "Calls answered with an error, by its code", of_method(method)} {}
+    : calls{telemetry::counter("millrace_rpc_calls_total", "RPC calls that the server started to handle",
+                               of_method(method))},
+      seconds{telemetry::histogram("millrace_rpc_call_seconds", "Time from the arrival of an RPC call to its response",
+                                   of_method(method))},
+      errors{"millrace_rpc_errors_total", "RPC calls that returned an error, by error code", of_method(method)} {}
 
 std::unique_ptr<rpc::Rpc> count_calls(std::unique_ptr<rpc::Rpc> inner, Clock& clock) {
     return std::make_unique<CountingRpc>(std::move(inner), clock);

@@ -52,9 +52,9 @@ struct Log {
                         to_stderr->log(when, {}, spdlog_level(level), spdlog::string_view_t{line.data(), line.size()});
                     }}};
     std::array<telemetry::Counter*, 4> lines{};
-    telemetry::Gauge& repeats = telemetry::sampled_counter("millrace_telemetry_log_dropped_total", "Log lines not written",
-                                                           {{"why", "repeated"}});
-    telemetry::Gauge& overflow = telemetry::sampled_counter("millrace_telemetry_log_dropped_total", "Log lines not written",
+    telemetry::Gauge& repeats =
+        telemetry::sampled_counter("millrace_telemetry_log_dropped_total", "Log lines dropped", {{"why", "repeated"}});
+    telemetry::Gauge& overflow = telemetry::sampled_counter("millrace_telemetry_log_dropped_total", "Log lines dropped",
                                                             {{"why", "slow_stderr"}});
     telemetry::ScrapeHook count_dropped{[this] {
         const LogQueueCounts now = queue.counts();
@@ -69,7 +69,7 @@ struct Log {
     Log() {
         for (const Level level : {Level::kDebug, Level::kInfo, Level::kWarn, Level::kError}) {
             lines[static_cast<std::size_t>(level)] =
-                &telemetry::counter("millrace_telemetry_log_lines_total", "Log lines, those dropped included",
+                &telemetry::counter("millrace_telemetry_log_lines_total", "Log lines, including dropped ones",
                                     {{"level", std::string{to_string(level)}}});
         }
     }

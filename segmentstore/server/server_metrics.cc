@@ -12,28 +12,30 @@ ServerMetrics::ServerMetrics()
       connections_refused{telemetry::counter("millrace_segmentstore_connections_refused_total",
                                              "Connections refused because there were too many")},
       protocol_errors{telemetry::counter("millrace_segmentstore_protocol_errors_total",
-                                         "Connections closed because of what the peer sent")},
+                                         "Connections closed because the peer violated the protocol")},
       frames_received{telemetry::counter("millrace_segmentstore_frames_received_total", "Frames received")},
       throttled{telemetry::counter("millrace_segmentstore_appends_braked_total",
-                                   "Appends that waited because too much was not committed yet")},
+                                   "Appends throttled because too much data was uncommitted")},
       waiting_reads{
-          telemetry::gauge("millrace_segmentstore_waiting_reads_count", "Reads that wait or are being served")},
-      cache_bytes{telemetry::gauge("millrace_segmentstore_cache_bytes", "Memory held for readers")},
+          telemetry::gauge("millrace_segmentstore_waiting_reads_count", "Reads that are waiting or being served")},
+      cache_bytes{telemetry::gauge("millrace_segmentstore_cache_bytes", "Memory used by the read cache")},
       containers_halted{telemetry::gauge("millrace_segmentstore_containers_halted_count",
-                                         "Containers that damage keeps from serving")},
-      admitted_bytes{telemetry::gauge("millrace_segmentstore_admitted_bytes", "Bytes admitted and not committed")},
-      admitted_bytes_max{telemetry::gauge("millrace_segmentstore_admitted_max_bytes", "The bound of admitted bytes")},
+                                         "Containers halted because their data is damaged")},
+      admitted_bytes{telemetry::gauge("millrace_segmentstore_admitted_bytes", "Bytes admitted but not yet committed")},
+      admitted_bytes_max{telemetry::gauge("millrace_segmentstore_admitted_max_bytes",
+                                          "Limit on bytes admitted but not yet committed")},
       received_bytes_{
           telemetry::counter("millrace_segmentstore_received_bytes_total", "Bytes received on the data port")},
       sent_bytes_{telemetry::counter("millrace_segmentstore_sent_bytes_total", "Bytes sent on the data port")},
       budget_waits_{telemetry::counter("millrace_segmentstore_receive_memory_waits_total",
-                                       "Frames that waited for memory to be received into")},
+                                       "Frames that had to wait for receive memory")},
       budget_bytes_{telemetry::gauge("millrace_segmentstore_receive_memory_bytes",
-                                     "Memory of received bytes beyond every connection's base buffer")},
-      budget_bytes_max_{telemetry::gauge("millrace_segmentstore_receive_memory_max_bytes", "The bound of that memory")},
-      queued_bytes_{telemetry::gauge("millrace_segmentstore_unsent_bytes", "Bytes that wait to be sent")},
+                                     "Receive memory in use, excluding each connection's base buffer")},
+      budget_bytes_max_{telemetry::gauge("millrace_segmentstore_receive_memory_max_bytes",
+                                         "Limit on receive memory, excluding each connection's base buffer")},
+      queued_bytes_{telemetry::gauge("millrace_segmentstore_unsent_bytes", "Bytes waiting to be sent")},
       idle_buffer_bytes_{
-          telemetry::gauge("millrace_segmentstore_idle_buffer_bytes", "Receive buffers kept for reuse")} {
+          telemetry::gauge("millrace_segmentstore_idle_buffer_bytes", "Bytes of receive buffers kept for reuse")} {
     for (std::size_t i = 0; i < transport::kEndReasons; ++i) {
         connections_ended_[i] =
             &telemetry::counter("millrace_segmentstore_connections_ended_total", "Connections that ended, by reason",

@@ -25,7 +25,7 @@ struct ServerMetrics {
     telemetry::Gauge& admitted_bytes;
     telemetry::Gauge& admitted_bytes_max;
     telemetry::ErrorCounters errors{"millrace_segmentstore_errors_total",
-                                    "What ended connections or the store, by error code"};
+                                    "Errors that closed a connection or stopped the store, by error code"};
 
     // Shows what the transport has counted since the last call.
     void count(const transport::ConnectionResources& connections);
