@@ -326,14 +326,15 @@ int run_admin(UniqueFunction<Task<int>(Runtime)> action) {
 }  // namespace
 
 void add_admin_commands(CLI::App& root, CommandLine& line) {
-    CLI::App* admin = root.add_subcommand("admin", "Look inside a data directory, and verify it");
+    CLI::App* admin = root.add_subcommand("admin", "Inspect and verify a data directory");
     admin->require_subcommand(1);
     const auto arguments = std::make_shared<AdminArguments>();
     const auto add = [&](const char* name, const char* about, const char* footer, auto action) {
         CLI::App* command = admin->add_subcommand(name, about);
         command->add_option("DATA-DIR", arguments->place.data_directory, "The data directory of a server")->required();
-        command->add_option("--storage-dir", arguments->place.storage_directory,
-                            "Long-term storage, when the server was given one; otherwise it is in the data directory");
+        command->add_option(
+            "--storage-dir", arguments->place.storage_directory,
+            "The server's long-term storage directory, if it is not the default one inside the data directory");
         add_output_option(*command, line);
         command->footer(footer);
         command->callback([&line, arguments, action] {
@@ -348,33 +349,49 @@ void add_admin_commands(CLI::App& root, CommandLine& line) {
             return show(runtime, command_line, given, fill);
         };
     };
-    add("verify", "Check every checksum, and that everything referred to is there",
-        "Reads the whole journal and all of long-term storage; changes nothing. Ends with 1 when something is damaged, and names it.\n"
-        "It needs no more than to read: a read-only mount or another user will do. What that user may not read is named, and the exit\n"
-        "code is 1, too. While no server runs on the directory none can start until this has ended.\n"
-        "Examples:\n  millrace admin verify /var/lib/millrace\n  millrace admin verify ./data --output json",
+    add("verify", "Verify every checksum and check that no referenced data is missing",
+        "Reads the whole journal and all of long-term storage, and changes nothing. If it finds damage, it\n"
+        "reports where and exits with 1.\n"
+        "Read access is enough, so you can use a read-only mount or another user. The command lists any files\n"
+        "that it cannot read, and then also exits with 1. If no server is running on the directory, none can\n"
+        "start until the check ends.\n"
+        "Examples:\n"
+        "  millrace admin verify /var/lib/millrace\n"
+        "  millrace admin verify ./data --output json",
         verify);
     add("journal", "List the files of the journal, or its batches",
-        "'used' is where the last whole batch ends; a spare file waits for its turn.\n"
-        "Examples:\n  millrace admin journal ./data\n  millrace admin journal ./data --batches",
+        "'used' is the offset at which the last complete batch ends. A spare file is ready for use and holds\n"
+        "no batches yet.\n"
+        "Examples:\n"
+        "  millrace admin journal ./data\n"
+        "  millrace admin journal ./data --batches",
         show_journal)
-        ->add_flag("--batches", arguments->batches, "Each batch: what is in it, and up to which batch it proves all to be durable");
+        ->add_flag("--batches", arguments->batches,
+                   "List each batch, its contents, and the batch up to which it proves the journal durable");
     add("containers", "List containers with their logs",
-        "Entries from log_first to before log_next are in the journal.\n"
-        "Examples:\n  millrace admin containers ./data\n  millrace admin containers ./data --output json",
+        "The journal holds the entries from log_first up to, but not including, log_next.\n"
+        "Examples:\n"
+        "  millrace admin containers ./data\n"
+        "  millrace admin containers ./data --output json",
         table(containers_table));
     add("segments", "List segments",
-        "Bytes from 'start' to 'length' can be read; those up to 'tiered_to' are in long-term storage, the others in the journal.\n"
-        "Examples:\n  millrace admin segments ./data\n  millrace admin segments ./data --match logs/dpkg",
+        "The bytes from 'start' to 'length' are readable. Those before 'tiered_to' are in long-term storage;\n"
+        "the rest are in the journal.\n"
+        "Examples:\n"
+        "  millrace admin segments ./data\n"
+        "  millrace admin segments ./data --match logs/dpkg",
         table(segments_table))
-        ->add_option("--match", arguments->match, "Only those with this in their name");
-    add("extents", "List where the bytes of a segment lie",
+        ->add_option("--match", arguments->match, "List only segments whose name contains this text");
+    add("extents", "List where the bytes of a segment are stored",
         "Examples:\n  millrace admin extents ./data 'logs/dpkg/0.#epoch.0'", table(extents_table))
-        ->add_option("SEGMENT", arguments->segment, "Its name, as 'millrace admin segments' shows it")
+        ->add_option("SEGMENT", arguments->segment, "The segment's name, as 'millrace admin segments' shows it")
         ->required();
     add("objects", "List the objects of long-term storage",
-        "A dead object goes with the next snapshot; one left over was being written when a server died.\n"
-        "Examples:\n  millrace admin objects ./data\n  millrace admin objects ./data --storage-dir /mnt/archive",
+        "The server deletes a 'dead' object with the next snapshot. A 'left over' object was being written\n"
+        "when a server crashed.\n"
+        "Examples:\n"
+        "  millrace admin objects ./data\n"
+        "  millrace admin objects ./data --storage-dir /mnt/archive",
         table(objects_table));
 }
 

@@ -55,7 +55,7 @@ void BenchTimer::stop(BenchReport& report) const {
 }
 
 void add_bench_commands(CLI::App& root, CommandLine& line) {
-    CLI::App* bench = root.add_subcommand("bench", "Measure throughput, latency, and what the machine could do at best");
+    CLI::App* bench = root.add_subcommand("bench", "Measure throughput, latency and the limits of this machine");
     bench->require_subcommand(1);
     add_bench_write_command(*bench, line);
     add_bench_read_command(*bench, line);
@@ -65,24 +65,26 @@ void add_bench_commands(CLI::App& root, CommandLine& line) {
 }
 
 void add_bench_options(CLI::App& command, BenchArguments& arguments, CommandLine& line) {
-    command.add_option("SCOPE/STREAM", arguments.stream, "The stream, which gets the events")->required();
-    command.add_option("--events", arguments.events, "How many events")
+    command.add_option("SCOPE/STREAM", arguments.stream, "The stream to write to")->required();
+    command.add_option("--events", arguments.events, "Number of events")
         ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1} << 40))
         ->type_name("N")
         ->capture_default_str();
-    command.add_option("--size", arguments.size, "Payload of each")
+    command.add_option("--size", arguments.size, "Payload size of each event")
         ->check(CLI::Range(std::uint32_t{0}, static_cast<std::uint32_t>(kMaxEventBytes)))
         ->type_name("BYTES")
         ->capture_default_str();
-    command.add_option("--writers", arguments.writers, "Writers that take turns")
+    command.add_option("--writers", arguments.writers, "Number of writers, used in turn")
         ->check(CLI::Range(1, 1'000))
         ->type_name("W")
         ->capture_default_str();
-    command.add_option("--rate", arguments.rate, "Events a second over all writers, whatever the answers; 0: as fast as it goes")
+    command
+        .add_option("--rate", arguments.rate,
+                    "Events per second across all writers, regardless of acknowledgements; 0 means as fast as possible")
         ->check(CLI::Range(0.0, 1e8))
         ->type_name("EVENTS_PER_S")
         ->capture_default_str();
-    command.add_option("--keys", arguments.keys, "Different routing keys; 0: events without a key")
+    command.add_option("--keys", arguments.keys, "Number of distinct routing keys; 0 writes events without a key")
         ->check(CLI::Range(0, 10'000'000))
         ->type_name("K")
         ->capture_default_str();

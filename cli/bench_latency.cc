@@ -163,16 +163,19 @@ int bench_latency(const CommandLine& line, const BenchArguments& arguments) {
 void add_bench_latency_command(CLI::App& bench, CommandLine& line) {
     const auto arguments = std::make_shared<BenchArguments>();
     arguments->events = 10'000;
-    CLI::App* latency = bench.add_subcommand("latency", "Measure the time of single events, one at a time per writer");
+    CLI::App* latency =
+        bench.add_subcommand("latency", "Measure the latency of single events, one at a time per writer");
     add_bench_options(*latency, *arguments, line);
     const auto end_to_end = std::make_shared<bool>(false);
-    latency->add_flag("--end-to-end", *end_to_end, "Also read each event at the stream's tail, and tell how long that took")
+    latency
+        ->add_flag("--end-to-end", *end_to_end,
+                   "Also read each event at the stream's tail and report the end-to-end latency")
         ->excludes(latency->get_option("--rate"))
         ->excludes(latency->get_option("--writers"));
     latency->footer(
-        "Without --rate the next event is written when the one before is acknowledged. With it, events are due at\n"
-        "fixed times and latency counts from those. With --end-to-end the next event is written when the one before has been\n"
-        "acknowledged and read.\n"
+        "Without --rate, a writer sends the next event once the previous one is acknowledged. With --rate,\n"
+        "events follow a fixed schedule, and latency counts from the scheduled time. With --end-to-end, a\n"
+        "writer sends the next event once the previous one is both acknowledged and read.\n"
         "Examples:\n"
         "  millrace bench latency logs/bench --events 10000 --end-to-end\n"
         "  millrace bench latency logs/bench --events 10000 --size 100\n"

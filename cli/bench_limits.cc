@@ -263,13 +263,16 @@ int bench_limits(const CommandLine& line, const std::string& directory) {
 
 void add_bench_limits_command(CLI::App& bench, CommandLine& line) {
     const auto directory = std::make_shared<std::string>(".");
-    CLI::App* limits = bench.add_subcommand("limits", "Measure what this machine's disk and loopback can do at best");
-    limits->add_option("--dir", *directory, "A directory on the disk to measure; needs 600 MB there")
+    CLI::App* limits =
+        bench.add_subcommand("limits", "Measure the peak performance of this machine's disk and loopback network");
+    limits->add_option("--dir", *directory, "A directory on the disk to measure; needs 600 MB of free space")
         ->type_name("DIR")
         ->capture_default_str();
     add_output_option(*limits, line);
-    limits->footer("Needs no server; takes some seconds.\n"
-                   "Examples:\n  millrace bench limits --dir /var/lib/millrace --output json");
+    limits->footer(
+        "Needs no server and takes a few seconds.\n"
+        "Examples:\n"
+        "  millrace bench limits --dir /var/lib/millrace --output json");
     limits->callback([&line, directory] { line.action = [&line, directory] { return bench_limits(line, *directory); }; });
 }
 

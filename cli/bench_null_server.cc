@@ -58,17 +58,22 @@ Task<int> serve_null(AsioRuntime& asio, const CommandLine& line, NullServerArgum
 
 void add_bench_null_server_command(CLI::App& bench, CommandLine& line) {
     const auto arguments = std::make_shared<NullServerArguments>();
-    CLI::App* command = bench.add_subcommand("null-server", "Serve the data port's frames without storing anything");
-    command->add_option("--port", arguments->port, "The port to listen on, on 127.0.0.1; 0: any free one")
+    CLI::App* command =
+        bench.add_subcommand("null-server", "Run a server that speaks the data protocol but stores nothing");
+    command->add_option("--port", arguments->port, "Port to listen on at 127.0.0.1; 0 picks a free port")
         ->type_name("PORT")
         ->capture_default_str();
-    command->add_option("--controller-port", arguments->controller_port,
-                        "Also serve as the controller, for which every stream exists and has one segment here; 0: any free port")
+    command
+        ->add_option("--controller-port", arguments->controller_port,
+                     "Also run a controller on this port, which reports every stream as one segment on this server; 0 "
+                     "picks a free port")
         ->type_name("PORT");
     command->footer(
-        "Appends are decoded and acknowledged at once, and forgotten: what the same client reaches here is the most that\n"
-        "a segment store could give it. Every segment exists; there are no reads.\n"
-        "Prints one line 'ready [controller=HOST:PORT] segmentstore=HOST:PORT' when it serves. SIGTERM and SIGINT stop it.\n"
+        "The server decodes each append, acknowledges it at once and discards it. A client's speed here is an\n"
+        "upper bound for its speed with a real segment store. The server accepts any segment name and does\n"
+        "not support reads.\n"
+        "Prints one line 'ready [controller=HOST:PORT] segmentstore=HOST:PORT' once it is serving. SIGTERM\n"
+        "and SIGINT stop it.\n"
         "Examples:\n"
         "  millrace bench null-server --port 12345\n"
         "  millrace bench null-server --controller-port 9999 &\n"

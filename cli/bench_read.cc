@@ -62,19 +62,20 @@ void add_bench_read_command(CLI::App& bench, CommandLine& line) {
     const auto arguments = std::make_shared<BenchReadArguments>();
     CLI::App* read = bench.add_subcommand("read", "Read a stream from its head and measure throughput");
     read->add_option("SCOPE/STREAM", arguments->stream, "The stream")->required();
-    read->add_option("--events", arguments->events, "How many events; 0: all that are there at the start")
+    read->add_option("--events", arguments->events, "Number of events to read; 0 reads all that exist at the start")
         ->check(CLI::Range(std::uint64_t{0}, std::uint64_t{1} << 40))
         ->type_name("N")
         ->capture_default_str();
-    read->add_option("--memory-mib", arguments->memory_mib, "What the reader may read ahead")
+    read->add_option("--memory-mib", arguments->memory_mib, "Size of the reader's read-ahead buffer")
         ->check(CLI::Range(1, 1024))
         ->type_name("MIB")
         ->capture_default_str();
     add_client_options(*read, line);
     add_retry_option(*read, line);
     read->footer(
-        "One reader takes events over all segments and looks at nothing but their size. What was just written comes from the\n"
-        "segment store's memory; after a restart of the store, or when newer bytes have taken its place there, from disk.\n"
+        "One reader reads all segments and looks only at the size of each event. The segment store serves\n"
+        "recent events from its cache. It reads from disk after a restart, or once newer data has evicted the\n"
+        "events.\n"
         "Examples:\n"
         "  millrace bench read logs/bench\n"
         "  millrace bench read logs/bench --events 1000000 --memory-mib 64 --output json");

@@ -136,11 +136,14 @@ void add_bench_write_command(CLI::App& bench, CommandLine& line) {
     const auto arguments = std::make_shared<BenchWriteArguments>();
     CLI::App* write = bench.add_subcommand("write", "Write events and measure throughput and latency");
     add_bench_options(*write, *arguments, line);
-    write->add_option("--every", arguments->every, "With --rate: also print what was acknowledged in each such time, and how long that took")
+    write
+        ->add_option("--every", arguments->every,
+                     "With --rate: also report acknowledged events and their latency at this interval")
         ->type_name("TIME");
     write->footer(
-        "With --rate events are sent at fixed times whatever happens before, and latency counts from those times, for\n"
-        "every event; --every shows how that goes on. Without, one event in 64 is timed from its write call.\n"
+        "With --rate, events follow a fixed schedule regardless of earlier ones, and each event's latency\n"
+        "counts from its scheduled time; --every shows the results over time. Without --rate, the command\n"
+        "times one event in 64, starting at its write call.\n"
         "Examples:\n"
         "  millrace bench write logs/bench --events 5000000 --size 100 --writers 4 --rate 0\n"
         "  millrace bench write logs/bench --events 100000 --size 1000 --rate 10000 --output json\n"

@@ -41,17 +41,20 @@ struct ClientSettings : config::SettingsSet {
     static constexpr Duration kSecond = std::chrono::seconds{1};
 
     config::Section section{*this, "Client commands"};
-    config::Setting<config::Path> config_file{*this, "config", {}, "A file of settings, 'name = value' a line",
-                                         {.placeholder = "FILE"}};
+    config::Setting<config::Path> config_file{
+        *this, "config", {}, "Config file with one 'name = value' per line", {.placeholder = "FILE"}};
     ControllersSetting controller{*this, "controller", Endpoint{"127.0.0.1", 9090},
-                                  "Where a controller listens; for a cluster, up to 32 addresses with commas"};
+                                  "Address of the controller; for a cluster, up to 32 comma-separated addresses"};
     config::Setting<Duration> timeout{*this, "timeout", 10 * kSecond, "How long to try to reach a server that does not answer",
                                       {.min = kSecond / 1000, .max = 3600 * kSecond}};
     config::Setting<Duration> retry_timeout{
-        *this, "retry-timeout", Duration{0},
-        "How long to reconnect to a server that was lost on the way before giving up; 0: for ever", {.max = 3600 * kSecond}};
-    config::Setting<config::Choice> output{*this, "output", config::Choice{"table"}, "How to print results",
-                                           {.words = {"table", "json"}}};
+        *this,
+        "retry-timeout",
+        Duration{0},
+        "How long to keep reconnecting after a connection is lost; 0 means no limit",
+        {.max = 3600 * kSecond}};
+    config::Setting<config::Choice> output{
+        *this, "output", config::Choice{"table"}, "Output format", {.words = {"table", "json"}}};
 
     std::vector<Endpoint> controllers() const { return controller.get(); }
 };

@@ -71,11 +71,11 @@ int show_metrics(const CommandLine& line, bool markdown) {
 }  // namespace
 
 void add_metrics_command(CLI::App& root, CommandLine& line) {
-    CLI::App* command = root.add_subcommand("metrics", "List what a server counts");
+    CLI::App* command = root.add_subcommand("metrics", "List the metrics that a server exports");
     const auto markdown = std::make_shared<bool>(false);
-    command->add_flag("--markdown", *markdown, "Print the page that describes them instead (docs/metrics.md)");
+    command->add_flag("--markdown", *markdown, "Print the metrics reference page instead (docs/metrics.md)");
     command->footer(
-        "The values are under /metrics of a server's HTTP port.\n"
+        "A server exports the values at /metrics on its HTTP port.\n"
         "Examples:\n"
         "  millrace metrics\n"
         "  curl -s http://127.0.0.1:10080/metrics | grep millrace_log_journal");

@@ -141,38 +141,42 @@ int read_command(const CommandLine& line, const ReadArguments& arguments) {
 
 void add_read_command(CLI::App& root, CommandLine& line) {
     const auto arguments = std::make_shared<ReadArguments>();
-    CLI::App* read = root.add_subcommand("read", "Print the events of a stream, one a line");
+    CLI::App* read = root.add_subcommand("read", "Print the events of a stream, one per line");
     read->add_option("SCOPE/STREAM", arguments->stream, "The stream")->required();
-    read->add_option("--from", arguments->from, "Where to begin; @FILE: a position that --save-position wrote")
+    read->add_option("--from", arguments->from,
+                     "Where to start reading; @FILE loads a position that --save-position wrote")
         ->type_name("head|tail|POSITION|@FILE")
         ->capture_default_str();
-    CLI::Option* until = read->add_option("--until", arguments->until, "Where to end; tail: the end as it is now")
-                             ->type_name("tail|POSITION|@FILE")
-                             ->capture_default_str();
+    CLI::Option* until =
+        read->add_option("--until", arguments->until, "Where to stop reading; tail is the current end of the stream")
+            ->type_name("tail|POSITION|@FILE")
+            ->capture_default_str();
     CLI::Option* follow =
         read->add_flag("--follow", arguments->follow, "Wait for new events, until interrupted or the stream is sealed");
     follow->excludes(until);
-    read->add_option("--count", arguments->count, "End after N events")
+    read->add_option("--count", arguments->count, "Stop after N events")
         ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1} << 62))
         ->type_name("N");
     read->add_option("--save-position", arguments->save_position,
-                     "Write the position after the last event printed to this file: at the end, and once a second on the way; "
-                     "a named pipe or a device gets one line after the other")
+                     "Save the position after the last printed event to this file, once a second and on exit; a named "
+                     "pipe or a device receives one line per save")
         ->type_name("FILE");
     read->add_option("--framing", arguments->framing,
-                     "How events are told apart: a newline after each, or 4 bytes of length, big-endian, before it")
+                     "How to delimit events: a newline after each, or a 4-byte big-endian length before each")
         ->check(CLI::IsMember({"lines", "length"}).description(""))
         ->type_name("lines|length")
         ->capture_default_str();
     add_client_options(*read, line);
     add_retry_option(*read, line);
     read->footer(
-        "Events of one key come in the order they were written. With --output json each event is an object with\n"
-        "segment, offset and payload (payload_base64 where it is not UTF-8).\n"
-        "After the stream was deleted and made anew, a position of the earlier one means the head. A position beyond the\n"
-        "end or inside an event, as after the server came back from an older copy, is refused: go on with --from head to\n"
-        "get all events there are, some perhaps again, or with --from tail to get only new ones.\n"
-        "Ends at the first signal and when nobody reads its output any more, and saves the position then, too.\n"
+        "Events with the same key appear in the order they were written. With --output json, each event is an\n"
+        "object with segment, offset and payload (payload_base64 if it is not UTF-8).\n"
+        "If the stream was deleted and recreated, a position from the old stream means the head. The command\n"
+        "rejects a position beyond the end or inside an event, as can happen after the server is restored\n"
+        "from a backup. Then use --from head to get all events, possibly with repeats, or --from tail to get\n"
+        "only new ones.\n"
+        "The command stops at the first signal or when its output is closed, and saves the position in both\n"
+        "cases.\n"
         "Examples:\n"
         "  millrace read logs/dpkg\n"
         "  millrace read logs/dpkg --from tail --follow\n"

@@ -67,19 +67,19 @@ void add_scope_commands(CLI::App& root, CommandLine& line) {
     const auto arguments = std::make_shared<ScopeArguments>();
 
     CLI::App* create = scope->add_subcommand("create", "Create a scope");
-    create->add_option("SCOPE", arguments->scope, "Its name: 1 to 250 of letters, digits, '.' and '-'")->required();
-    create->add_flag("--if-not-exists", arguments->if_not_exists, "Fine when it exists already");
+    create->add_option("SCOPE", arguments->scope, "The scope's name: 1 to 250 letters, digits, '.' or '-'")->required();
+    create->add_flag("--if-not-exists", arguments->if_not_exists, "Succeed if the scope already exists");
     add_client_options(*create, line);
     create->footer("Examples:\n  millrace scope create logs\n  millrace scope create logs --if-not-exists --output json");
     create->callback([&line, arguments] { line.action = [&line, arguments] { return create_scope(line, *arguments); }; });
 
-    CLI::App* list = scope->add_subcommand("list", "List all scopes, one a line");
-    list->add_option("SCOPE", arguments->scope, "Only this one; fails when it does not exist");
+    CLI::App* list = scope->add_subcommand("list", "List all scopes, one per line");
+    list->add_option("SCOPE", arguments->scope, "List only this scope; fail if it does not exist");
     add_client_options(*list, line);
     list->footer("Examples:\n  millrace scope list\n  millrace scope list --output json");
     list->callback([&line, arguments] { line.action = [&line, arguments] { return list_scopes(line, *arguments); }; });
 
-    CLI::App* remove = scope->add_subcommand("delete", "Delete a scope in which nothing is left");
+    CLI::App* remove = scope->add_subcommand("delete", "Delete an empty scope");
     remove->add_option("SCOPE", arguments->scope, "The scope")->required();
     add_client_options(*remove, line);
     remove->footer("Examples:\n  millrace scope delete logs");

@@ -27,90 +27,164 @@ struct ServerSettings : config::SettingsSet {
     static constexpr std::uint64_t kContainersMax = 1024;
 
     config::Section place{*this, "Place"};
-    config::Setting<config::Path> config_file{*this, "config", {}, "A file of settings, 'name = value' a line",
-                                         {.placeholder = "FILE"}};
-    config::Setting<config::Path> data_dir{*this, "data-dir", {}, "Where everything is kept; made when absent",
+    config::Setting<config::Path> config_file{
+        *this, "config", {}, "Config file with one 'name = value' per line", {.placeholder = "FILE"}};
+    config::Setting<config::Path> data_dir{*this,
+                                           "data-dir",
+                                           {},
+                                           "Directory for the server's data; created if it does not exist",
                                            {.required = true, .placeholder = "DIR"}};
 
     config::Section network{*this, "Network"};
-    Text bind{*this, "bind", "127.0.0.1",
-              "The address that all ports listen on; 0.0.0.0: every IPv4 address, [::]: every address of both families. There is no "
-              "authentication yet",
+    Text bind{*this,
+              "bind",
+              "127.0.0.1",
+              "Address that all ports listen on; 0.0.0.0 means all IPv4 addresses, [::] all IPv4 and IPv6 addresses. "
+              "There is no authentication yet",
               {.placeholder = "ADDRESS", .allow_empty = false}};
-    Text advertise{*this, "advertise", "",
-                   "The name or address that clients are told; by default that of bind. IPv6 needs a name: clients in Rust and "
-                   "Python understand no IPv6 address here",
+    Text advertise{*this,
+                   "advertise",
+                   "",
+                   "Host name or address that the server advertises to clients; defaults to bind. With IPv6, use a "
+                   "name: the Rust and Python clients do not accept an IPv6 address here",
                    {.placeholder = "HOST"}};
-    Number controller_port{*this, "controller-port", 9090, "Where clients ask for streams (gRPC); 0: any free one",
+    Number controller_port{*this,
+                           "controller-port",
+                           9090,
+                           "Controller port (gRPC), where clients manage and look up streams; 0 picks a free port",
                            {.max = kPortMax, .placeholder = "PORT"}};
-    Number segmentstore_port{*this, "segmentstore-port", 12345, "Where events go and come from; 0: any free one",
+    Number segmentstore_port{*this,
+                             "segmentstore-port",
+                             12345,
+                             "Data port, where clients write and read events; 0 picks a free port",
                              {.max = kPortMax, .placeholder = "PORT"}};
-    Number http_port{*this, "http-port", 10080, "Where /health and /metrics are; 0: any free one",
+    Number http_port{*this,
+                     "http-port",
+                     10080,
+                     "HTTP port for /health and /metrics; 0 picks a free port",
                      {.max = kPortMax, .placeholder = "PORT"}};
-    Number connections_max{*this, "connections-max", 10'000, "Connections on the data port; further ones are refused",
+    Number connections_max{*this,
+                           "connections-max",
+                           10'000,
+                           "Maximum number of connections on the data port; the server refuses any more",
                            {.min = 1, .max = 1'000'000}};
-    Bytes send_queue{*this, "send-queue-bytes", {4 << 20},
-                     "Unsent replies of one connection beyond which no more of its requests are taken",
+    Bytes send_queue{*this,
+                     "send-queue-bytes",
+                     {4 << 20},
+                     "Limit on one connection's unsent replies; above it, the server pauses that connection's requests",
                      {.min = ByteSize{64 << 10}, .max = ByteSize{256 << 20}}};
-    Time first_frame{*this, "first-frame-timeout-seconds", 60 * kSecond,
-                     "How long a new connection on the data port may say nothing", {.min = kSecond, .max = 3600 * kSecond}};
+    Time first_frame{*this,
+                     "first-frame-timeout-seconds",
+                     60 * kSecond,
+                     "How long the server waits for the first frame of a new connection on the data port",
+                     {.min = kSecond, .max = 3600 * kSecond}};
     Time incomplete{*this, "incomplete-frame-timeout-seconds", 60 * kSecond,
                     "How long a client may leave a frame or a block of events incomplete",
                     {.min = kSecond, .max = 3600 * kSecond}};
-    Time stall{*this, "write-stall-timeout-seconds", 60 * kSecond, "How long a client may take nothing of what waits for it",
+    Time stall{*this,
+               "write-stall-timeout-seconds",
+               60 * kSecond,
+               "How long a client may go without reading any of its pending replies",
                {.min = kSecond, .max = 3600 * kSecond}};
 
     config::Section storage{*this, "Storage"};
-    Number containers{*this, "containers", 16, "Parallel parts of the store; fixed when the directory is new",
+    Number containers{*this,
+                      "containers",
+                      16,
+                      "Number of containers, the partitions of the store that work in parallel; fixed when the data "
+                      "directory is created",
                       {.min = 1, .max = kContainersMax}};
-    Bytes journal_file{*this, "journal-file-bytes", {64 << 20}, "Size of each file of the journal",
-                       {.min = ByteSize{4 << 20}, .max = kGiB}};
-    Bytes journal_total{*this, "journal-total-bytes-max", {0},
-                        "All files of the journal; writers are held back when what waits for long-term storage needs three quarters "
-                        "of it. 0: only the disk limits"};
+    Bytes journal_file{
+        *this, "journal-file-bytes", {64 << 20}, "Size of each journal file", {.min = ByteSize{4 << 20}, .max = kGiB}};
+    Bytes journal_total{*this,
+                        "journal-total-bytes-max",
+                        {0},
+                        "Maximum total size of the journal; the server throttles writers when data waiting for "
+                        "long-term storage fills three quarters of it. With 0, only the disk limits the size"};
     config::Setting<config::Path> storage_dir{
-        *this, "storage-dir", {}, "Long-term storage, a directory of its own; by default 'storage' in data-dir",
+        *this,
+        "storage-dir",
+        {},
+        "Dedicated directory for long-term storage; defaults to 'storage' in data-dir",
         {.placeholder = "DIR"}};
-    Bytes tiering_window{*this, "tiering-window-bytes", {64 << 20},
-                         "What a container gathers in the journal before it moves it to long-term storage",
-                         {.min = ByteSize{64 << 10}, .max = kGiB}};
-    Time tiering_age{*this, "tiering-age-max-seconds", 300 * kSecond,
-                     "How long the oldest of it waits for that at most", {.min = kSecond, .max = 86'400 * kSecond}};
-    Bytes journal_batch{*this, "journal-batch-bytes-max", {2 << 20}, "What one sync of the journal takes at most",
+    Bytes tiering_window{
+        *this,
+        "tiering-window-bytes",
+        {64 << 20},
+        "Amount of data that a container collects in the journal before moving it to long-term storage",
+        {.min = ByteSize{64 << 10}, .max = kGiB}};
+    Time tiering_age{*this,
+                     "tiering-age-max-seconds",
+                     300 * kSecond,
+                     "Longest time that data waits in the journal before it is moved to long-term storage",
+                     {.min = kSecond, .max = 86'400 * kSecond}};
+    Bytes journal_batch{*this,
+                        "journal-batch-bytes-max",
+                        {2 << 20},
+                        "Maximum amount of data that the journal writes per sync",
                         {.min = ByteSize{64 << 10}, .max = ByteSize{64 << 20}}};
-    Bytes journal_keep_free{*this, "journal-keep-free-bytes", {64 << 20},
-                            "Space that is left free on the file system when a journal file is made, at most an 8th of it"};
+    Bytes journal_keep_free{
+        *this,
+        "journal-keep-free-bytes",
+        {64 << 20},
+        "Disk space to leave free when creating a journal file; capped at an eighth of the file system"};
 
-    Time retention_period{*this, "retention-period-seconds", 60 * kSecond,
-                          "How often streams with a retention policy are looked at; their events may stay that much longer",
-                          {.min = kSecond, .max = 86'400 * kSecond}};
+    Time retention_period{
+        *this,
+        "retention-period-seconds",
+        60 * kSecond,
+        "Interval between retention checks; events may outlive their stream's retention policy by this long",
+        {.min = kSecond, .max = 86'400 * kSecond}};
 
     config::Section memory{*this, "Memory"};
-    Bytes cache{*this, "cache-bytes", {256 << 20}, "Events kept in memory for readers",
+    Bytes cache{*this,
+                "cache-bytes",
+                {256 << 20},
+                "Size of the in-memory cache of events for readers",
                 {.min = ByteSize{8 << 20}, .max = ByteSize{64ull << 30}}};
-    Bytes admitted{*this, "admitted-bytes-max", {64 << 20},
-                   "Events that were accepted and are not on disk yet; beyond, writers are held back",
+    Bytes admitted{*this,
+                   "admitted-bytes-max",
+                   {64 << 20},
+                   "Limit on events accepted but not yet on disk; above it, the server throttles writers",
                    {.min = ByteSize{32 << 20}, .max = ByteSize{16ull << 30}}};
-    Bytes received{*this, "receive-memory-bytes", {512 << 20},
-                   "Memory for what all connections receive, beyond 16 KiB each",
+    Bytes received{*this,
+                   "receive-memory-bytes",
+                   {512 << 20},
+                   "Total memory for receive buffers, in addition to 16 KiB per connection",
                    {.min = ByteSize{64 << 20}, .max = ByteSize{64ull << 30}}};
-    Bytes unsent{*this, "unsent-memory-bytes", {256 << 20},
-                 "Bytes that wait to be sent on all connections together; beyond, reads wait",
+    Bytes unsent{*this,
+                 "unsent-memory-bytes",
+                 {256 << 20},
+                 "Limit on unsent data across all connections; above it, reads wait",
                  {.min = ByteSize{16 << 20}, .max = ByteSize{64ull << 30}}};
-    Bytes keyvalue_cache{*this, "keyvalue-cache-bytes", {8 << 20}, "Metadata read from disk and kept in memory",
+    Bytes keyvalue_cache{*this,
+                         "keyvalue-cache-bytes",
+                         {8 << 20},
+                         "Size of the cache for metadata read from disk",
                          {.min = kMiB, .max = ByteSize{64ull << 30}}};
-    Bytes keyvalue_buffers{*this, "keyvalue-write-buffers-bytes", {8 << 20},
-                           "Metadata in memory that is in its log and not in its files yet",
+    Bytes keyvalue_buffers{*this,
+                           "keyvalue-write-buffers-bytes",
+                           {8 << 20},
+                           "Memory for metadata writes that are logged but not yet flushed to the metadata files",
                            {.min = kMiB, .max = ByteSize{16ull << 30}}};
 
     config::Section operation{*this, "Operation"};
-    config::Setting<config::Choice> log_level{*this, "log-level", config::Choice{"info"}, "What is logged on stderr",
+    config::Setting<config::Choice> log_level{*this,
+                                              "log-level",
+                                              config::Choice{"info"},
+                                              "Lowest level of the messages logged to stderr",
                                               {.words = {"debug", "info", "warn", "error"}}};
-    Number http_connections{*this, "http-connections-max", 64, "Connections on the port of /health and /metrics",
-                            {.min = 1, .max = 10'000}};
-    Time http_request{*this, "http-request-timeout-seconds", 10 * kSecond, "From an HTTP connection to the end of its answer",
+    Number http_connections{
+        *this, "http-connections-max", 64, "Maximum number of connections on the HTTP port", {.min = 1, .max = 10'000}};
+    Time http_request{*this,
+                      "http-request-timeout-seconds",
+                      10 * kSecond,
+                      "Time limit from accepting an HTTP connection to the end of the response",
                       {.min = 100 * kMillisecond, .max = 600 * kSecond}};
-    Time stop_grace{*this, "stop-grace-seconds", 5 * kSecond, "What a stop gives controller calls that are running",
+    Time stop_grace{*this,
+                    "stop-grace-seconds",
+                    5 * kSecond,
+                    "How long a shutdown waits for running controller calls to finish",
                     {.max = 3600 * kSecond}};
 
     // REQUIRES: loaded.

@@ -62,13 +62,13 @@ int show_settings(const CommandLine& line, bool markdown) {
 }  // namespace
 
 void add_settings_command(CLI::App& root, CommandLine& line) {
-    CLI::App* command = root.add_subcommand("settings", "Show every setting, its value and where that comes from");
+    CLI::App* command = root.add_subcommand("settings", "Show every setting with its value and source");
     add_setting_flag(*command, line, line.client.config_file);
     add_output_option(*command, line);
     const auto markdown = std::make_shared<bool>(false);
-    command->add_flag("--markdown", *markdown, "Print the page that describes them instead (docs/settings.md)");
+    command->add_flag("--markdown", *markdown, "Print the settings reference page instead (docs/settings.md)");
     command->footer(
-        "Looks at the environment and the config file, as other commands would; --markdown looks at neither.\n"
+        "Reads the environment and the config file, as other commands do; --markdown ignores both.\n"
         "Examples:\n"
         "  millrace settings --config /etc/millrace.conf\n"
         "  MILLRACE_CACHE_BYTES=1GiB millrace settings --output json");

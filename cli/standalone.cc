@@ -88,10 +88,11 @@ void add_standalone_command(CLI::App& root, CommandLine& line) {
     const auto print = std::make_shared<bool>(false);
     command->add_flag("--print-settings", *print, "Print the settings in effect and where each comes from, and exit");
     command->footer(
-        "Each setting can also be given as a variable (MILLRACE_DATA_DIR) or in the file that --config names; docs/settings.md\n"
-        "describes them all.\n"
-        "Prints one line 'ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT' when it serves. SIGTERM and\n"
-        "SIGINT stop it cleanly. Exits with 74 when the disk failed under the journal: restart it then.\n"
+        "You can also put each setting in an environment variable (MILLRACE_DATA_DIR) or in the file that\n"
+        "--config names; docs/settings.md describes them all.\n"
+        "Prints one line 'ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT' once it is\n"
+        "serving. SIGTERM and SIGINT stop it cleanly. If the journal's disk fails, the server exits with 74\n"
+        "and you must restart it.\n"
         "Examples:\n"
         "  millrace standalone --data-dir /var/lib/millrace\n"
         "  millrace standalone --data-dir ./data --controller-port 0 --segmentstore-port 0 --http-port 0\n"

@@ -178,7 +178,8 @@ int delete_stream(const CommandLine& line, const StreamArguments& arguments) {
 }  // namespace
 
 void add_stream_commands(CLI::App& root, CommandLine& line) {
-    CLI::App* stream = root.add_subcommand("stream", "Create, look at, change, scale, truncate, seal and delete streams");
+    CLI::App* stream =
+        root.add_subcommand("stream", "Create, inspect, update, scale, truncate, seal and delete streams");
     stream->require_subcommand(1);
     const auto arguments = std::make_shared<StreamArguments>();
 
@@ -195,60 +196,70 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
         return command;
     };
 
-    CLI::App* create = add("create", "Create a stream in a scope that exists",
+    CLI::App* create = add("create", "Create a stream in an existing scope",
                            "Examples:\n  millrace stream create logs/dpkg --segments 4", create_stream);
-    create->add_option("--segments", arguments->segments, "Segments at first, and the least that scaling keeps")
+    create
+        ->add_option("--segments", arguments->segments,
+                     "Initial number of segments, and the minimum that scaling keeps")
         ->check(CLI::Range(1, 10'000))
         ->capture_default_str();
-    create->add_flag("--if-not-exists", arguments->if_not_exists, "Fine when it exists already; it is left as it is");
+    create->add_flag("--if-not-exists", arguments->if_not_exists,
+                     "Succeed if the stream already exists, and leave it unchanged");
 
     add_policy_options(*create, arguments->policy);
 
-    add("list", "List the streams of a scope, one a line",
+    add("list", "List the streams of a scope, one per line",
         "Examples:\n  millrace stream list logs\n  millrace stream list logs --output json", list_streams);
     add("describe", "Show a stream's state and segments",
         "Examples:\n  millrace stream describe logs/dpkg\n"
         "  millrace stream describe logs/dpkg --output json | jq '.segments[].id'", describe_stream);
 
-    CLI::App* scale = add("scale", "Replace segments by others that cover the same keys",
+    CLI::App* scale = add("scale", "Split or merge segments by replacing them with new ones that cover the same keys",
                           "Examples:\n"
                           "  Split segment 0 of four in two:\n"
                           "    millrace stream scale logs/dpkg --seal 0 --ranges 0-0.125,0.125-0.25\n"
                           "  Merge segments 2 and 3:\n"
-                          "    millrace stream scale logs/dpkg --seal 2,3 --ranges 0.5-1", scale_stream);
+                          "    millrace stream scale logs/dpkg --seal 2,3 --ranges 0.5-1",
+                          scale_stream);
     scale->add_option("--seal", arguments->seal, "Segments to seal, by id or EPOCH.NUMBER")->required()->type_name("ID,...");
-    scale->add_option("--ranges", arguments->ranges, "Key ranges of the segments that take over")
+    scale->add_option("--ranges", arguments->ranges, "Key ranges of the new segments")
         ->required()
         ->type_name("LOW-HIGH,...");
 
-    CLI::App* update = add("update", "Change a stream's configuration; what is not given stays as it is",
-                           "A stream gets more segments when it has fewer than --min-segments; scaling is kept and not acted upon\n"
-                           "yet. With a retention the server deletes the oldest events by itself, as long as the stream is not\n"
-                           "sealed. Prints the description.\n"
-                           "Examples:\n"
-                           "  millrace stream update logs/dpkg --min-segments 8\n"
-                           "  millrace stream update logs/dpkg --scaling events --target-rate 10000 --scale-factor 2\n"
-                           "  millrace stream update logs/dpkg --retention time --keep-at-least 7d --keep-at-most 30d",
-                           update_stream);
-    update->add_option("--min-segments", arguments->policy.min_segments, "The least that scaling keeps")
+    CLI::App* update =
+        add("update", "Change a stream's configuration; options that you omit keep their values",
+            "The server adds segments if the stream has fewer than --min-segments. It stores the scaling policy\n"
+            "but does not apply it yet. With a retention policy, it deletes the oldest events automatically\n"
+            "unless the stream is sealed. The command prints the stream's description.\n"
+            "Examples:\n"
+            "  millrace stream update logs/dpkg --min-segments 8\n"
+            "  millrace stream update logs/dpkg --scaling events --target-rate 10000 --scale-factor 2\n"
+            "  millrace stream update logs/dpkg --retention time --keep-at-least 7d --keep-at-most 30d",
+            update_stream);
+    update
+        ->add_option("--min-segments", arguments->policy.min_segments, "Minimum number of segments that scaling keeps")
         ->check(CLI::Range(1, 10'000))
         ->type_name("N");
     add_policy_options(*update, arguments->policy);
 
-    CLI::App* truncate = add("truncate", "Delete the events before a position, for good",
-                             "The space is given back; readers that were before the position go on at it. Segments of which nothing is\n"
-                             "left are deleted. 'millrace stream describe' shows where the others begin (START).\n"
-                             "Examples:\n"
-                             "  Everything that was read so far:\n"
-                             "    millrace read logs/dpkg --save-position here > file && millrace stream truncate logs/dpkg --at @here\n"
-                             "  Everything:\n"
-                             "    millrace stream truncate logs/dpkg --at tail",
-                             truncate_stream);
-    truncate->add_option("--at", arguments->at, "Where the stream is to begin; @FILE: a position that 'millrace read' saved")
+    CLI::App* truncate =
+        add("truncate", "Permanently delete the events before a position",
+            "The server frees the space and deletes fully truncated segments. Readers that have not reached the\n"
+            "position skip to it.\n"
+            "'millrace stream describe' shows where the remaining segments begin (START).\n"
+            "Examples:\n"
+            "  Everything that was read so far:\n"
+            "    millrace read logs/dpkg --save-position here > file && millrace stream truncate logs/dpkg --at @here\n"
+            "  Everything:\n"
+            "    millrace stream truncate logs/dpkg --at tail",
+            truncate_stream);
+    truncate
+        ->add_option("--at", arguments->at,
+                     "New start of the stream; @FILE loads a position that 'millrace read' saved")
         ->required()
         ->type_name("tail|POSITION|@FILE");
 
-    add("seal", "End a stream: it takes no more events and stays readable",
+    add("seal", "Seal a stream: it accepts no more events but stays readable",
         "Examples:\n  millrace stream seal logs/dpkg", seal_stream);
     add("delete", "Delete a sealed stream and its events",
         "Examples:\n  millrace stream seal logs/dpkg && millrace stream delete logs/dpkg", delete_stream);

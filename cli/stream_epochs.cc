@@ -66,15 +66,17 @@ int show_epochs(const CommandLine& line, const EpochsArguments& arguments) {
 
 void add_stream_epochs_command(CLI::App& stream, CommandLine& line) {
     const auto arguments = std::make_shared<EpochsArguments>();
-    CLI::App* command = stream.add_subcommand("epochs", "Show how a stream was split and merged, as a picture");
+    CLI::App* command = stream.add_subcommand("epochs", "Draw how a stream's segments were split and merged");
     command->add_option("SCOPE/STREAM", arguments->stream, "The stream")->required();
     command
-        ->add_option("--last", arguments->last, "Only the newest N epochs; without it as many as fit, or all as JSON")
+        ->add_option("--last", arguments->last,
+                     "Show only the newest N epochs; by default, a picture shows as many as fit and JSON shows all")
         ->check(CLI::Range(1, 1'000'000))
         ->type_name("N");
     add_client_options(*command, line);
     command->footer(
-        "Keys run downwards, epochs to the right; a box is a segment, named EPOCH.NUMBER, as long as it takes events.\n"
+        "Keys run from top to bottom, epochs from left to right. Each box is a segment, named EPOCH.NUMBER,\n"
+        "and spans the epochs in which the segment accepts events.\n"
         "Examples:\n"
         "  millrace stream epochs logs/dpkg\n"
         "  millrace stream epochs logs/dpkg --last 10 --output json");

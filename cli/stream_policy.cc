@@ -44,31 +44,32 @@ bool PolicyWords::empty() const {
 void add_policy_options(CLI::App& command, PolicyWords& words) {
     command
         .add_option("--scaling", words.scaling,
-                    "Whether the server scales by the load of segments (kib: KiB/s, events: events/s) or only a hand "
-                    "does; kept, "
-                    "and not acted upon yet")
+                    "Scale manually (fixed) or by segment load (kib: KiB/s, events: events/s); the server stores this "
+                    "policy but does not apply it yet")
         ->check(CLI::IsMember({"fixed", "kib", "events"}).description(""))
         ->type_name("fixed|kib|events");
     command
         .add_option("--target-rate", words.target_rate,
-                    "With --scaling kib|events: the load beyond which a segment is split")
-        ->check(CLI::Range(1, INT32_MAX))
-        ->type_name("N");
-    command.add_option("--scale-factor", words.scale_factor, "With --scaling kib|events: into how many parts at most")
+                    "With --scaling kib|events: the load above which a segment is split")
         ->check(CLI::Range(1, INT32_MAX))
         ->type_name("N");
     command
-        .add_option(
-            "--retention", words.retention,
-            "By what the server truncates the stream by itself: the age of events, or the bytes that there are of them")
+        .add_option("--scale-factor", words.scale_factor,
+                    "With --scaling kib|events: the maximum number of parts to split a segment into")
+        ->check(CLI::Range(1, INT32_MAX))
+        ->type_name("N");
+    command.add_option("--retention", words.retention, "Truncate the stream automatically, by age or by size")
         ->check(CLI::IsMember({"none", "time", "size"}).description(""))
         ->type_name("none|time|size");
     command
-        .add_option("--keep-at-least", words.keep_at_least,
-                    "With --retention: what stays in any case, such as 7d or 10GiB; the rest goes, for good")
+        .add_option(
+            "--keep-at-least", words.keep_at_least,
+            "With --retention: the minimum to keep, such as 7d or 10GiB; the server permanently deletes the rest")
         ->type_name("AMOUNT");
-    command.add_option("--keep-at-most", words.keep_at_most,
-                       "With --retention: what stays at most. Without --keep-at-least so much stays; 0: no bound")
+    command
+        .add_option("--keep-at-most", words.keep_at_most,
+                    "With --retention: the maximum to keep. Without --keep-at-least, the server keeps this much; 0 "
+                    "means no limit")
         ->type_name("AMOUNT");
 }
 

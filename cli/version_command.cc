@@ -39,7 +39,7 @@ void add_version_command(CLI::App& root, CommandLine& line) {
     CLI::App* version = root.add_subcommand("version", "Print the version of the program and of its protocols");
     // Not the setting of this name: who has a wrong setting wants to know the version, too.
     const auto output = std::make_shared<std::string>("table");
-    version->add_option("--output", *output, "How to print it")
+    version->add_option("--output", *output, "Output format")
         ->check(CLI::IsMember({"table", "json"}).description(""))
         ->type_name("table|json")
         ->capture_default_str();

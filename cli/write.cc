@@ -276,41 +276,44 @@ void add_write_command(CLI::App& root, CommandLine& line) {
     const auto arguments = std::make_shared<WriteArguments>();
     CLI::App* write = root.add_subcommand("write", "Write the lines of a file, or of stdin, as events");
     write->add_option("SCOPE/STREAM", arguments->stream, "The stream")->required();
-    write->add_option("FILE", arguments->file, "A file; '-' is stdin")->capture_default_str();
-    CLI::Option* field =
-        write
-            ->add_option("--key-field", arguments->key_field,
-                         "Key: the Nth field (from 1) between blanks or tabs; empty where a line has fewer")
-            ->check(CLI::Range(1, 1'000'000))
-            ->type_name("N");
+    write->add_option("FILE", arguments->file, "The input file; '-' is stdin")->capture_default_str();
+    CLI::Option* field = write
+                             ->add_option("--key-field", arguments->key_field,
+                                          "Use the Nth field (from 1, separated by spaces or tabs) as the routing key; "
+                                          "a line with fewer fields gets an empty key")
+                             ->check(CLI::Range(1, 1'000'000))
+                             ->type_name("N");
     CLI::Option* regex = write
                              ->add_option("--key-regex", arguments->key_regex,
-                                          "Key: the first group of this expression, or the whole match (RE2 syntax); "
-                                          "a line that does not match is an error")
+                                          "Use the first group of this RE2 expression, or else the whole match, as the "
+                                          "routing key; a line that does not match is an error")
                              ->type_name("RE");
-    CLI::Option* key = write->add_option("--key", arguments->key, "Key: this, for all lines")->type_name("KEY");
+    CLI::Option* key =
+        write->add_option("--key", arguments->key, "Use this routing key for all lines")->type_name("KEY");
     field->excludes(regex)->excludes(key);
     regex->excludes(key);
-    write->add_flag("--number", arguments->number, "Put the line's number (from 1) and a blank before each event");
+    write->add_flag("--number", arguments->number, "Prefix each event with its line number (from 1) and a space");
     write
-        ->add_option("--framing", arguments->framing,
-                     "How the input is cut into events: length: 4 bytes, big-endian, and so many bytes of event")
+        ->add_option(
+            "--framing", arguments->framing,
+            "How to split the input into events: at newlines, or by a 4-byte big-endian length before each event")
         ->check(CLI::IsMember({"lines", "length"}).description(""))
         ->type_name("lines|length")
         ->capture_default_str();
     write
         ->add_option("--skip", arguments->skip,
-                     "Pass over the first N lines, as the message of a write that failed says")
+                     "Skip the first N lines, to resume a failed write; its error message gives N")
         ->check(CLI::Range(std::uint64_t{0}, std::uint64_t{1} << 62))
         ->type_name("N");
     add_client_options(*write, line);
     add_retry_option(*write, line);
     write->footer(
-        "A line is any bytes up to a newline, at most 8 MiB. Events of one key keep their order; without a key\n"
-        "events go to any segment. A key has neither the carriage return at a line's end nor a byte-order mark before the\n"
-        "line; the event keeps both. UTF-16 is refused, because a newline has two bytes there: convert it to UTF-8.\n"
-        "Ends with 'acknowledged N events' on stderr, also when it fails or is interrupted;\n"
-        "then it also says with which --skip to go on.\n"
+        "A line is any bytes up to a newline, at most 8 MiB. Events with the same key keep their order;\n"
+        "events without a key go to any segment. A key excludes the line's trailing carriage return and\n"
+        "leading byte-order mark; the event keeps both. The command rejects UTF-16, whose newline has two\n"
+        "bytes: convert it to UTF-8.\n"
+        "On exit it prints 'acknowledged N events' to stderr, even after a failure or an interrupt. In those\n"
+        "cases it also prints the --skip value to resume with.\n"
         "Examples:\n"
         "  millrace write logs/dpkg /var/log/dpkg.log --key-field 5 --number\n"
         "  journalctl -f | millrace write logs/journal --key-regex ' (\\w+)\\[\\d+\\]:'\n"
