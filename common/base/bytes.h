@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Bytes on the move. ByteView borrows; ByteBuffer owns and grows; Bytes shares: an immutable slice
-// that keeps its backing memory alive, so that a payload travels from the socket's buffer to log,
-// cache and readers without a copy. Slicing and copying a Bytes never copies its contents.
-// Thread rule: distinct objects may be used from distinct threads, also when they share memory.
+// Byte containers. ByteView borrows; ByteBuffer owns and grows; Bytes shares: an immutable slice that keeps its backing
+// memory alive, so that a payload travels from the socket's buffer to log, cache and readers without a copy. Slicing
+// and copying a Bytes never copies its contents.
+// Thread rule: distinct objects may be used from distinct threads, even when they share memory.
 #pragma once
 
 #include <cstddef>
@@ -61,7 +61,7 @@ class Bytes {
 public:
     Bytes() = default;
 
-    // Takes over a buffer.
+    // Takes ownership of a buffer.
     explicit Bytes(ByteBuffer buffer) {
         auto owner = std::make_shared<ByteBuffer>(std::move(buffer));
         view_ = owner->view();

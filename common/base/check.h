@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// MR_CHECK states what cannot be false in correct code. It stays on in release builds and stops
-// the process: going on with a broken invariant could write lies to disk. Bytes from disk or
-// network are never checked this way; they are kCorrupt or kBadRequest.
+// MR_CHECK asserts an invariant. It stays on in release builds and aborts the process, because continuing could write
+// corrupt data to disk. Never use it on bytes from disk or network; return kCorrupt or kBadRequest instead.
 #pragma once
 
 namespace millrace {

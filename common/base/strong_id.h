@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Numbers that must not be mixed up: an LSN cannot pass for an offset. A StrongId compares, hashes
-// and prints; arithmetic is spelled out by whoever knows what it means, with next() for the usual.
+// Distinct types for numbers that must not be mixed up, such as an LSN and an offset. A StrongId compares, hashes and
+// prints. next() increments it; callers do any other arithmetic explicitly on number().
 #pragma once
 
 #include <compare>

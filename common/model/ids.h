@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Identities that cross rooms.
+// Identifiers that several modules share.
 #pragma once
 
 #include <array>
@@ -20,10 +20,10 @@ namespace millrace {
 // has the same number. Range 0 .. containers-1.
 using ContainerId = StrongId<std::uint32_t, struct ContainerIdTag>;
 
-// Of a container and its log: rises with every change of owner, and at every restart.
+// The epoch of a container and its log. It increases with every change of owner and every restart.
 using OwnerEpoch = StrongId<std::uint64_t, struct OwnerEpochTag>;
 
-// Of a stream: rises with every scale. 0 for a new stream.
+// The epoch of a stream. It starts at 0 and increases with every scale.
 using StreamEpoch = StrongId<std::int32_t, struct StreamEpochTag>;
 
 // 128 bits chosen by a client for each of its segment writers; opaque, not an RFC 4122 UUID.
@@ -34,7 +34,7 @@ struct WriterId {
     std::string to_string() const { return to_hex(bytes); }
 };
 
-// Which of a segment's attributes (numbers kept beside its bytes); chosen by clients, opaque.
+// Identifies a segment attribute, a number stored beside the segment's bytes. Clients choose the id; it is opaque.
 struct AttributeId {
     std::array<std::byte, 16> bytes{};
 
@@ -42,7 +42,7 @@ struct AttributeId {
     std::string to_string() const { return to_hex(bytes); }
 };
 
-// The number of a writer's event that no event has: "this writer has written nothing here yet".
+// A sentinel event number: the writer has not written to this segment yet.
 inline constexpr std::int64_t kNoEventNumber = INT64_MIN;
 
 }  // namespace millrace
@@ -62,7 +62,7 @@ struct std::hash<millrace::AttributeId> {
         std::uint64_t low;
         std::memcpy(&high, id.bytes.data(), sizeof high);
         std::memcpy(&low, id.bytes.data() + 8, sizeof low);
-        // Clients number theirs in either half.
+        // Mix both halves, because clients may number their attributes in either one.
         return static_cast<std::size_t>((high * 0x9E3779B97F4A7C15) ^ low);
     }
 };

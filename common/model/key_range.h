@@ -5,8 +5,8 @@
 
 namespace millrace {
 
-// A part of the key space [0.0, 1.0]: half-open [low, high), except that the range that ends at 1.0
-// has all the rest. Neighbours share bit-identical bounds; an epoch's ranges tile [0, 1] exactly.
+// A half-open range [low, high) of the key space [0.0, 1.0]. A range that ends at 1.0 also includes everything from 1.0
+// up. Neighbours share bit-identical bounds, and an epoch's ranges cover [0, 1] without gaps or overlaps.
 struct KeyRange {
     double low = 0.0;
     double high = 1.0;

@@ -39,8 +39,8 @@ struct StreamName {
 
 inline constexpr std::size_t kMaxUserNameBytes = 250;
 inline constexpr std::size_t kMaxInternalNameBytes = 255;
-// No name of a segment that we or a client make up comes near: two internal names, two numbers and
-// two suffixes with ids.
+// Far longer than any segment name that a server or client generates. Such a name has at most two internal names, two
+// numbers and two suffixes with ids.
 inline constexpr std::size_t kMaxSegmentNameBytes = 1024;
 
 // 1..255 characters of [A-Za-z0-9.-]; a user name has at most 250, an internal one may start with
@@ -58,8 +58,8 @@ struct ParsedSegmentName {
 // The inverse; also accepts the old form without ".#epoch." (epoch 0).
 Result<ParsedSegmentName> parse_segment_name(std::string_view name);
 
-// The name all epochs, transactions and transients of one segment number share: suffixes
-// "#transaction.<>=32 chars>", "#transient.<>=32 chars>" and ".#epoch.<n>" cut off.
+// Returns the name that all epochs, transactions and transient segments of one segment number share. Strips the
+// suffixes "#transaction.<>=32 chars>", "#transient.<>=32 chars>" and ".#epoch.<n>".
 std::string_view container_hash_key(std::string_view segment_name);
 
 inline constexpr std::uint32_t kHashSlots = 4096;
@@ -67,7 +67,7 @@ inline constexpr std::uint32_t kHashSlots = 4096;
 // 0 .. kHashSlots-1, the same for every name with the same container_hash_key().
 std::uint32_t hash_slot_of(std::string_view segment_name);
 
-// The container of a segment: its hash slot, spread over `containers` in runs of neighbours.
+// Returns the container that owns a segment. Each container owns a contiguous range of hash slots.
 // REQUIRES: 1 <= containers <= kHashSlots.
 ContainerId container_of(std::string_view segment_name, std::uint32_t containers);
 

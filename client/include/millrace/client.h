@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The way in: a Client knows a controller and makes managers, writers and readers. It runs one
-// thread of its own. Every public class may be used from any thread unless it says otherwise, and
-// every blocking call has a bound in time.
+// The library's entry point. A Client connects to a controller and provides stream managers, writers and readers. It
+// runs one thread of its own. Every public class is thread-safe unless it says otherwise, and every blocking call has a
+// time limit.
 #pragma once
 
 #include <chrono>
@@ -17,14 +17,14 @@
 namespace millrace {
 
 struct ClientOptions {
-    // "HOST:PORT" of a controller, or up to 32 of one cluster with commas between them. The client finds the
-    // cluster's other controllers by itself, and fails over between all of them.
+    // "HOST:PORT" of a controller, or a comma-separated list of up to 32 controllers of one cluster. The client
+    // discovers the cluster's other controllers and fails over between all of them.
     std::string controller = "127.0.0.1:9090";
-    // How long a controller call, or the first connection to a segment store, is tried before
-    // kUnavailable (which names the addresses and this time). 1 ms .. 1 h. A first connection gets 60 s more
-    // when the cluster shows that it is moving the segment to another store.
+    // How long the client retries a controller call, or the first connection to a segment store, before it fails with
+    // kUnavailable. The error names the addresses and this timeout. 1 ms .. 1 h. A first connection gets 60 s more when
+    // the cluster shows that it is moving the segment to another store.
     std::chrono::milliseconds connect_timeout{10'000};
-    // How long a writer or reader that has worked keeps reconnecting before it fails. 0: for ever.
+    // How long a writer or reader keeps reconnecting after it loses a working connection. 0 means no limit.
     std::chrono::milliseconds retry_timeout{0};
 };
 
@@ -33,14 +33,15 @@ public:
     // Checks the options (kInvalidArgument); connects only when first used.
     static Result<std::unique_ptr<Client>> create(ClientOptions options);
 
-    // Writers and readers must be gone before.
+    // Destroy all writers and readers first.
     virtual ~Client() = default;
 
     virtual StreamManager& streams() = 0;
-    // kNotFound: no such stream. kSealed: it takes no more events.
+    // Errors: kNotFound (no such stream), kSealed (the stream accepts no more events).
     virtual Result<std::unique_ptr<EventWriter>> create_writer(const StreamName& stream, WriterOptions options = {}) = 0;
-    // kNotFound: no such stream. kInvalidArgument: the position is of another stream. kFailedPrecondition: a position no longer
-    // fits the stream, which has lost events since (see Position): begin at the head to get all there is, or at the tail.
+    // Errors: kNotFound (no such stream), kInvalidArgument (the position belongs to another stream),
+    // kFailedPrecondition (the stream has lost events, so a position is no longer valid; see Position). After
+    // kFailedPrecondition, start at the head to read all remaining events, or at the tail.
     virtual Result<std::unique_ptr<EventReader>> create_reader(const StreamName& stream, ReaderOptions options = {}) = 0;
 };
 

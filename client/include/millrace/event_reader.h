@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads all segments of a stream as one: events of a key come in the order they were written, a
-// segment's successors only after all its predecessors have been read to their end.
+// Reads all segments of a stream as one sequence. Events with the same key arrive in the order they were written: the
+// reader starts a segment only after it has finished all of that segment's predecessors.
 #pragma once
 
 #include <chrono>
@@ -17,13 +17,14 @@
 
 namespace millrace {
 
-// A place in a stream: the next byte to read in each segment. Segments before those named are read,
-// segments after them are not. An empty map is not a position.
-// It stays one for as long as the stream lives, whatever is scaled or truncated. When the stream is deleted and made anew,
-// or the server comes back from an older copy, create_reader() and StreamManager::truncate() recognise a position that no longer
-// fits: one that names a segment which the stream never had, lies beyond a segment's end or inside an event. They cannot
-// recognise a position that lies between two events of the new bytes by chance, nor for certain one inside an event more than
-// 64 KiB behind a segment's begin, where bytes of the event look like events themselves.
+// A place in a stream: the next byte to read in each listed segment. Earlier segments count as read, later ones as
+// unread. An empty map is not a position.
+//
+// A position stays valid for the life of the stream, across scaling and truncation. It can become invalid when the
+// stream is deleted and recreated, or the server is restored from a backup. create_reader() and
+// StreamManager::truncate() detect a position that names a segment the stream never had, lies beyond a segment's end,
+// or lies inside an event. They cannot detect one that happens to fall between two events of the new data. More than 64
+// KiB into a segment, they may also miss a position inside an event whose payload itself looks like events.
 struct Position {
     StreamName stream;
     std::map<SegmentId, std::int64_t> offsets;
@@ -36,21 +37,21 @@ struct Position {
 };
 
 struct ReaderOptions {
-    // Where to begin: kHead, kTail, or `position` when it is set. From a position of an earlier stream of the same name,
-    // which was deleted, reading begins at the head, and next() says so first, with kTruncated.
+    // Where to start: kHead, kTail, or `position` if it is set. If the position belongs to a deleted stream of the same
+    // name, the first next() returns kTruncated and reading starts at the head.
     enum class From : std::uint8_t { kHead, kTail } from = From::kHead;
     std::optional<Position> position{};
-    // Where to end: the reader answers end of stream once everything before it has been read.
+    // Where to stop: next() returns kEndOfStream once it has returned every event before this position.
     std::optional<Position> until{};
-    // Bytes read ahead, over all segments. 1 MiB .. 1 GiB.
+    // Size of the read-ahead buffer for all segments together. 1 MiB .. 1 GiB.
     std::size_t memory_bytes = 16 * 1024 * 1024;
 };
 
 struct Event {
-    // Shares the memory that it arrived in with its neighbours, up to a few MiB: copy what is kept for long.
+    // Shares a receive buffer of up to a few MiB with neighbouring events. Copy a payload that you keep for long.
     Bytes payload;
     SegmentId segment;
-    std::int64_t offset = 0;  // of the event's first byte in its segment, framing included
+    std::int64_t offset = 0;  // where the event, including its framing, starts in the segment
 };
 
 class EventReader {
@@ -62,15 +63,17 @@ public:
         Outcome outcome = Outcome::kTimedOut;
         Event event;
     };
-    // The next event; waits up to `timeout` for one. kEndOfStream: the stream is sealed (or `until`
-    // reached) and all is read. One caller at a time.
-    // Errors: kTruncated (what lay at the position was truncated away, or deleted with an earlier stream of this name; the next
-    // call goes on at the oldest event there is), kNotFound (the stream was deleted), kFailedPrecondition (the server came back
-    // from an older copy, which ends before the reader's place), or what broke the reader for good.
+    // Returns the next event, waiting up to `timeout` for one. kEndOfStream means that the reader has reached `until`
+    // or the end of a sealed stream. Only one thread may call this at a time.
+    // Errors:
+    //   kTruncated           the events at the position were truncated, or deleted with an earlier stream of this
+    //                        name; the next call continues at the oldest remaining event
+    //   kNotFound            the stream was deleted
+    //   kFailedPrecondition  the server was restored from a backup that ends before the reader's position
+    // Any other error means that the reader has failed permanently.
     virtual Result<Next> next(std::chrono::milliseconds timeout) = 0;
 
-    // After the last event that next() returned: a reader started there goes on with the following
-    // one.
+    // The position after the last event that next() returned. A reader started there continues with the next event.
     virtual Position position() const = 0;
 };
 

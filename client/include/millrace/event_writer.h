@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes events to a stream: durable when acknowledged, stored exactly once whatever reconnects,
-// restarts or scales, and in order per routing key.
+// Writes events to a stream. An acknowledged event is durable. Events are stored exactly once and in order per routing
+// key, even across reconnects, restarts and scaling.
 #pragma once
 
 #include <cstddef>
@@ -16,44 +16,45 @@ namespace millrace {
 inline constexpr std::size_t kMaxEventBytes = 8 * 1024 * 1024;
 
 struct WriterOptions {
-    // Bytes of events not yet acknowledged, with what else is kept of each: 16, and 40 more for a callback beside what that one
-    // holds by itself. write() waits at this bound. 1 MiB .. 4 GiB; one event may exceed what is left.
+    // Memory limit for unacknowledged events; write() blocks at this limit. Each event counts as its size plus 16
+    // bytes. A callback adds 40 bytes; memory that the callback owns is not counted. One event may overshoot the limit.
+    // 1 MiB .. 4 GiB.
     std::size_t memory_bytes = 64 * 1024 * 1024;
 };
 
 class EventWriter {
 public:
-    // Called once per event that was taken, on the client's thread, in order per routing key; must not block.
-    // It may call write() (which then never waits: see below), but not write_and_wait(), flush() or close().
-    // Errors: of fate kNotApplied the event is certainly not in the stream; of kUnknown it may be.
+    // The writer calls this once per accepted event, on the client's thread, in order per routing key. It must not
+    // block. It may call write() (which then never waits), but not write_and_wait(), flush() or close().
+    // Errors: with fate kNotApplied, the event is certainly not in the stream; with kUnknown, it may be.
     //   kSealed       the stream was sealed before the event was stored
     //   kNotFound     the stream is gone
-    //   kTruncated    the stream was truncated beyond the event before anybody said whether it was stored
-    //   kUnavailable  the segment store or the controller could not be reached for as long as ClientOptions say
+    //   kTruncated    the stream was truncated past the event before the writer learned whether it was stored
+    //   kUnavailable  the segment store or the controller stayed unreachable for the timeout in ClientOptions
     //   kClosed       the writer was closed or destroyed before the event was acknowledged
-    // and whatever else broke the writer. After an error the writer takes no more events: make a new one.
+    // or any other error that made the writer fail. After an error the writer accepts no more events: create a new one.
     using Acknowledged = std::function<void(const Result<void>&)>;
 
-    // Abandons what is not acknowledged; close() first to keep it.
+    // Abandons unacknowledged events. Call close() first to keep them.
     virtual ~EventWriter() = default;
 
-    // Takes a copy of the event. Waits while memory_bytes are outstanding, except when called from
-    // an Acknowledged callback. Events of one key are stored in the order of their write() calls.
-    // Errors: kTooLarge (payload), kSealed (the stream), kClosed, or what broke the writer for good.
+    // Copies the event and queues it. Blocks while unacknowledged events fill memory_bytes, except when called from an
+    // Acknowledged callback. Events with the same key are stored in the order of their write() calls.
+    // Errors: kTooLarge (payload), kSealed (the stream), kClosed, or the error that made the writer fail.
     virtual Result<void> write(std::string_view routing_key, std::string_view payload,
                                Acknowledged acknowledged = {}) = 0;
-    // Without a key: any segment, chosen evenly at random.
+    // Writes an event without a routing key to a segment chosen uniformly at random.
     virtual Result<void> write_unkeyed(std::string_view payload, Acknowledged acknowledged = {}) = 0;
-    // The same as write(), but never waits: false, and the event is not taken, while memory_bytes are outstanding.
+    // Like write(), but never blocks. Returns false without accepting the event while memory_bytes is used up.
     virtual Result<bool> try_write(std::string_view routing_key, std::string_view payload, Acknowledged acknowledged = {}) = 0;
-    // Waits until the event is acknowledged. One at a time this is slow; use write() and flush() for many.
+    // Writes the event and waits for its acknowledgement. This is slow; for many events, use write() and flush().
     virtual Result<void> write_and_wait(std::string_view routing_key, std::string_view payload) = 0;
 
     // Waits until all events written before are acknowledged, or the writer has failed.
     virtual Result<void> flush() = 0;
-    // The same without waiting: `flushed` is called once, on the client's thread, also when the writer is destroyed before.
+    // Non-blocking flush. Calls `flushed` once, on the client's thread, even if the writer is destroyed first.
     virtual void flush(std::function<void(const Result<void>&)> flushed) = 0;
-    // flush(), then no more writes.
+    // Flushes, then rejects further writes.
     virtual Result<void> close() = 0;
 
     struct Stats {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a stream scales and what of it is kept. Policies are stored with the stream and shown to every client; whether a server
-// acts on them by itself depends on its version: this one truncates by the retention policy, and scales when it is told to.
+// A stream's scaling and retention policies. The server stores them with the stream, and every client can read them.
+// Whether a server applies them depends on its version: this one applies the retention policy, but scales only on
+// request.
 #pragma once
 
 #include <cstdint>
@@ -12,26 +13,27 @@ namespace millrace {
 struct ScalingPolicy {
     enum class By : std::uint8_t { kHand, kEvents, kKibibytes };
     By by = By::kHand;
-    // The rest counts unless by hand. What one segment should take in a second: 1 .. 2^31 - 1.
+    // Target load per segment and second: 1 .. 2^31 - 1. Ignored with kHand (manual scaling).
     std::int32_t target_rate = 0;
-    // Into how many a busy segment is split at most: 1 .. 2^31 - 1.
+    // Maximum number of parts to split a busy segment into: 1 .. 2^31 - 1. Ignored with kHand.
     std::int32_t split_max = 0;
     bool operator==(const ScalingPolicy&) const = default;
 };
 
-// How much of the stream stays when a server truncates it by itself, once in a while: counted back from its end.
+// How much of the stream, measured back from its tail, the server keeps when it periodically truncates the stream.
 struct RetentionPolicy {
     enum class By : std::uint8_t { kNothing, kMilliseconds, kBytes };
-    By by = By::kNothing;  // everything is kept
-    // The rest counts unless by nothing. At least so much is kept, at most so much (0: no such bound; without both everything
-    // is kept). What lies between the two goes as soon as it may; with `most` alone nothing goes before it must.
+    By by = By::kNothing;  // kNothing keeps everything
+    // The minimum and maximum to keep; ignored with kNothing. 0 disables a bound; if both are 0, the server keeps
+    // everything. The server deletes data beyond `least` as early as it can. With only `most`, it deletes nothing until
+    // the stream exceeds that bound.
     std::int64_t least = 0;
     std::int64_t most = 0;
     bool operator==(const RetentionPolicy&) const = default;
 };
 
 struct StreamConfig {
-    // Segments at creation, and the least that scaling keeps. 1 .. 10,000.
+    // Initial number of segments, and the minimum that scaling keeps. 1 .. 10,000.
     std::int32_t min_segments = 1;
     ScalingPolicy scaling{};
     RetentionPolicy retention{};

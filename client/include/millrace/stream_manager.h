@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Scopes and streams: make, look at, configure, scale, truncate, seal, delete. All calls block, bounded by the client's
-// connect_timeout plus the two minutes that a controller gives a workflow. What is refused has not happened; after
-// kUnavailable and kTimedOut the error's fate says whether that is known. Every call can be made again: what was done already is
-// no error, or one that says so.
+// Manages scopes and streams: create, inspect, configure, scale, truncate, seal and delete. Every call blocks for at
+// most the client's connect_timeout plus the two minutes that a controller allows a workflow. A rejected call has no
+// effect. After kUnavailable or kTimedOut, the error's fate says whether the call may have taken effect. Every call is
+// safe to retry: if the work is already done, the call succeeds or returns an error that says so.
 #pragma once
 
 #include <cstddef>
@@ -28,7 +28,7 @@ struct SegmentDescription {
 };
 
 struct StreamDescription {
-    std::vector<SegmentDescription> segments;  // of the current epoch by range; none when sealed
+    std::vector<SegmentDescription> segments;  // current segments, sorted by range; empty when sealed
     StreamEpoch epoch;                         // the newest epoch of any current segment
     bool sealed = false;
     StreamConfig config;
@@ -40,10 +40,10 @@ struct EpochSegment {
     bool operator==(const EpochSegment&) const = default;
 };
 
-// A stretch of a stream's life between two scales.
+// The period of a stream's life between two scaling operations.
 struct EpochDescription {
     StreamEpoch epoch;
-    std::vector<EpochSegment> segments;  // by range; they tile the key space
+    std::vector<EpochSegment> segments;  // sorted by range; they cover the key space without gaps or overlaps
     bool operator==(const EpochDescription&) const = default;
 };
 
@@ -51,24 +51,25 @@ class StreamManager {
 public:
     virtual ~StreamManager() = default;
 
-    // True when this call made it, false when it was there. kInvalidArgument: illegal name.
+    // Returns true if this call created the scope, false if it already existed. kInvalidArgument: illegal name.
     virtual Result<bool> create_scope(const std::string& scope) = 0;
     virtual Result<std::vector<std::string>> list_scopes() = 0;  // sorted
-    // kNotFound. kFailedPrecondition: something is in it.
+    // Errors: kNotFound, kFailedPrecondition (the scope is not empty).
     virtual Result<void> delete_scope(const std::string& scope) = 0;
 
-    // True when this call made it, false when it was there (its configuration is left alone).
+    // Returns true if this call created the stream, false if it already existed (it keeps its configuration).
     // kNotFound: no such scope.
     virtual Result<bool> create_stream(const StreamName& stream, const StreamConfig& config) = 0;
-    // Sorted; streams that clients and controllers keep for themselves (_...) left out.
+    // Returns sorted names, without the internal streams of clients and controllers (_...).
     virtual Result<std::vector<std::string>> list_streams(const std::string& scope) = 0;
     virtual Result<StreamDescription> describe(const StreamName& stream) = 0;
-    // The newest epochs of those that the controller still knows, oldest first; each is asked for by a call of its own.
+    // Returns the newest epochs that the controller still knows, oldest first. Makes one controller call per epoch.
     virtual Result<std::vector<EpochDescription>> epochs(const StreamName& stream,
                                                          std::size_t at_most = std::numeric_limits<std::size_t>::max()) = 0;
     virtual Result<StreamConfig> configuration(const StreamName& stream) = 0;
-    // Replaces the configuration; what other clients keep there besides (tags) stays. A min_segments above what there is splits
-    // segments. kSealed, kInvalidArgument. kFailedPrecondition: somebody else changes it just now.
+    // Replaces the configuration, but preserves extra fields that other clients have set (tags). Raising min_segments
+    // above the current number splits segments.
+    // Errors: kSealed, kInvalidArgument, kFailedPrecondition (another change is in progress).
     virtual Result<void> update_configuration(const StreamName& stream, const StreamConfig& config) = 0;
 
     // Replaces `sealed` by segments with `ranges`, which must cover exactly the same keys; completes
@@ -76,16 +77,17 @@ public:
     // min_segments. kInvalidArgument: the ranges do not fit.
     virtual Result<void> scale(const StreamName& stream, const std::vector<SegmentId>& sealed,
                                const std::vector<KeyRange>& ranges) = 0;
-    // Forgets every event before `begin`, for good; readers that are still there hear kTruncated. Positions of readers and of
-    // tail() will do. kSealed. kFailedPrecondition: `begin` lies before the head, beyond the end, inside an event or in no place
-    // where a reader could be, or is of an earlier stream of this name, or another truncation is under way.
+    // Permanently deletes every event before `begin`, which may come from a reader or from tail(). Readers that have
+    // not reached `begin` get kTruncated.
+    // Errors: kSealed; kFailedPrecondition if another truncation is in progress, or if `begin` is before the head,
+    // beyond the end, inside an event, unreachable for any reader, or from an earlier stream of this name.
     virtual Result<void> truncate(const StreamName& stream, const Position& begin) = 0;
-    // No more events; sealing again is fine.
+    // Makes the stream read-only. Sealing a sealed stream succeeds.
     virtual Result<void> seal(const StreamName& stream) = 0;
-    // kFailedPrecondition: not sealed.
+    // Deletes the stream. kFailedPrecondition: the stream is not sealed.
     virtual Result<void> remove(const StreamName& stream) = 0;
 
-    // The oldest event still there; the end of everything written so far.
+    // head() is the position of the oldest remaining event; tail() is the end of everything written so far.
     virtual Result<Position> head(const StreamName& stream) = 0;
     virtual Result<Position> tail(const StreamName& stream) = 0;
 };
