@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Checked readers and writers of fixed-width integers. The wire is big-endian, our files are
-// little-endian; both come from one template. A reader never reads past its end: the first short
-// read makes it fail() for good and every later read yields zero, so a decoder checks once.
+// Checked readers and writers of fixed-width integers. The wire is big-endian, our files are little-endian; both come
+// from one template. A reader never reads past its end: the first short read makes it fail() permanently and every
+// later read yields zero, so a decoder checks once.
 #pragma once
 
 #include <bit>

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Memory of the data path, used again and again: the first touch of fresh pages costs more than the
-// copy into them. Buffers come in fixed size classes, are owned by one holder, and may become shared:
-// slices on whatever thread, after the last of which the memory returns to its pool.
-// Thread rule: take() on one thread (a pool belongs to a shard); buffers and slices end on any.
+// Reusable buffers for the data path: touching fresh pages costs more than copying into them. Buffers come in fixed
+// size classes. A buffer has one owner, which may turn it into shared slices. The memory returns to its pool when the
+// last slice is destroyed.
+// Thread rule: call take() on one thread (a pool belongs to a shard); any thread may destroy buffers and slices.
 // Lifetime: buffers and slices may outlive the pool.
 #pragma once
 
@@ -18,17 +18,18 @@
 namespace millrace {
 
 struct BufferPoolOptions {
-    // Of every buffer: a power of two, at most the smallest class. 4096 where direct I/O uses them.
+    // Buffer alignment: a power of two, at most the smallest size class. Use 4096 for direct I/O.
     std::size_t alignment = 64;
-    // Kept for reuse at most; what returns beyond it is freed.
+    // Limit on memory kept for reuse. The pool frees returned buffers above it.
     std::size_t idle_bytes_max = 32 * 1024 * 1024;
-    // Taken and idle together at most; take() answers with an empty buffer beyond it.
+    // Limit on taken plus idle memory. take() returns an empty buffer rather than exceed it.
     std::size_t bytes_max = SIZE_MAX;
 };
 
 class BufferPool;
 
-// A buffer with one owner, empty or of its class's whole size; uninitialised. Returns to its pool at its end.
+// An uninitialised buffer with one owner, either empty or as large as its size class. The destructor returns it to its
+// pool.
 class PooledBuffer {
 public:
     PooledBuffer() = default;
@@ -52,7 +53,7 @@ public:
     MutableByteView mutable_view() { return {data_, size_}; }
     ByteView view() const { return {data_, size_}; }
 
-    // Its first `size` bytes, from now on immutable. REQUIRES: size <= size().
+    // Turns the first `size` bytes into a shared, immutable slice. REQUIRES: size <= size().
     Bytes share(std::size_t size) &&;
 
 private:
@@ -70,28 +71,29 @@ private:
 class BufferPool {
 public:
     static constexpr std::size_t kSmallestClass = 4 * 1024;
-    // Powers of two up to 16 MiB, and one for the largest frame or operation with what surrounds it.
+    // Size classes are powers of two up to 16 MiB, plus one for the largest frame or operation with its overhead.
     static constexpr std::size_t kLargestClass = 17 * 1024 * 1024;
     static constexpr std::size_t kClasses = 14;
 
     explicit BufferPool(BufferPoolOptions options = {});
     BufferPool(const BufferPool&) = delete;
     BufferPool& operator=(const BufferPool&) = delete;
-    // Idle memory is freed now, the rest when its last holder ends.
+    // Frees idle memory now. A buffer in use is freed when its last holder releases it.
     ~BufferPool();
 
-    // At least `bytes`. Empty when bytes_max forbids it. REQUIRES: 0 < bytes <= kLargestClass.
+    // Returns a buffer of at least `bytes`, or an empty one if that would exceed bytes_max.
+    // REQUIRES: 0 < bytes <= kLargestClass.
     PooledBuffer take(std::size_t bytes);
 
     // The size of the buffer that take(bytes) gives.
     static std::size_t class_bytes(std::size_t bytes);
 
-    // Any thread; of one moment, not together.
+    // Any thread may read these. The fields need not form a consistent snapshot.
     struct Stats {
         std::size_t taken_bytes = 0;
         std::size_t idle_bytes = 0;
-        std::uint64_t made = 0;    // buffers that were allocated, ever
-        std::uint64_t reused = 0;  // buffers that were given again
+        std::uint64_t made = 0;    // total buffers allocated
+        std::uint64_t reused = 0;  // total buffers reused
     };
     Stats stats() const;
 

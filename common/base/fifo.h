@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A queue in one ring of memory that doubles as it fills and is kept: once it is as large as it gets, adding and taking
-// allocate nothing. A queue that has emptied gives back what would be much to keep.
-// Thread rule: as any value.
+// A queue in a ring buffer that doubles when full. Once the ring has reached its working size, pushing and popping
+// allocate nothing. A queue that becomes empty frees its ring if the ring is large.
+// Thread rule: not synchronised, like any value type.
 #pragma once
 
 #include <cstddef>
@@ -16,7 +16,7 @@ namespace millrace {
 template <class T>
 class Fifo {
 public:
-    // An empty queue keeps no more memory than this, or for one value.
+    // An empty queue keeps at most this much memory, or its smallest ring if that is larger.
     static constexpr std::size_t kKeptBytes = 64 * 1024;
 
     Fifo() = default;
@@ -36,7 +36,7 @@ public:
     T& operator[](std::size_t i) { return *at(i); }
     const T& operator[](std::size_t i) const { return *at(i); }
 
-    // References to values end here when the ring grows. `arguments` must not refer to values of this queue.
+    // Invalidates references to values if the ring grows. `arguments` must not refer to values of this queue.
     template <class... Arguments>
     T& emplace_back(Arguments&&... arguments) {
         if (size_ == capacity_) grow();
@@ -90,7 +90,7 @@ private:
         if (ring_ != nullptr) std::allocator<T>{}.deallocate(ring_, capacity_);
     }
 
-    T* ring_ = nullptr;  // values only where the queue is
+    T* ring_ = nullptr;  // only occupied slots hold constructed values
     std::size_t capacity_ = 0;
     std::size_t begin_ = 0;
     std::size_t size_ = 0;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A mutex that clang's thread-safety analysis understands, for the few places where threads meet.
-// What belongs to one executor needs none.
+// A mutex that clang's thread-safety analysis understands, for the few places where threads share data. State confined
+// to one executor needs none.
 #pragma once
 
 #include <mutex>

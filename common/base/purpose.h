@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What is written for what. Where a disk is nearly full, writes that make room in the end (truncate, seal, delete) go
-// on from a reserve; all others are refused, or wait.
+// The purpose of a write. On a nearly full disk, writes that eventually free space (truncate, seal, delete) may use a
+// reserve. All other writes fail or wait.
 #pragma once
 
 #include <cstdint>

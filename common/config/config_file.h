@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The text of a config file: lines "name = value", blank lines, and comments from a '#' at a line's beginning or after a
-// blank to its end. A value may stand in double quotes, with \" and \\ for those two. Pure functions; any thread.
+// Parses a config file: "name = value" lines, blank lines and comments. A comment starts with '#' at the start of a
+// line or after whitespace, and runs to the end of the line. A value may be double-quoted, with the escapes \" and \\.
+// Pure functions; any thread.
 #pragma once
 
 #include <cstddef>
@@ -19,7 +20,7 @@ struct FileEntry {
     std::size_t line = 0;  // from 1
 };
 
-// In the file's order, each name once. Errors begin with "path:line: " and say what would be right.
+// Returns the entries in file order, each name once. Errors begin with "path:line: " and say what was expected.
 Result<std::vector<FileEntry>> parse_config_file(const std::string& path, std::string_view contents);
 
 }  // namespace millrace::config

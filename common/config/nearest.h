@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For errors about words: how a wrong one is shown, and which known one was probably meant. Pure functions; any thread.
+// Helpers for error messages: display an unknown word and suggest the closest known one. Pure functions; any thread.
 #pragma once
 
 #include <cstddef>
@@ -10,11 +10,11 @@
 
 namespace millrace::config {
 
-// Of what a stranger wrote, what fits into one line: at most 200 bytes, '?' for control characters.
+// Makes untrusted text fit on one line: keeps at most 200 bytes and replaces control characters with '?'.
 std::string shown(std::string_view text);
-// Insertions, deletions and replacements that make `b` of `a`.
+// The number of insertions, deletions and replacements that turn `a` into `b`.
 std::size_t edit_distance(std::string_view a, std::string_view b);
-// The known word that `word` is a typing error or a beginning of; empty when none is near.
+// Returns the known word that `word` misspells or abbreviates; empty if none is close.
 std::string nearest(std::string_view word, const std::vector<std::string>& known);
 // " Did you mean 'x'?", or nothing.
 std::string hint_for(std::string_view word, const std::vector<std::string>& known);

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One setting: its name, type, default, bounds and sentence, and the value it has with where that came from. Declared
-// as members of a SettingsSet (settings_set.h), which fills them:
+// A setting has a name, type, default, bounds and description, plus its current value and that value's source. Declare
+// settings as members of a SettingsSet (settings_set.h), which loads them:
 //
 //     struct CacheSettings : config::SettingsSet {
 //         config::Setting<config::ByteSize> bytes{*this, "cache-bytes", 256_MiB, "Events kept in memory for readers",
 //                                                 {.min = 8_MiB, .max = 64_GiB}};
 //     };
 //
-// A name says the unit: it ends in "-bytes" or contains it, "-seconds", "-ms"; otherwise the value's suffix does.
-// Thread rule: filled on one thread, then read on any.
+// A name states its unit with "-bytes", "-seconds" or "-ms"; otherwise the value's suffix gives the unit.
+// Thread rule: loaded on one thread, then read on any.
 #pragma once
 
 #include <cstddef>
@@ -37,7 +37,7 @@ struct Path {
     std::string text;
     bool operator==(const Path&) const = default;
 };
-// A text that is never printed: no conversion to a string happens by itself.
+// Text that must never be printed. It has no implicit conversion to a string.
 class Secret {
 public:
     Secret() = default;
@@ -50,7 +50,7 @@ private:
     std::string text_;
 };
 
-// Weakest first.
+// In order of increasing precedence.
 enum class Origin : std::uint8_t { kDefault, kFile, kVariable, kFlag };
 
 class SettingBase {
@@ -66,23 +66,23 @@ public:
     bool required() const { return required_; }
     bool secret() const { return secret_; }
 
-    // What stands after the flag in help: "BYTES", "SECONDS", "debug|info".
+    // The placeholder after the flag in help: "BYTES", "SECONDS", "debug|info".
     virtual std::string placeholder() const = 0;
-    // For the page: "bytes", "duration in seconds".
+    // The type as the settings page shows it: "bytes", "duration in seconds".
     virtual std::string type() const = 0;
     // "8MiB to 64GiB"; empty when every value of the type will do.
     virtual std::string allowed() const = 0;
     // Empty when there is none.
     virtual std::string default_text() const = 0;
-    // The value as a file would have it; of a secret "(set)" or nothing.
+    // The value in config file syntax. A secret shows as "(set)" or as an empty string.
     virtual std::string text() const = 0;
 
     Origin origin() const { return origin_; }
     bool given() const { return origin_ != Origin::kDefault; }
     // "default", "flag", "MILLRACE_CACHE_BYTES", "/etc/millrace.conf:12".
     std::string origin_text() const;
-    // Where it was said and what: "--cache-bytes 1MiB", "MILLRACE_CACHE_BYTES=1MiB",
-    // "/etc/millrace.conf:12: cache-bytes = 1MiB", "cache-bytes = 256MiB (default)". For errors.
+    // The source and the value, for error messages: "--cache-bytes 1MiB", "MILLRACE_CACHE_BYTES=1MiB",
+    // "/etc/millrace.conf:12: cache-bytes = 1MiB", "cache-bytes = 256MiB (default)".
     std::string culprit() const;
 
 protected:
@@ -90,7 +90,7 @@ protected:
 
 private:
     friend class SettingsSet;
-    // Reads a value and keeps it. The error says what would be right, without naming who said it.
+    // Parses and stores a value. An error says what was expected, but does not name the value's source.
     virtual Result<void> assign(std::string_view text) = 0;
 
     const std::string name_;
@@ -104,11 +104,11 @@ private:
 
 template <class T>
 struct SettingRules {
-    std::optional<T> min = std::nullopt;  // of what can be compared
+    std::optional<T> min = std::nullopt;  // for ordered types only
     std::optional<T> max = std::nullopt;
     bool required = false;                // there is no default
     const char* placeholder = nullptr;    // instead of the type's own
-    bool allow_empty = true;              // of texts
+    bool allow_empty = true;              // for strings only
 };
 template <>
 struct SettingRules<Duration> {
@@ -135,7 +135,7 @@ struct SettingRules<Endpoint> {
 template <class T>
 class Setting final : public SettingBase {
 public:
-    // `initial` is the default; it keeps the rules unless the setting is required.
+    // `initial` is the default; it must satisfy `rules` unless the setting is required.
     Setting(SettingsSet& owner, std::string name, T initial, std::string about, SettingRules<T> rules = {});
 
     const T& get() const { return value_; }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The settings of a program or a command, filled from flags, environment and a config file, strongest first. A type
-// derives from SettingsSet and declares Section and Setting members in the order of the page.
+// The settings of a program or a command, filled from flags, environment and a config file, in that order of
+// precedence. A type derives from SettingsSet and declares Section and Setting members in the order of the settings
+// page.
 // Thread rule: filled on one thread, then read on any.
 #pragma once
 
@@ -24,18 +25,18 @@ inline constexpr std::string_view kConfigSetting = "config";
 // "cache-bytes" -> "MILLRACE_CACHE_BYTES"
 std::string variable_name(std::string_view setting);
 
-// What was said, and how a file is read. All but `flags` may be empty.
+// The inputs to load(), and a function that reads files. All but `flags` may be empty.
 struct Sources {
-    // Name without "--" and value, in any order. Flags that are no settings are the caller's.
+    // Pairs of name (without "--") and value, in any order. The caller handles flags that are not settings.
     std::vector<std::pair<std::string, std::string>> flags = {};
-    // The whole environment; what does not begin with MILLRACE_ is nobody's business. An empty value counts as absent.
+    // The whole environment. load() ignores variables without the MILLRACE_ prefix, and empty values.
     std::vector<std::pair<std::string, std::string>> environment = {};
     std::function<Result<std::string>(const std::string& path)> read_file = {};
-    // Settings of other commands: fine in files and environment, though not looked at.
+    // Settings of other commands. Files and the environment may contain them; load() ignores them.
     std::vector<std::string> other_names = {};
-    // Variables beginning with MILLRACE_ that are no settings.
+    // Variables beginning with MILLRACE_ that are not settings.
     std::vector<std::string> other_variables = {};
-    // For looking at settings without running: required ones may be missing.
+    // Allows required settings to be missing, for commands that only display settings.
     bool allow_missing = false;
 };
 
@@ -46,9 +47,9 @@ public:
     SettingsSet& operator=(const SettingsSet&) = delete;
     virtual ~SettingsSet() = default;
 
-    // Fills all settings, once. kInvalidArgument: a value or name is wrong, a required one is missing, or validate()
-    // found a conflict; the detail names source, value and what would be right. Also the errors of read_file.
-    // Every value that was given is checked, also those that a stronger source overrules.
+    // Loads all settings; call it once. Checks every given value, even one that another source overrides.
+    // Errors: those of read_file; kInvalidArgument for a wrong name or value, a missing required setting, or a conflict
+    // that validate() found. The detail gives the source, the value and what was expected.
     Result<void> load(const Sources& sources);
 
     const std::vector<SettingBase*>& all() const { return settings_; }
@@ -64,7 +65,7 @@ public:
 protected:
     // For a set that derives from another: this setting keeps its default and is not offered.
     void leave_out(const SettingBase& setting);
-    // Bounds across settings. Called when each for itself is right.
+    // Checks constraints between settings. Runs after each setting has passed its own checks.
     virtual Result<void> validate() const { return ok(); }
     // "<culprit> and <culprit>: <what would be right>"
     static Error conflict(const SettingBase& one, const SettingBase& other, std::string_view right);

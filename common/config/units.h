@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How amounts of bytes and lengths of time are written: "64MiB", "1.5s". Pure functions; any thread.
+// Parses and formats sizes and durations: "64MiB", "1.5s". Pure functions; any thread.
 #pragma once
 
 #include <chrono>
@@ -26,20 +26,20 @@ constexpr ByteSize operator""_GiB(unsigned long long n) { return {n << 30}; }
 
 // A whole number, alone (bytes) or with one of B, KB, MB, GB, TB (powers of 1000), KiB, MiB, GiB, TiB
 // (powers of 1024). Letters of either case; a blank may stand before the suffix.
-// Errors (kInvalidArgument) say what would be right, without quoting `text`.
+// Errors (kInvalidArgument) say what was expected, without quoting `text`.
 Result<ByteSize> parse_byte_size(std::string_view text);
-// The largest power of 1024 that divides it: "64MiB", "1000B", "0B".
+// Formats the size in the largest power of 1024 that divides it: "64MiB", "1000B", "0B".
 std::string to_string(ByteSize size);
 
 using Duration = std::chrono::nanoseconds;
-// What a number without a suffix counts.
+// The unit of a number without a suffix.
 enum class TimeUnit : std::uint8_t { kMilliseconds, kSeconds };
 std::string_view to_string(TimeUnit unit);
 
-// A number, with decimals if need be, alone (in `unit`) or with one of ns, us, ms, s, m, h, d. Less than 292 years,
-// not negative; what is below a nanosecond is cut off.
+// Parses a number with optional decimals, either bare (in `unit`) or with one of ns, us, ms, s, m, h, d. The duration
+// must be non-negative and under 292 years. Drops fractions of a nanosecond.
 Result<Duration> parse_duration(std::string_view text, TimeUnit unit);
-// The largest unit that divides it: "90s", "1500ms", "2h", "0s".
+// Formats the duration in the largest unit that divides it: "90s", "1500ms", "2h", "0s".
 std::string to_string(Duration duration);
 
 }  // namespace millrace::config

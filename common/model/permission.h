@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What somebody may do with a resource. Values.
+// Levels of access to a resource.
 #pragma once
 
 #include <cstdint>
 
 namespace millrace {
 
-// Each includes those before it.
+// Each level includes the ones before it.
 enum class Permission : std::uint8_t { kNone, kRead, kReadUpdate };
 
 }  // namespace millrace

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One code point after another out of UTF-8 that nobody vouches for. Pure functions; any thread.
+// Decodes untrusted UTF-8, one code point at a time. Pure functions; any thread.
 #pragma once
 
 #include <cstddef>
@@ -12,7 +12,7 @@ inline constexpr char32_t kReplacementCharacter = 0xFFFD;
 
 struct CodePoint {
     char32_t value;
-    std::size_t bytes;  // that it takes in the text, at least 1
+    std::size_t bytes;  // encoded length, at least 1
 };
 
 // The code point that starts at text[at]; {U+FFFD, 1} where none does (a stray, missing or overlong

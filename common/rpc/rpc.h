@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Unary calls by name, as bytes. gRPC implements it (rpc/grpc); nothing else sees gRPC's headers.
-// Handlers and replies run on our executor, never on the library's threads.
+// An interface for unary calls with a method name and serialized messages. gRPC implements it (rpc/grpc); nothing else
+// sees gRPC's headers. Handlers and replies run on our executor, never on the library's threads.
 #pragma once
 
 #include <cstddef>
@@ -18,19 +18,19 @@
 
 namespace millrace::rpc {
 
-// Largest request or reply, as every client in use has it.
+// Maximum size of a request or reply. All existing clients use this limit.
 inline constexpr std::size_t kMaxMessageBytes = 4 * 1024 * 1024;
 
-// Calls that a server has at once, and the bytes of their requests; what is beyond is refused with kNoSpace.
+// Limits on a server's concurrent calls and on the total size of their requests. Further calls fail with kNoSpace.
 inline constexpr std::size_t kMaxRunningCalls = 4096;
 inline constexpr std::size_t kMaxRunningBytes = 64 * 1024 * 1024;
 
-// A call's metadata, keys and values with what the protocol counts for each pair; of the 8 KiB that any client or
-// server takes, the rest is for the library's own headers.
+// Limit on a call's metadata: keys, values and the protocol's overhead per pair. Every client and server accepts 8 KiB;
+// the remainder is for the library's own headers.
 inline constexpr std::size_t kMaxMetadataBytes = 6 * 1024;
 inline constexpr std::size_t kBytesPerMetadataPair = 32;
 
-// An error's text as it travels, which is in a header as well.
+// Limit on an error's encoded text, which also travels in a header.
 inline constexpr std::size_t kMaxStatusTextBytes = 4 * 1024;
 
 // The status codes of gRPC that our services use; numbers are gRPC's.
@@ -60,16 +60,16 @@ ErrorCode from_status(StatusCode code);
 // The fate of a call that ended with this status.
 Fate fate_of(StatusCode code);
 
-// What a server tells of a handler's error: to_status() of its code, or kInternal where that one would tell the caller
-// that nothing was done while the error says that nobody knows.
+// Returns the status that a server sends for a handler's error: normally to_status() of its code. Returns kInternal if
+// that status would imply that the call had no effect although the error's fate is unknown.
 StatusCode status_of(const Error& error);
 
-// What a server says of a handler's error in words: its detail, cut at a whole character where it would not fit into
-// kMaxStatusTextBytes as it travels, each byte outside printable ASCII as three.
+// Returns the text that a server sends for a handler's error: its detail, cut at a character boundary to fit
+// kMaxStatusTextBytes once encoded. Each byte outside printable ASCII encodes as three.
 std::string status_text(const Error& error);
 
-// What goes with a request beside its message: keys of a-z 0-9 - _ . (none begins with "grpc-", ends with
-// "-bin" or is one of HTTP's own such as "te"), values of printable ASCII without blanks at their ends.
+// Request headers. Keys consist of a-z 0-9 - _ . and must not begin with "grpc-", end with "-bin" or be an HTTP header
+// such as "te". Values are printable ASCII without leading or trailing spaces.
 using Metadata = std::map<std::string, std::string>;
 
 // kInvalidArgument names the key; kTooLarge beyond kMaxMetadataBytes.
@@ -82,15 +82,16 @@ struct Request {
     std::string peer;
 };
 
-// Serialized reply, or an error that becomes a status (status_of(), status_text()). A reply beyond kMaxMessageBytes
-// becomes kTooLarge, which callers take for "nothing was done": only what changes nothing may answer at such length.
+// Returns the serialized reply, or an error that becomes a status (status_of(), status_text()). A reply above
+// kMaxMessageBytes becomes kTooLarge, which tells callers that the call had no effect. Therefore only read-only
+// handlers may produce replies that large.
 using Handler = std::function<Task<Result<std::string>>(Request)>;
 
 class Server {
 public:
     virtual ~Server() = default;
 
-    // Where it listens, with the real port.
+    // The listening address, with the port actually bound.
     virtual Endpoint local() const = 0;
     // Refuses new calls, gives running ones until `deadline`, completes when all have ended.
     virtual Task<void> close(Deadline deadline) = 0;
@@ -100,8 +101,9 @@ class Channel {
 public:
     virtual ~Channel() = default;
 
-    // Errors by from_status; kUnavailable and kTimedOut name the endpoint. Fate unknown unless the
-    // call certainly never left. kTooLarge and kInvalidArgument (check_metadata()) before anything is sent.
+    // from_status() determines the error code; kUnavailable and kTimedOut name the endpoint. The fate is unknown unless
+    // the request was certainly never sent. The checks for kTooLarge and kInvalidArgument (check_metadata()) run before
+    // sending.
     virtual Task<Result<std::string>> call(std::string method, std::string body, Deadline deadline,
                                            Metadata metadata = {}) = 0;
     // Outstanding calls end with kCancelled; completes when none is left.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// MR_ASSERT_ON(executor): this code runs on `executor`, as its thread rule says. On in all builds: it costs a look at
-// thread-local state. Not for the innermost loops.
+// MR_ASSERT_ON(executor) asserts that the code runs on `executor`. It is on in all builds and costs one thread-local
+// read, so keep it out of the innermost loops.
 #pragma once
 
 #include "common/base/check.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where calls that block a thread go: RocksDB, directory walks, getaddrinfo. The result comes back
-// to the executor of the coroutine that asked.
+// A thread pool for blocking calls: RocksDB, directory walks, getaddrinfo. The result returns to the executor of the
+// calling coroutine.
 #pragma once
 
 #include <optional>
@@ -19,13 +19,14 @@ class BlockingPool {
 public:
     virtual ~BlockingPool() = default;
 
-    // Runs `work` on some pool thread, in any order. Any thread. The queue is unbounded: who submits
-    // bounds what it has outstanding.
+    // Runs `work` on some pool thread, in any order. Any thread. The queue is unbounded, so callers must limit their
+    // outstanding work.
     virtual void submit(UniqueFunction<void()> work) = 0;
 };
 
 // co_await run_blocking(pool, [copies] { return blocking_call(); })
-// `work` runs on a pool thread and may touch only what it owns, which is gone when this returns; its result must not be void.
+// `work` runs on a pool thread and may touch only data that it owns. It is destroyed before this call returns. Its
+// result must not be void.
 template <class F, class R = std::invoke_result_t<F&>>
 Task<R> run_blocking(BlockingPool& pool, F work) {
     std::optional<R> result;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The only sources of time. Monotonic time drives every timeout. The machine's uptime measures what may outlive the process.
-// Wall time is recorded for people to read; whoever concludes anything from it must expect it to jump, and to be wrong.
+// The only sources of time. Monotonic time drives every timeout. The machine's uptime measures intervals that may
+// outlast the process. Wall time is recorded for people to read; code that uses it must expect it to jump and to be
+// wrong.
 #pragma once
 
 #include <chrono>
@@ -32,9 +33,9 @@ public:
 
     virtual MonotonicTime now() const = 0;
     virtual WallTime wall_now() const = 0;
-    // Since the machine started. Nobody sets it, and it goes on while the machine is suspended, which now() need not do.
+    // Time since the machine booted. It cannot be set, and it advances during suspend, which now() need not do.
     virtual std::chrono::milliseconds uptime() const = 0;
-    // Names the present run of the machine: processes that get the same name can compare uptimes. Empty: it is not known.
+    // Identifies the current boot. Processes with the same id can compare uptimes. Empty if unknown.
     virtual std::string boot_id() const = 0;
 
     // Posts `fire` to `executor` once, at or after `when`. Any thread.

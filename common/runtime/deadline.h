@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Until when an operation may try. A point in time inside a process, time left on the wire.
+// The time by which an operation must give up. A process holds it as a point in time and sends it as the time left.
 #pragma once
 
 #include <chrono>

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The only way to files. What is written is durable after a successful sync() of the file and, for
-// names (create, rename, remove), after sync_directory(). After a crash an unsynced write may be
-// there wholly, in part (in units of kDirectAlignment) or not at all, in any order among unsynced
-// writes; unsynced names likewise.
-// After a failed write or sync of a file nothing of that file may be trusted to become durable: the
-// owner stops and recovers, it does not sync again.
+// The only interface to files. Data is durable after a successful sync() of the file. Directory changes (create,
+// rename, remove) are durable after sync_directory(). A crash may keep all, part (in units of kDirectAlignment) or none
+// of an unsynced write, regardless of the order of the writes. The same holds for unsynced directory changes.
+// After a write or sync fails, do not trust any data in that file to become durable. The owner must stop and recover,
+// not retry the sync.
 // Errors: kNotFound, kAlreadyExists, kNoSpace, kPermissionDenied, kIo; the detail names the path
 // (and offset). Lifetime: memory handed to a call stays valid until the call completes.
 #pragma once
@@ -30,8 +29,8 @@ enum class OpenMode : std::uint8_t {
 
 struct OpenOptions {
     OpenMode mode = OpenMode::kReadOnly;
-    // Bypass the page cache. Then offsets, lengths and memory are multiples of kDirectAlignment.
-    // File systems that refuse are opened buffered: see File::direct().
+    // Bypasses the page cache. Offsets, lengths and addresses must then be multiples of kDirectAlignment. If the file
+    // system refuses direct I/O, open() falls back to buffered I/O: see File::direct().
     bool direct = false;
 };
 
@@ -47,8 +46,8 @@ public:
     virtual Task<Result<void>> sync() = 0;
     // write_at, then sync, as one step on the disk's thread.
     virtual Task<Result<void>> write_and_sync(std::uint64_t offset, ByteView bytes) = 0;
-    // The same on the calling thread, which waits for the disk: for who has nothing else to do meanwhile and a fast
-    // disk, it saves two changes of threads, about half of a short sync.
+    // Like write_and_sync(), but blocks the calling thread. Use it when the thread is otherwise idle and the disk is
+    // fast: it saves two thread switches, about half the time of a short sync.
     virtual Task<Result<void>> write_and_sync_here(std::uint64_t offset, ByteView bytes) {
         return write_and_sync(offset, bytes);
     }
@@ -56,8 +55,8 @@ public:
     // syncs: later overwrites then need no metadata and cannot meet a full disk.
     virtual Task<Result<void>> zero_fill(std::uint64_t length) = 0;
     virtual Task<Result<void>> truncate(std::uint64_t length) = 0;
-    // Makes the file `length` bytes long, each on space of its own that no other program can take; also where the file had
-    // holes. What is new reads as zeros. Not synced. kNoSpace: it is as long as before.
+    // Makes the file `length` bytes long and reserves disk blocks for all of it, including holes. New bytes read as
+    // zeros. Does not sync. After kNoSpace, the length is unchanged.
     virtual Task<Result<void>> allocate(std::uint64_t length) = 0;
     virtual Task<Result<std::uint64_t>> size() = 0;
 
@@ -71,7 +70,7 @@ struct DiskSpace {
     std::uint64_t total = 0;
 };
 
-// Held for as long as the object lives; ends with the process, however it ends.
+// Holds the lock until the object is destroyed or the process exits, even by a crash.
 class DirectoryLock {
 public:
     virtual ~DirectoryLock() = default;
@@ -89,7 +88,7 @@ public:
     virtual Task<Result<void>> rename(std::string from, std::string to) = 0;
     virtual Task<Result<void>> remove(std::string path) = 0;
     virtual Task<Result<void>> sync_directory(std::string path) = 0;
-    // Of the file system that `path` is on.
+    // Returns the free and total space of the file system that holds `path`.
     virtual Task<Result<DiskSpace>> space(std::string path) = 0;
     Task<Result<std::uint64_t>> free_bytes(std::string path) {
         MR_CO_TRY(const DiskSpace found, co_await space(std::move(path)));

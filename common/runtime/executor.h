@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// An Executor runs what is posted to it, one thing at a time. A shard is one thread that runs one
-// executor; code sees the executor and nothing of threads.
+// An Executor runs posted work, one item at a time. A shard is a thread that runs one executor. Code deals with
+// executors, never with threads.
 #pragma once
 
 #include <boost/asio/any_io_executor.hpp>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Whether a directory is new, though it is the root of a file system of its own. Any thread.
+// Decides whether a directory is unused, even if it is the root of a file system. Any thread.
 #pragma once
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// "No new work, wait for the old." Every background coroutine and every call that must not outlive
-// its object holds a Pass; close() refuses new ones and completes when the last is gone.
+// A Gate lets an object reject new work and wait for running work to finish. Every background coroutine and every call
+// that must not outlive its object holds a Pass; close() refuses new ones and completes when the last is gone.
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 

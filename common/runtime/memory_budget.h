@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How many bytes of one kind a process may hold, for all shards together. Who wants some waits in the
-// order of asking: a small wish never overtakes a large one, so nobody waits for ever while others end.
+// Limits the memory that all shards of a process use for one purpose. The budget serves requests in arrival order: a
+// small request never overtakes a large one, so none starves as long as holders release their grants.
 // Thread rule: any thread; take() resumes on the executor it was called on.
 // Lifetime: grants may outlive the budget, waiters may not.
 #pragma once
@@ -23,7 +23,7 @@ class MemoryBudget {
     struct Waiter;
 
 public:
-    // Bytes that its holder may use until it ends. Any thread.
+    // A reservation of bytes, held until it is released or destroyed. Any thread.
     class Grant {
     public:
         Grant() = default;
@@ -50,10 +50,10 @@ public:
         std::size_t bytes_ = 0;
     };
 
-    // A way to end one take() early.
+    // A handle for cancelling one take().
     class Wait {
     public:
-        // The take() that waits ends with kCancelled, also one that is called later.
+        // Makes the waiting take(), or a later one, fail with kCancelled.
         void cancel();
 
     private:
@@ -67,18 +67,18 @@ public:
     MemoryBudget& operator=(const MemoryBudget&) = delete;
     ~MemoryBudget();
 
-    // Now or never: an empty grant when somebody waits, or when more than `at_most` would be held.
+    // Never waits. Returns an empty grant if another caller is waiting, or if the total taken would exceed `at_most`.
     Grant try_take(std::size_t bytes, std::size_t at_most = SIZE_MAX);
 
-    // `wait` is of the caller's executor and outlives the call; one call at a time uses it.
+    // `wait` must belong to the caller's executor and outlive the call. Only one call may use it at a time.
     // Errors: kTooLarge (more than the whole budget), kTimedOut, kCancelled.
     Task<Result<Grant>> take(std::size_t bytes, Clock& clock, Deadline deadline, Wait& wait);
 
     std::size_t bytes_max() const;
     std::size_t taken() const;
-    std::size_t most_taken() const;   // ever
+    std::size_t most_taken() const;   // the peak of taken()
     std::size_t waiting() const;      // calls of take() that wait now
-    std::uint64_t waits() const;      // that had to wait, ever
+    std::uint64_t waits() const;      // total calls that had to wait
 
 private:
     std::shared_ptr<Core> core_;

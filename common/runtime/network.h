@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The only way to other processes: ordered, reliable byte streams that can break at any time.
+// The only interface to other processes: ordered, reliable byte streams that can break at any time.
 // Thread rule: a stream, a listener and their calls belong to the executor they were made on.
 #pragma once
 
@@ -37,20 +37,20 @@ public:
     // At least one byte, or 0 at the orderly end of the stream. One read at a time.
     // Errors: kClosed (closed here), kUnavailable (broken by the other side or the network).
     virtual Task<Result<std::size_t>> read_some(MutableByteView into) = 0;
-    // Writes all of it, gathered, in order. One write at a time. The memory stays valid until then.
+    // Writes all pieces in order. Only one write may run at a time. The memory must stay valid until it completes.
     virtual Task<Result<void>> write(std::span<const ByteView> pieces) = 0;
-    // Writes what can be written at once and answers how many bytes that were. 0 also where a stream cannot do so or
-    // is broken: write() tells. REQUIRES: no write is outstanding.
+    // Writes as much as possible without waiting and returns the byte count. Also returns 0 if the stream does not
+    // support this or is broken; write() reports the error. REQUIRES: no write is outstanding.
     virtual std::size_t try_write(std::span<const ByteView> /*pieces*/) { return 0; }
-    // No write will follow: the other side reads the orderly end after what was written. Reading goes on. Streams that
-    // cannot end one direction do nothing. REQUIRES: no write is outstanding.
+    // Half-closes the stream: the peer reads the remaining data, then the end of the stream. Reading still works. Does
+    // nothing if the stream cannot half-close. REQUIRES: no write is outstanding.
     virtual void end_writing() {}
-    // Outstanding and later calls end with kClosed. Bytes written before may still arrive; they may not where the other
-    // side sent something that was never read (TCP resets), see end_writing().
+    // Outstanding and later calls fail with kClosed. Bytes already written may still arrive, but a TCP reset can
+    // discard them if data from the peer was left unread; see end_writing().
     virtual void close() = 0;
 
-    // The owner ends the connection itself once the peer has taken nothing for `limit`: whatever else watches it waits
-    // longer than that. Does nothing where nothing else does.
+    // Declares that the owner closes the connection once the peer has read nothing for `limit`. Any lower-level timeout
+    // then waits longer than that. Does nothing if the stream has no such timeout.
     virtual void allow_stall(std::chrono::nanoseconds /*limit*/) {}
     // The connection as a non-blocking file descriptor, which the caller closes: for libraries that read and write by
     // themselves. None where a connection has no descriptor, as in the simulation. REQUIRES: no call is outstanding,
@@ -67,7 +67,7 @@ public:
 
     // kClosed after close(). Other errors (too many open files) concern one connection: accept again.
     virtual Task<Result<std::unique_ptr<ByteStream>>> accept() = 0;
-    // With the real port where 0 was asked for.
+    // The listening address, with the port actually bound if the caller asked for port 0.
     virtual Endpoint local() const = 0;
     virtual void close() = 0;
 };
@@ -76,8 +76,8 @@ class Network {
 public:
     virtual ~Network() = default;
 
-    // The numeric addresses of a name, at least one, in the order in which to try them; an address is its own.
-    // kUnavailable names the host and the reason.
+    // The numeric addresses of a name, at least one, in the order in which to try them; a numeric address resolves to
+    // itself. kUnavailable names the host and the reason.
     virtual Task<Result<std::vector<std::string>>> resolve(std::string host, Deadline deadline) = 0;
     // Resolves and connects; TCP_NODELAY is set. kUnavailable names the endpoint and the reason.
     virtual Task<Result<std::unique_ptr<ByteStream>>> connect(Endpoint endpoint, Deadline deadline) = 0;

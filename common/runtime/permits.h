@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// At most so many at a time. When all are taken, callers wait for the next one, the oldest first.
+// A counting semaphore. When all permits are taken, callers wait for the next one, the oldest first.
 // Thread rule: executor-confined. Lifetime: outlives its permits and all calls of take().
 #pragma once
 
@@ -37,8 +37,8 @@ public:
             ++taken_;
         } else {
             ++waiting_;
-            // A wake-up alone is no permit: it may come for nothing. And a hand-over that is there already was meant for
-            // a caller that came before.
+            // A wake-up may be spurious, so check for a hand-over. Wait at least once, because an existing hand-over
+            // belongs to an earlier caller.
             do co_await given_back_.wait();
             while (handed_over_ == 0);
             --handed_over_;
@@ -59,9 +59,9 @@ private:
     }
 
     const std::size_t limit_;
-    std::size_t taken_ = 0;        // with those that were handed over
+    std::size_t taken_ = 0;        // includes permits handed over
     std::size_t waiting_ = 0;      // calls of take()
-    std::size_t handed_over_ = 0;  // to waiting calls that have not run since
+    std::size_t handed_over_ = 0;  // permits given to waiters that have not resumed yet
     Signal given_back_;
 };
 

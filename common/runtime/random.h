@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The only source of chance, with distributions of its own so that a seed means the same everywhere.
+// The only source of randomness. It has its own distributions, so a seed gives the same values on every platform.
 // Thread rule: the owner's executor only; each shard and each client has its own.
 #pragma once
 

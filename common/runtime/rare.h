@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Doors through which a simulation looks into ordinary code; outside one they cost a test of a thread-local
-// pointer and do nothing.
+// Hooks that let a simulation steer and observe production code. Outside a simulation they only test a thread-local
+// pointer.
 //
 //     if (MR_RARE("journal.roll_early")) ...  // makes an unlikely branch likely, in some seeds
 //     MR_PROBE("journal.recovered_torn_tail");  // notes that this place was reached, summed over seeds

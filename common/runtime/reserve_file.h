@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Space that is there when the disk has none: a file that holds real blocks (docs/formats/reserve.md). No other program
-// can take them. A write that finds no space gives some back at that very moment, and the file fills up again as soon as
-// something was removed. Its contents mean nothing.
-// Thread rule: executor-confined; calls may overlap. Lifetime: the disk outlives it and its calls.
+// An emergency reserve of disk space: a file that holds real blocks, so no other program can take them
+// (docs/formats/reserve.md). A write that finds the disk full releases part of the reserve at once. The file grows
+// again as soon as data is deleted. Its contents have no meaning.
+// Thread rule: executor-confined; calls may overlap. Lifetime: the disk outlives the object and its calls.
 #pragma once
 
 #include <algorithm>
@@ -16,8 +16,9 @@
 
 namespace millrace {
 
-// How much of `free` bytes a reserve takes that holds `held` and has held `most`. What it gave it takes back. To grow, it leaves
-// others as much as it has: with new reserves, as after an upgrade, a server must come up on a disk that is nearly full.
+// Returns how many of the `free` bytes a reserve may take, given its size `held` and its peak size `most`. It always
+// reclaims space that it released. Beyond that, it leaves as much free as it holds, so that a server with new reserves
+// (after an upgrade, say) can start on a nearly full disk.
 constexpr std::uint64_t reserve_share(std::uint64_t held, std::uint64_t most, std::uint64_t free) {
     const std::uint64_t gave = most - std::min(most, held);
     return std::min(free, std::max(gave, (free - std::min(free, held)) / 2));
@@ -25,16 +26,16 @@ constexpr std::uint64_t reserve_share(std::uint64_t held, std::uint64_t most, st
 
 class ReserveFile {
 public:
-    // `directory`/`name`, of `bytes` when it is whole. 0: there is none, and nothing is made.
+    // The file is `directory`/`name`, and `bytes` is its full size. 0 disables the reserve and creates no file.
     ReserveFile(Disk& disk, std::string directory, std::string_view name, std::uint64_t bytes)
         : disk_{disk}, directory_{std::move(directory)}, path_{directory_ + "/" + std::string{name}}, bytes_{bytes} {}
 
-    // As large as is reasonable on this disk: a 16th of it, at most `bytes`. Before the first fill().
+    // Sets the full size to a 16th of the disk, at most `bytes`. Call it before the first fill().
     Task<void> fit(std::uint64_t bytes);
 
-    // Takes what is missing, or as much of it as the disk has.
+    // Grows the file towards its full size, as far as free space allows.
     Task<void> fill();
-    // Gives so much back to the file system, or what is left above `floor`. False: there was nothing to give.
+    // Releases up to `bytes` to the file system, but keeps `floor`. Returns false if there was nothing to release.
     Task<bool> give(std::uint64_t bytes, std::uint64_t floor = 0);
 
     std::uint64_t bytes() const { return bytes_; }
@@ -50,9 +51,9 @@ private:
     const std::string directory_;
     const std::string path_;
     std::uint64_t bytes_;
-    bool known_ = false;  // what the file had before this process
+    bool known_ = false;  // whether the size left by an earlier process has been read
     std::uint64_t held_ = 0;
-    std::uint64_t most_ = 0;  // that it has held; all, if the file was there before this process
+    std::uint64_t most_ = 0;  // peak of held_; the full size if the file predates this process
     Permits turn_{1};
 };
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The seams, bundled: what an object is handed at construction. On a real machine they come from
-// runtime/asio, in a simulation from tests/sim. All outlive whoever holds the bundle.
+// The interfaces to the outside world, which an object receives at construction. runtime/asio implements them on a real
+// machine, tests/sim in a simulation. They must outlive every holder of this struct.
 #pragma once
 
 #include "common/runtime/blocking_pool.h"

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Waiting on one executor. A Signal has no memory: notify wakes who waits now, so waiters loop over
-// their condition. OneShot carries one value from one place to another.
+// Primitives for waiting on one executor. A Signal keeps no state: a notify wakes only current waiters, so waiters must
+// check their condition in a loop. A OneShot delivers a single value.
 // Thread rule: executor-confined; another thread posts to the executor first.
-// Lifetime: nobody may be waiting when a Signal is destroyed (close the Gate of the waiters first);
-// the destructor destroys the coroutines that still wait, without resuming them. A coroutine that
-// waits on a Signal inside its own frame owns itself: only a notify ends it.
+// Lifetime: a Signal must have no waiters when it is destroyed (close the waiters' Gate first). The destructor destroys
+// any coroutines that still wait, without resuming them. A coroutine that waits on a Signal inside its own frame owns
+// itself: only a notify ends it.
 #pragma once
 
 #include <cstddef>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where threads count without meeting each other: a metric has a cell for each thread that uses it, and a reader sums
-// them. A thread owns one of a few numbers from its first count to its end; threads beyond those share the last
-// number, and with it atomic additions. Any thread.
+// Per-thread cells for counting without contention. A metric has a cell for each thread that uses it, and a reader sums
+// the cells. A thread owns a slot from its first count until it exits. When the slots run out, further threads share
+// the last slot and use atomic additions. Any thread.
 #pragma once
 
 #include <array>
@@ -17,7 +17,7 @@ inline constexpr unsigned kSlots = kOwnedSlots + 1;
 inline constexpr unsigned kNoSlot = kSlots;
 
 inline constinit thread_local unsigned thread_slot = kNoSlot;
-// Gives the calling thread its number, until it ends.
+// Assigns the calling thread a slot, which it keeps until it exits.
 unsigned take_slot();
 
 // Slot of the calling thread.
@@ -31,7 +31,7 @@ inline void add_to(std::atomic<std::uint64_t>& atomic, std::uint64_t amount, uns
     if (of == kSharedSlot) [[unlikely]] {
         atomic.fetch_add(amount, std::memory_order_relaxed);
     } else {
-        // Nobody else writes it.
+        // No other thread writes this cell.
         atomic.store(atomic.load(std::memory_order_relaxed) + amount, std::memory_order_relaxed);
     }
 }
@@ -43,7 +43,7 @@ inline void add_to(std::atomic<double>& atomic, double amount, unsigned of) {
     }
 }
 
-// Cell is default-constructible, of atomics, and fills cache lines of its own. Made when first needed.
+// Cell must be default-constructible, consist of atomics and occupy its own cache lines. Cells are created lazily.
 template <class Cell>
 class Cells {
 public:
@@ -69,7 +69,7 @@ private:
     Cell& make(unsigned slot) {
         auto* fresh = new Cell;
         Cell* expected = nullptr;
-        // The shared slot may be made by several threads at a time.
+        // Several threads may race to create the shared slot's cell.
         if (cells_[slot].compare_exchange_strong(expected, fresh, std::memory_order_acq_rel)) return *fresh;
         delete fresh;
         return *expected;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How the process is, for /health: what it is doing, and what is wrong with which part.
+// The health of the process, for /health: its state and the problems of each component.
 // Thread rule: one executor.
 #pragma once
 
@@ -13,28 +13,28 @@
 
 namespace millrace::telemetry {
 
-// Serving: takes requests. Degraded: takes some of them; no reason to be taken out of service. Failed: takes none, and
-// will not before a restart.
+// A serving process accepts requests. A degraded one accepts some and should stay in service. A failed one accepts none
+// until it restarts.
 enum class HealthState : std::uint8_t { kStarting, kServing, kDegraded, kStopping, kFailed };
 std::string_view to_string(HealthState state);
 
 class Health {
 public:
-    // Of the process as a whole. Failed is for good.
+    // These set the state of the whole process. They never clear a failure.
     void starting() { advance(HealthState::kStarting); }
     void serving() { advance(HealthState::kServing); }
     void stopping() { advance(HealthState::kStopping); }
 
-    // A part cannot do what it should, with a reason for people; an empty reason takes it back.
+    // Marks a component as degraded, with a human-readable reason. An empty reason clears the mark.
     void degraded(const std::string& part, std::string reason);
-    // A part has failed for good.
+    // Marks a component as permanently failed.
     void failed(const std::string& part, std::string reason);
 
     HealthState state() const;
-    // Of the parts that have failed or are degraded.
+    // Returns the reason for each failed or degraded component.
     std::map<std::string, std::string> reasons() const;
-    // {"status":"degraded","reasons":["journal: the disk is full"]}, no reasons without any. 200 when serving or
-    // degraded, otherwise 503.
+    // {"status":"degraded","reasons":["journal: the disk is full"]}; omits "reasons" if there are none. The status is
+    // 200 when serving or degraded, otherwise 503.
     HttpResponse response() const;
 
 private:

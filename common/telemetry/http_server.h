@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A small HTTP/1.1 server for health and metrics: GET and HEAD, one handler a path, one request a
-// connection. Thread rule: the runtime's executor. Lifetime: close() must have completed before destruction.
+// A small HTTP/1.1 server for health and metrics: GET and HEAD, one handler per path, one request per connection.
+// Thread rule: the runtime's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -23,14 +23,14 @@ struct HttpResponse {
 };
 
 struct HttpServerOptions {
-    // Request line and headers; more is answered with 431.
+    // Limit on the request line and headers. A larger request gets status 431.
     std::size_t request_bytes_max = 8 * 1024;
-    // One more waits to be served, others in the kernel's queue.
+    // Limit on connections served at once. One more waits in the server, and the rest in the kernel's queue.
     std::size_t connections_max = 64;
-    // While somebody waits, the oldest connection is closed when it has had this long: connections that dribble or do
-    // not read cannot keep out who asks after the server's health.
+    // While a connection is waiting, the server closes the oldest one once it reaches this age. Slow or stalled clients
+    // therefore cannot block health checks.
     std::chrono::nanoseconds yield_after = std::chrono::seconds{1};
-    // From accept to the end of the reply; then the connection is closed.
+    // Time limit from accept to the end of the reply. After it, the server closes the connection.
     std::chrono::nanoseconds request_time = std::chrono::seconds{10};
 };
 
@@ -44,7 +44,7 @@ public:
                                                            HttpServerOptions options = {});
     virtual ~HttpServer() = default;
     virtual Endpoint local() const = 0;
-    // Breaks off what is being answered.
+    // Aborts responses in progress.
     virtual Task<void> close() = 0;
 };
 

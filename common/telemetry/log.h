@@ -7,8 +7,8 @@
 //     const log_line::Logger log_{{"container", id}, {"epoch", epoch}};  // bound to an object
 //     MR_LOG_WITH(log_, kWarn, "append refused", {"reason", error.detail()});
 //
-// Repeats of one place are limited (Site). A server writes in the background (log_writer.h), so that a slow stderr
-// holds nobody up. Values of keys that speak of passwords, tokens or secrets are never printed. Any thread.
+// Each call site is rate-limited (Site). A server writes in the background (log_writer.h), so a slow stderr blocks no
+// caller. The log redacts values whose keys mention passwords, tokens or secrets. Any thread.
 #pragma once
 
 #include <atomic>
@@ -32,7 +32,7 @@ struct Field {
     Field(std::string_view k, std::string&& v) : key{k}, value{std::move(v)} {}
     Field(std::string_view k, const Error& v) : key{k}, value{v.to_string()} {}
     Field(std::string_view k, bool v) : key{k}, value{v ? "true" : "false"} {}
-    Field(std::string_view k, double v);  // as short as it reads back
+    Field(std::string_view k, double v);  // the shortest form that parses back to the same value
     template <std::integral N>
         requires(!std::same_as<N, bool>)
     Field(std::string_view k, N v) : key{k}, value{std::to_string(v)} {}
@@ -41,12 +41,12 @@ struct Field {
     std::string value;
 };
 
-// Context that all lines of one object have.
+// Holds the fields that all log lines of one object share.
 class Logger {
 public:
     Logger() = default;
     Logger(std::initializer_list<Field> context);
-    // This one's context and more.
+    // Returns a logger with this context plus `more`.
     Logger with(std::initializer_list<Field> more) const;
     const std::string& context() const { return context_; }  // " container=7 epoch=3"
 
@@ -54,9 +54,9 @@ private:
     std::string context_;
 };
 
-// A place in the code that logs. In kPeriod it writes at most kLinesMax lines (debug: any number); the others are
-// counted, and the next line that is written about it says how many there were: lines_dropped=N. When none comes, a line
-// of its own does, after the period.
+// A call site that logs. It writes at most kLinesMax lines per kPeriodNs (debug lines are unlimited) and counts the
+// rest. Its next line reports the count as lines_dropped=N. If no line follows, a separate line reports the count after
+// the period.
 struct Site {
     static constexpr std::int64_t kPeriodNs = 10'000'000'000;
     static constexpr std::uint32_t kLinesMax = 100;
@@ -64,11 +64,11 @@ struct Site {
     const Level level;
     const std::string_view event;
 
-    // The writer's, under its lock.
+    // The log writer owns these fields and guards them with its lock.
     std::int64_t period_began_ns = 0;
     std::uint32_t lines = 0;
     std::uint64_t dropped = 0;
-    bool listed = false;  // among those that dropped something
+    bool listed = false;  // in the list of sites that have dropped lines
 };
 
 void write(Site& site, const Logger* logger, std::initializer_list<Field> fields);
@@ -78,11 +78,11 @@ inline constinit std::atomic<Level> lowest_level{Level::kInfo};
 }
 inline bool enabled(Level level) { return level >= detail::lowest_level.load(std::memory_order_relaxed); }
 void set_level(Level level);
-// Makes the metrics of the log known before its first line.
+// Registers the log's metrics before the first line is written.
 void describe_metrics();
 
-// Told of every line that is enabled, before any limit, on the thread that writes it; it must not log. For tests, which
-// take it away (an empty function) while nobody logs. A simulation has its own (common/runtime/rare.h).
+// A test hook that receives every enabled line, before rate limiting, on the logging thread. It must not log. Remove it
+// (pass an empty function) only while no thread is logging. A simulation has its own hook (common/runtime/rare.h).
 using Observer = std::function<void(Level level, std::string_view line)>;
 void set_log_observer(Observer observer);
 

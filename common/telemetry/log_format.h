@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a log line's words are written. Any thread.
+// Formats log lines. Any thread.
 #pragma once
 
 #include <initializer_list>
@@ -13,7 +13,7 @@ namespace millrace::log_line {
 
 std::string_view to_string(Level level);  // "warn"
 
-// No line is longer; what is beyond is cut, and "..." says so.
+// Maximum line length. A longer line is truncated and ends in "...".
 inline constexpr std::size_t kLineBytesMax = 16 * 1024;
 
 // "<level> <event> <key>=<value> ...". A value that is empty or holds blanks, quotes, an equals sign,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the log does between a formatted line and stderr: limits repeats, queues within bounds, drops and says so.
-// The process has one (log.cc); tests make their own. Any thread.
+// The queue between formatted log lines and stderr. It rate-limits repeats, bounds its size and reports dropped lines.
+// The process has one (log.cc); tests create their own. Any thread.
 #pragma once
 
 #include <atomic>
@@ -73,7 +73,7 @@ private:
     bool draining_ = false;
     std::atomic<bool> idle_{true};  // !draining_
     std::vector<Site*> dropping_;
-    std::uint64_t overflowed_ = 0;  // since the last line about it
+    std::uint64_t overflowed_ = 0;  // lines dropped since the last overflow report
     LogQueueCounts counts_;
 };
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the process counts, rendered in Prometheus' text format. Names are millrace_<room>_<what>_<unit>, with the unit
-// "total" last for what only grows: millrace_segmentstore_append_bytes_total. Labels are bounded: a container id,
-// never a segment. Counting takes no lock and meets no other thread. Metrics live as long as the process; make them
+// The metrics of the process, rendered in Prometheus' text format. Names are millrace_<room>_<what>_<unit>, with the
+// unit "total" last for counters: millrace_segmentstore_append_bytes_total. Labels are bounded: a container id, never a
+// segment. Counting takes no lock and contends with no other thread. Metrics live as long as the process; make them
 // once and keep the reference, best in a struct <Thing>Metrics that the thing owns. Any thread.
 #pragma once
 
@@ -39,10 +39,10 @@ private:
     detail::Cells<Cell> cells_;
 };
 
-// Something that is now so much. Not for hot paths of several threads.
+// A value that can rise and fall. Avoid it on hot paths that several threads share.
 class Gauge {
 public:
-    // For set(): the value is not known now, and the page leaves the gauge out.
+    // Pass this to set() while the value is unknown. render() then omits the gauge.
     static constexpr double kNotKnown = std::numeric_limits<double>::quiet_NaN();
 
     void set(double value) { value_.store(value, std::memory_order_relaxed); }
@@ -78,15 +78,15 @@ private:
     detail::Cells<Cell> cells_;
 };
 
-// 10 us to 100 s, three a decade.
+// 10 us to 100 s, three buckets per decade.
 const std::vector<double>& duration_bounds();
 // 64 B to 64 MiB, powers of 4.
 const std::vector<double>& size_bounds();
 // 1 to 65,536, powers of 2.
 const std::vector<double>& count_bounds();
 
-// The same name and labels give the same object. A family has at most kSeriesMax label sets: what comes after those is
-// counted together, with each label "other".
+// The same name and labels give the same object. A family has at most kSeriesMax label sets. Further sets share one
+// series, in which every label is "other".
 inline constexpr std::size_t kSeriesMax = 10'000;
 Counter& counter(const std::string& name, const std::string& help, const Labels& labels = {});
 Gauge& gauge(const std::string& name, const std::string& help, const Labels& labels = {});
@@ -96,7 +96,7 @@ Gauge& sampled_counter(const std::string& name, const std::string& help, const L
 Histogram& histogram(const std::string& name, const std::string& help, const Labels& labels = {},
                      const std::vector<double>& bounds = {});
 
-// Errors by code, each code a series from its first error on.
+// Counts errors by code. A code's series appears with its first error.
 class ErrorCounters {
 public:
     // `name` such as "millrace_controller_errors_total".

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Health as Pravega's servers serve it (its shared/health-bindings), for the probes, charts and scripts that were made for
-// them: a JSON value a page. Probes by status code work as well: readiness has 503 until the process takes requests, and
-// liveness when only a restart can help.
-// Thread rule: as the HTTP server's.
+// Health endpoints compatible with Pravega's (its shared/health-bindings), for existing probes, charts and scripts.
+// Each endpoint returns one JSON value. Probes can also use the status code: readiness returns 503 until the process
+// accepts requests, and liveness returns 503 when only a restart can help.
+// Thread rule: the same as the HTTP server's.
 #pragma once
 
 #include <functional>
@@ -15,7 +15,7 @@
 
 namespace millrace::telemetry {
 
-// Adds /ping, /v1/health and what is below it. `health` gives the present state each time, and outlives the server.
+// Adds /ping, /v1/health and its subpaths. `health` returns the current state and must outlive the server.
 void add_probe_pages(std::map<std::string, HttpServer::Handler>& pages, const std::function<const Health&()>& health);
 
 }  // namespace millrace::telemetry
