@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Streams that belong to something else and come and go with it: "_RG<group>", in which the readers of a group keep their
-// state, and "_MARK<stream>", which is to hold a stream's watermarks (docs/protocol/names.md). Pure; any thread.
+// Companion streams are created and deleted with their owner. "_RG<group>" holds the state of a reader group, and
+// "_MARK<stream>" is reserved for a stream's watermarks (docs/protocol/names.md). Pure; any thread.
 #pragma once
 
 #include <optional>
@@ -20,12 +20,13 @@ struct ReaderGroupName {
 };
 
 StreamName state_of(const ReaderGroupName& group);
-// The group whose state the stream keeps, if it is one that does.
+// Returns the reader group whose state `stream` holds, if any.
 std::optional<ReaderGroupName> group_of(const StreamName& stream);
 
-// None: the stream belongs to something else itself, or its name has no room for the prefix.
+// Returns the watermark stream of `stream`. Empty if `stream` is itself a companion, or if its name is too long for the
+// prefix.
 std::optional<StreamName> marks_of(const StreamName& stream);
-// The stream whose marks the stream keeps, if it is one that does.
+// Returns the stream whose watermarks `stream` holds, if any.
 std::optional<StreamName> marked_by(const StreamName& stream);
 
 }  // namespace millrace::controller::stream

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A stream cut: for every key the segment, and where in it, from which a reader reads on
-// (docs/protocol/controller.md, "Stream cuts"). Pure; any thread.
+// A stream cut gives, for every key, the segment and offset at which a reader continues (docs/protocol/controller.md,
+// "Stream cuts"). Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -13,46 +13,47 @@
 
 namespace millrace::controller::stream {
 
-// The most segments that a cut may name: those of two epochs, one of them left and the other right of some key.
+// Maximum number of segments in a cut: enough for two epochs, one on each side of some key.
 inline constexpr std::size_t kMaxCutSegments = 2 * kMaxSegments;
 
 struct CutEntry {
     Segment segment;
-    // Where to read on. Negative: nothing of the segment may be read before other segments that the cut names have
-    // ended.
+    // The offset at which reading continues. If it is negative, the reader must finish other segments of the cut before
+    // it starts this one.
     std::int64_t offset = 0;
     bool operator==(const CutEntry&) const = default;
 };
 
-// What a reader at a cut has read of a segment.
+// How much of a segment a reader at the cut has read.
 enum class Reading : std::uint8_t {
     kDone,      // everything
-    kUnderway,  // some of it, or it is what comes next
+    kUnderway,  // part of it, or the segment is next
     kAhead,     // nothing
-    kTorn,      // for some keys everything, for others not: nobody gets there
+    kTorn,      // finished for some keys but not for others; no reader can reach this state
 };
 
 class Cut {
 public:
-    // kInvalidArgument says why no reader can be there, as far as the segments of the cut tell.
+    // Fails with kInvalidArgument and the reason if the entries alone show that no reader can reach this cut.
     static Result<Cut> of(std::vector<CutEntry> entries);
     // Before the first event of an epoch. REQUIRES: the epoch tiles [0, 1].
     static Cut before(const Epoch& epoch);
 
     const std::vector<CutEntry>& entries() const { return entries_; }  // by id
-    // Of the oldest and the newest segment: those of older epochs are done, those of later ones ahead.
+    // The epochs of the cut's oldest and newest segments. Segments of older epochs are done; those of later epochs are
+    // ahead.
     StreamEpoch first_epoch() const { return entries_.front().segment.id.epoch(); }
     StreamEpoch last_epoch() const { return entries_.back().segment.id.epoch(); }
 
     Reading reading(const Segment& segment) const;
-    // Whether everything that was read at `other` has been read here, too.
+    // Whether a reader at this cut has read everything that a reader at `other` has.
     bool at_or_after(const Cut& other) const;
 
 private:
-    // The keys between two bounds that follow each other in the order of all bounds of the cut's segments.
+    // The key range between two consecutive bounds, in the sorted list of all bounds of the cut's segments.
     struct Piece {
-        double low = 0.0;  // up to the next one's, the last one up to 1.0
-        SegmentId next;    // what is to be read there
+        double low = 0.0;  // the piece ends at the next piece's `low`, or at 1.0
+        SegmentId next;    // the segment to read next for these keys
         std::int64_t offset = 0;
     };
     struct Extremes {
@@ -60,13 +61,13 @@ private:
         SegmentId newest;
     };
 
-    // Of pieces that overlap the range.
+    // Returns the oldest and newest segments of the pieces that overlap `range`.
     Extremes extremes(const KeyRange& range) const;
     void index_pieces();
 
     std::vector<CutEntry> entries_;
     std::vector<Piece> pieces_;
-    // Row n: of each piece and the 2^n - 1 behind it.
+    // A sparse table: entry [n][i] covers the 2^n pieces that start at piece i.
     std::vector<std::vector<Extremes>> extremes_;
 };
 

@@ -15,7 +15,7 @@ namespace millrace::controller::stream {
 
 // The most segments that a stream may have at once.
 inline constexpr std::size_t kMaxSegments = 10'000;
-// The last epoch that a stream may come to: so many that are over fit its history.
+// The highest epoch that a stream may reach. Its history has room for this many past epochs.
 inline constexpr std::int32_t kMaxEpoch = 64'000;
 
 struct Segment {
@@ -34,7 +34,7 @@ struct Epoch {
     bool operator==(const Epoch&) const = default;
 };
 
-// [0, 1] in `count` equal parts: neighbours share bit-identical bounds, the last ends at exactly 1.0.
+// Divides [0, 1] into `count` equal parts: neighbours share bit-identical bounds, the last ends at exactly 1.0.
 // REQUIRES: 1 <= count <= kMaxSegments.
 std::vector<KeyRange> even_ranges(std::size_t count);
 
@@ -51,7 +51,7 @@ struct Successor {
     bool operator==(const Successor&) const = default;
 };
 
-// Who took over the keys of `segment`, which is in `before` and was replaced in `after`.
+// Returns the segments that took over the keys of `segment`, which is in `before` and was replaced in `after`.
 std::vector<Successor> successors(const Epoch& before, const Epoch& after, SegmentId segment);
 
 }  // namespace millrace::controller::stream

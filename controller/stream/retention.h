@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where a stream is truncated by its retention policy (docs/guarantees.md, "Retention"). The controller takes cuts at the
-// stream's end, now and then, and later truncates at one of them. What that leaves is what came after the cut: by time, what
-// was written since it was taken; by size, the bytes written since.
-// Lists of marks are in the order in which their cuts were taken. Pure; any thread.
+// Decides where a retention policy truncates a stream (docs/guarantees.md, "Retention"). The controller periodically
+// records a cut at the stream's tail and later truncates at one of these cuts. A cut retains the data written after it,
+// measured as the time or the bytes since the cut.
+// Lists of marks are in the order in which their cuts were recorded. Pure; any thread.
 #pragma once
 
 #include <cstddef>
@@ -16,38 +16,39 @@ namespace millrace::controller::stream {
 struct RetentionPolicy {
     enum class By : std::uint8_t { kTime, kSize };
     By by = By::kTime;
-    // Milliseconds or bytes that stay at least, and at most. 0: no such bound; one of them is there.
+    // The minimum and maximum to retain, in milliseconds or bytes. 0 disables a bound; at least one is set.
     std::int64_t least = 0;
     std::int64_t most = 0;
     bool operator==(const RetentionPolicy&) const = default;
 };
 
-// What is known of a cut.
+// The time and stream size at which a cut was recorded.
 struct CutMark {
-    // By the clock that events age by (controller/retention/age_clock.h): what lies before the cut was written before. A cut
-    // that is ahead of the present counts as taken just now.
+    // Time on the age clock (controller/retention/age_clock.h). All events before the cut were written before this
+    // time. A time in the future counts as now.
     std::int64_t time_ms = 0;
-    // Written to the stream before the cut, counted from an unknown begin.
+    // Bytes written to the stream before the cut, counted from an arbitrary origin.
     std::int64_t bytes = 0;
     bool operator==(const CutMark&) const = default;
 };
 
-// What a truncation at `cut` leaves, as the policy counts, when the stream ends at `end`. Not negative.
+// Returns how much a truncation at `cut` retains, in the policy's unit, if the stream ends at `end`. Never negative.
 std::int64_t left_by(const RetentionPolicy& policy, const CutMark& cut, const CutMark& end);
 
-// Which of the cuts to truncate at, if any: the newest that leaves the least that must stay; if any of those that do leaves
-// no more than may stay, that one does. Without a least, once the oldest leaves more than may stay: the oldest that does not.
+// Chooses the cut to truncate at, if any. With a minimum, it picks the newest cut that retains the minimum; that cut
+// also meets the maximum if any cut meets both. Without a minimum, it waits until the oldest cut retains more than the
+// maximum, then picks the oldest cut that does not.
 std::optional<std::size_t> choose_cut(const RetentionPolicy& policy, const std::vector<CutMark>& cuts, const CutMark& end);
-// The same when some readers want to read everything, and all of them have read what lies before the first `read` cuts, but
-// not before any later one. These are truncated at only as far as there is more than may stay.
+// Like choose_cut(), but protects readers that need every event. All of them have passed the first `read` cuts, but not
+// all have passed the next. Picks a later cut only as far as the maximum requires.
 std::optional<std::size_t> choose_cut_for_readers(const RetentionPolicy& policy, const std::vector<CutMark>& cuts,
                                                   const CutMark& end, std::size_t read);
 
-// Whether `end` is far enough from the newest cut to be worth one of its own: many cuts lie within what stays, so that
-// what goes late is little in comparison.
+// Whether `end` is far enough from the newest cut to record a new one. The spacing puts many cuts within the retained
+// range, so that comparatively little data is deleted late.
 bool worth_a_cut(const RetentionPolicy& policy, const std::optional<CutMark>& newest, const CutMark& end);
 
-// The cut that is missed least, neither the oldest nor the newest: its neighbours are closest to each other.
+// Returns the best cut to drop: the one whose neighbours are closest together. Never the oldest or the newest.
 // REQUIRES: there are at least three.
 std::size_t least_missed(const RetentionPolicy& policy, const std::vector<CutMark>& cuts);
 

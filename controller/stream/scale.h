@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Replacing some segments of a stream by others: what is allowed, and what comes out
+// Validates a request to replace some segments of a stream, and computes the resulting epoch
 // (docs/protocol/controller.md, "Scale"). Pure; any thread.
 #pragma once
 
@@ -40,7 +40,7 @@ std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const Sca
                                                  std::size_t min_segments, std::uint32_t next_number,
                                                  std::int64_t requested_ms);
 
-// Whether the request asks for what `sealed` and `created` of a running scale do.
+// Whether `request` matches the running scale that `sealed` and `created` describe.
 bool same_scale(const ScaleRequest& request, const std::vector<SegmentId>& sealed, const std::vector<Segment>& created);
 
 // The epoch that results from replacing `sealed` by `created`.

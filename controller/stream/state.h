@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a stream can be doing, and how clients learn that a scale is over. Pure; any thread.
+// The states of a stream, and how clients learn that a scale has finished. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -25,13 +25,13 @@ enum class State : std::uint8_t {
 
 std::string_view to_string(State state);
 
-// One structural operation at a time: everything but the way to SEALED leads back to ACTIVE.
+// A stream runs one structural operation at a time. Every operation except sealing returns it to ACTIVE.
 bool can_become(State from, State to);
 
 enum class ScaleStatus : std::uint8_t { kInProgress, kSuccess, kInvalidInput };
 
-// Whether the stream has left `polled`, the epoch that a scale was answered with. `transition` is the
-// epoch that a running scale leads to, if one runs.
+// Whether the stream has left `polled`, the epoch returned in the reply to a scale request. `transition` is the epoch
+// that a running scale leads to, if one runs.
 ScaleStatus scale_status(std::int32_t polled, StreamEpoch active, StreamEpoch reference, State state,
                          std::optional<StreamEpoch> transition);
 
