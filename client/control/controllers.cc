@@ -162,6 +162,14 @@ Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string met
     if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
     if (rpc_ == nullptr) co_return co_await send(member, std::move(method), std::move(body), reply_by);
 
+    // A frozen controller would carry a change out when it wakes, long after another one has. So it must answer first.
+    if (patience.changes && several()) {
+        const auto awake = co_await attempt(member, proto::controller_method("getControllerServerList"), "", reply_by,
+                                            {patience.tries, patience.reply});
+        if (!is_answer(awake)) co_return Error{awake.error().code(), awake.error().detail()};
+        if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
+    }
+
     // A channel cannot cancel a single call, so the call runs apart and may outlive this wait.
     const auto reply = std::make_shared<Reply>();
     const Deadline deadline{std::max(reply_by.when(), runtime_.clock.now() + patience.held)};
