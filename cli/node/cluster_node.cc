@@ -141,6 +141,8 @@ Task<void> ClusterNode::close() {
     view_.wake();
     co_await gate_.close();
     co_await close_controller();
+    // A store on a hanging file system never closes. It must not stay the leader meanwhile.
+    if (membership_) membership_->withdraw();
     if (store_) co_await store_->close();
     // This also ends the calls of the other two to a ZooKeeper that hangs.
     co_await sessions_.close();

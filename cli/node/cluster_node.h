@@ -48,7 +48,7 @@ public:
     // Serves until end(), then passes the containers on. Calls `ready` once. An error: the controller cannot restart.
     Task<Result<void>> run(std::function<void()> ready);
     void end();
-    // Also closes the sessions, which ends the registration. REQUIRES: the calls above have completed.
+    // Also closes the sessions. REQUIRES: the calls above have completed.
     Task<void> close();
 
     // The addresses for clients; empty for a role that the node does not have.

@@ -18,6 +18,11 @@ void Membership::update(const Registration& mine) {
     view_.wake();
 }
 
+void Membership::withdraw() {
+    withdrawn_ = true;
+    view_.wake();
+}
+
 bool Membership::is_published() const {
     return view_.is_registered_here(mine_.id) &&
            mine_ == static_cast<const Registration&>(*view_.state().member(mine_.id));
@@ -38,8 +43,9 @@ Task<void> Membership::close() {
 }
 
 std::vector<metadata::Operation> Membership::next_change() const {
-    if (!view_.is_current() || is_published()) return {};
     const std::string path = registration_path(mine_.id);
+    if (withdrawn_ && view_.is_registered_here(mine_.id)) return {metadata::Remove{path}};
+    if (withdrawn_ || !view_.is_current() || is_published()) return {};
     const metadata::Create create{path, encode(mine_), metadata::Lifetime::kEphemeral};
     const Member* const found = view_.state().member(mine_.id);
     if (found == nullptr) return {create};

@@ -18,6 +18,8 @@ public:
 
     // Other nodes see the change a moment later.
     void update(const Registration& mine);
+    // Removes the registration in the background, for good.
+    void withdraw();
     bool is_published() const;
     // Says so while another process holds this node's id; otherwise empty.
     std::string conflict() const;
@@ -33,6 +35,7 @@ private:
     View& view_;
     Registration mine_;
     bool was_registered_ = false;
+    bool withdrawn_ = false;
     Gate gate_;
 };
 
