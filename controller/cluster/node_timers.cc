@@ -7,7 +7,17 @@ namespace millrace::controller {
 
 NodeVerdicts NodeTimers::judge(const cluster::ClusterState& state, MonotonicTime now,
                                std::chrono::nanoseconds current_for) {
-    return {.gone = gone(state, now, current_for), .stable = stable(state, now)};
+    note_arrivals(state, now);
+    NodeVerdicts verdicts{.gone = gone(state, now, current_for), .stable = {}};
+    for (const auto& [id, arrival] : arrivals_) {
+        const auto up_for = now - arrival.at;
+        if (arrival.restarts >= kCrashesMax && up_for < kCrashWindow) {
+            verdicts.crashing.insert(id);
+        } else if (arrival.is_new || (times_.rebalance_after.count() > 0 && up_for >= times_.rebalance_after)) {
+            verdicts.stable.insert(id);
+        }
+    }
+    return verdicts;
 }
 
 std::set<cluster::NodeId> NodeTimers::gone(const cluster::ClusterState& state, MonotonicTime now,
@@ -29,20 +39,16 @@ std::set<cluster::NodeId> NodeTimers::gone(const cluster::ClusterState& state, M
     return missing;
 }
 
-std::set<cluster::NodeId> NodeTimers::stable(const cluster::ClusterState& state, MonotonicTime now) {
-    std::erase_if(arrivals_, [&state](const auto& one) {
-        const cluster::Member* const member = state.member(one.first);
-        return member == nullptr || member->stat.created != one.second.registration;
-    });
-    const MonotonicTime later =
-        times_.rebalance_after.count() == 0 ? MonotonicTime::max() : now + times_.rebalance_after;
-    std::set<cluster::NodeId> stable;
+void NodeTimers::note_arrivals(const cluster::ClusterState& state, MonotonicTime now) {
+    std::erase_if(arrivals_, [&state](const auto& one) { return state.member(one.first) == nullptr; });
     for (const auto& [id, member] : state.members) {
-        // A new node gets its share at once. One that has been here before may be in a crash loop.
-        const Arrival arrival{member.stat.created, state.map.known.contains(id) ? later : now};
-        if (arrivals_.try_emplace(id, arrival).first->second.stable_from <= now) stable.insert(id);
+        Arrival& arrival =
+            arrivals_.try_emplace(id, Arrival{member.stat.created, now, !state.map.known.contains(id)}).first->second;
+        if (arrival.registration == member.stat.created) continue;
+        arrival = {.registration = member.stat.created,
+                   .at = now,
+                   .restarts = now - arrival.at < kCrashWindow ? arrival.restarts + 1 : 1};
     }
-    return stable;
 }
 
 }  // namespace millrace::controller

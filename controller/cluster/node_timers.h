@@ -22,6 +22,9 @@ class NodeTimers {
 public:
     // A healthy node that lost only its session registers again within this time.
     static constexpr std::chrono::seconds kGrace{1};
+    // A node is in a crash loop after this many restarts in a row, each within kCrashWindow of the start before.
+    static constexpr int kCrashesMax = 3;
+    static constexpr std::chrono::seconds kCrashWindow{60};
 
     explicit NodeTimers(FailoverTimes times) : times_{times} {}
 
@@ -31,12 +34,14 @@ public:
 private:
     struct Arrival {
         metadata::ChangeId registration;
-        MonotonicTime stable_from;
+        MonotonicTime at;
+        bool is_new = false;  // to the cluster
+        int restarts = 0;
     };
 
     std::set<cluster::NodeId> gone(const cluster::ClusterState& state, MonotonicTime now,
                                    std::chrono::nanoseconds current_for);
-    std::set<cluster::NodeId> stable(const cluster::ClusterState& state, MonotonicTime now);
+    void note_arrivals(const cluster::ClusterState& state, MonotonicTime now);
 
     const FailoverTimes times_;
     std::map<cluster::NodeId, MonotonicTime> missing_since_;

@@ -44,8 +44,10 @@ private:
     void fail_over(ContainerId container) {
         const NodeId node = map_.assigned[container.number()];
         const Member* const member = state_.member(node);
-        const auto cannot_serve = [container](const Member* one) {
-            return one->containers.unservable.contains(container);
+        const auto cannot_serve = [&](const Member* one) {
+            const cluster::ContainerReport& has = one->containers;
+            return has.unservable.contains(container) ||
+                   (verdicts_.crashing.contains(one->id) && !has.serving.contains(container));
         };
         const bool is_orphan =
             member != nullptr ? !member->takes_containers() : node == cluster::kNoNode || verdicts_.gone.contains(node);
