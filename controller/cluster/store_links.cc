@@ -21,7 +21,8 @@ struct StoreLinks::Link {
     Signal probed;
 };
 
-StoreLinks::StoreLinks(Runtime runtime, cluster::View& view) : runtime_{runtime}, view_{view} {
+StoreLinks::StoreLinks(Runtime runtime, cluster::View& view, metadata::SessionId session)
+    : runtime_{runtime}, view_{view}, session_{session} {
     gate_.spawn(runtime_.executor, [this] { return close_stale_links(); });
 }
 
@@ -52,7 +53,17 @@ Task<Result<T>> StoreLinks::route(std::string segment, Deadline deadline,
 }
 
 Task<Result<void>> StoreLinks::create(std::string segment, segments::CreateOptions options, Deadline deadline) {
-    return route<void>(segment, deadline, [=](Segments& store) { return store.create(segment, options, deadline); });
+    return route<void>(segment, deadline,
+                       [=, this](Segments& store) { return create_in_session(store, segment, options, deadline); });
+}
+
+// A controller that slept through its session could bring back a segment that its successor has deleted since.
+Task<Result<void>> StoreLinks::create_in_session(Segments& store, std::string segment, segments::CreateOptions options,
+                                                 Deadline deadline) {
+    MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, kProbeTime)));
+    if (view_.session()->session() != session_)
+        co_return Error{ErrorCode::kFenced, "this controller's session has ended"};
+    co_return co_await store.create(std::move(segment), options, deadline);
 }
 
 Task<Result<void>> StoreLinks::seal(std::string segment, Deadline deadline) {

@@ -21,7 +21,7 @@ public:
     // A healthy store answers a probe within this time.
     static constexpr std::chrono::seconds kProbeTime{1};
 
-    StoreLinks(Runtime runtime, cluster::View& view);
+    StoreLinks(Runtime runtime, cluster::View& view, metadata::SessionId session);
 
     Task<Result<void>> create(std::string segment, segments::CreateOptions options, Deadline deadline) override;
     Task<Result<void>> seal(std::string segment, Deadline deadline) override;
@@ -40,12 +40,15 @@ private:
 
     template <class T>
     Task<Result<T>> route(std::string segment, Deadline deadline, std::function<Task<Result<T>>(Segments&)> call);
+    Task<Result<void>> create_in_session(Segments& store, std::string segment, segments::CreateOptions options,
+                                         Deadline deadline);
     // Null: the node is no registered store.
     std::shared_ptr<Link> link_to(cluster::NodeId node);
     Task<void> close_stale_links();
 
     const Runtime runtime_;
     cluster::View& view_;
+    const metadata::SessionId session_;                          // of the controller
     std::map<metadata::ChangeId, std::shared_ptr<Link>> links_;  // by the store's registration
     Gate gate_;
 };

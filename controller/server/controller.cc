@@ -19,9 +19,9 @@ struct Stores {
     std::unique_ptr<service::Topology> topology;
 };
 
-Stores reach_stores(Runtime runtime, const ControllerOptions& options) {
+Stores reach_stores(Runtime runtime, const ControllerOptions& options, metadata::SessionId session) {
     if (options.cluster) {
-        auto links = std::make_unique<StoreLinks>(runtime, *options.cluster->view);
+        auto links = std::make_unique<StoreLinks>(runtime, *options.cluster->view, session);
         auto topology = std::make_unique<ClusterTopology>(runtime.clock, *options.cluster->view, *links);
         return {std::move(links), std::move(topology)};
     }
@@ -37,7 +37,7 @@ public:
           options_{std::move(options)},
           metadata_{metadata},
           store_{metadata, runtime.clock},
-          stores_{reach_stores(runtime, options_)},
+          stores_{reach_stores(runtime, options_, metadata.session())},
           engine_{runtime, store_, *stores_.segments},
           retention_{runtime, store_, *stores_.segments, engine_},
           service_{runtime, store_, *stores_.segments, engine_, *stores_.topology} {}
