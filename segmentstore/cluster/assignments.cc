@@ -34,7 +34,8 @@ cluster::ContainerReport Assignments::follow(const Conditions& conditions) {
         const ContainerStatus status = store_.status(container);
         if (view_.is_current()) open_or_close(container, status, conditions.leaving);
         if (status.serving) report.serving.insert(container);
-        if (declines(container, status, conditions.lost_storage)) report.unservable.insert(container);
+        const bool needs_storage = status.serving ? conditions.lost_storage : conditions.lacks_storage;
+        if (declines(container, status) || needs_storage) report.unservable.insert(container);
     }
     return report;
 }
@@ -54,11 +55,11 @@ void Assignments::open_or_close(ContainerId container, const ContainerStatus& st
     store_.serve(container, true);
 }
 
-bool Assignments::declines(ContainerId container, const ContainerStatus& status, bool lost_storage) {
+bool Assignments::declines(ContainerId container, const ContainerStatus& status) {
     History& history = history_[container.number()];
     const MonotonicTime now = clock_.now();
     const bool is_stuck = status.waiting_since && now - std::max(*status.waiting_since, excused_until_) >= kStuckAfter;
-    const bool fails = is_stuck || status.failing || lost_storage;
+    const bool fails = is_stuck || status.failing;
     if (is_assigned_here(container)) {
         if (status.serving && !fails) history = {};
         if (fails && now >= history.declined.until) {
@@ -68,7 +69,7 @@ bool Assignments::declines(ContainerId container, const ContainerStatus& status,
                         {"container", container.number()});
         }
     }
-    return lost_storage || now < history.declined.until;
+    return now < history.declined.until;
 }
 
 }  // namespace millrace::segmentstore

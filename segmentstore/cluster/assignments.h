@@ -28,7 +28,8 @@ public:
         bool leaving = false;
         // False while too few bookies are registered: then no other node would do better.
         bool cluster_has_bookies = true;
-        bool lost_storage = false;
+        bool lacks_storage = false;  // the store takes no further containers
+        bool lost_storage = false;   // for so long that it gives its own up, too
     };
 
     Assignments(Clock& clock, SegmentStore& store, const cluster::View& view, cluster::NodeId node);
@@ -49,7 +50,7 @@ private:
     };
 
     void open_or_close(ContainerId container, const ContainerStatus& status, bool leaving);
-    bool declines(ContainerId container, const ContainerStatus& status, bool lost_storage);
+    bool declines(ContainerId container, const ContainerStatus& status);
 
     Clock& clock_;
     SegmentStore& store_;

@@ -19,6 +19,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     std::unique_ptr<ledger::LedgerLogs> logs =
         ledger::make_ledger_logs(runtime_, *records_, *bookies_, std::move(options.logs));
     logs_ = logs.get();
+    options.store.knows_its_containers = [this] { return knows_its_containers_; };
     options.store.container_changed = [this] { view_.wake(); };
     MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), std::move(logs),
                                                    std::move(options.storage)));
@@ -29,10 +30,14 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
 }
 
 cluster::ContainerReport ClusterStore::follow_map(bool leaving) {
-    cluster::ContainerReport report = assignments_->follow(
-        {.leaving = leaving,
-         .cluster_has_bookies = bookies_->writable().size() >= ack_quorum_,
-         .lost_storage = storage_missing_since_ && runtime_.clock.now() - *storage_missing_since_ >= kStoragePatience});
+    knows_its_containers_ = knows_its_containers_ || view_.is_registered_here(node_);
+    const MonotonicTime now = runtime_.clock.now();
+    const auto storage_missing_for = now - storage_missing_since_.value_or(now);
+    cluster::ContainerReport report =
+        assignments_->follow({.leaving = leaving,
+                              .cluster_has_bookies = bookies_->writable().size() >= ack_quorum_,
+                              .lacks_storage = storage_missing_for >= kCheckEvery,
+                              .lost_storage = storage_missing_for >= kStoragePatience});
     report.under_replicated = logs_->under_replicated();
     return report;
 }

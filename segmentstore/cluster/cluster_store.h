@@ -68,6 +68,7 @@ private:
     std::optional<Assignments> assignments_;
     std::optional<MonotonicTime> storage_missing_since_;
     std::string storage_error_;
+    bool knows_its_containers_ = false;
     Signal closing_;
     Gate gate_;
 };

@@ -171,6 +171,8 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
     storage_ = std::move(storage);
     make_host();
     shared_.is_elsewhere = [this](ContainerId id) {
+        // A new Rust writer panics at WrongHost, so the store says that only when it is sure.
+        if (!options_.knows_its_containers()) return false;
         const ContainerHandle& here = containers_.find(id);
         return here ? here->stopped() : !containers_.is_opening(id) && !host_->status(id).halted;
     };

@@ -62,6 +62,8 @@ struct SegmentStoreOptions {
 
     // Called when a container has opened or closed. It must not call the store.
     std::function<void()> container_changed = nullptr;
+    // False while a node of a cluster has not learnt its containers yet. It then sends no writer elsewhere.
+    std::function<bool()> knows_its_containers = [] { return true; };
 };
 
 class SegmentStore {
