@@ -222,12 +222,49 @@ TEST_F(Failover, ANodeThatOnlyClientsReachDisconnectsThem) {
 
 TEST_F(Failover, ANodeWithoutTheStorageTakesNothingOver) {
     start();
-    nodes_->set_mounted(2, false);
+    nodes_->set_mount(2, SimNodes::Mount::kMissing);
     nodes_->kill(3);
     EXPECT_TRUE(writes_within(kFailoverTime));
     EXPECT_THAT(loads(), ElementsAre(4, 2, 0));
     EXPECT_THAT(nodes_->health(2), HasSubstr("not mounted"));
     EXPECT_TRUE(within(6min, [this] { return loads()[0] == 6; }));
+}
+
+TEST_F(Failover, ALeaderWhoseStorageHangsTakesNothingOverAndResignsAtItsEnd) {
+    start();
+    nodes_->set_mount(1, SimNodes::Mount::kHangs);
+    world_.run_for(15s);
+    nodes_->kill(3);
+    EXPECT_TRUE(writes_within(kFailoverTime));
+    nodes_->terminate(1);
+    EXPECT_TRUE(within(10s, [this] { return nodes_->state().leader() == 2; }));
+    EXPECT_TRUE(writes_within(1s));
+}
+
+TEST_F(Failover, ANodeInACrashLoopLosesItsContainers) {
+    start();
+    for (int crash = 0; crash < 4; ++crash) {
+        const metadata::ChangeId before = nodes_->state().member(3)->stat.created;
+        nodes_->kill(3);
+        world_.run_for(1s);
+        nodes_->start(3);
+        ASSERT_TRUE(within(1s, [&] { return nodes_->state().member(3)->stat.created != before; }));
+    }
+    EXPECT_THAT(loads(), ElementsAre(3, 3, 0));
+    EXPECT_TRUE(within(70s, [this] { return nodes_->at_rest(); }));
+}
+
+TEST_F(Failover, AFrozenControllerDoesNotSealTheNextStreamOfTheSameName) {
+    start({.machines = {{.store = false}, {.store = false}, {.controller = false}}});
+    nodes_->keep_sessions();
+    nodes_->machine(1).pause();
+    ASSERT_TRUE(world_.run([this] { return admin_->seal(stream_); }).ok());
+    ASSERT_TRUE(world_.run([this] { return admin_->remove(stream_); }).ok());
+    ASSERT_TRUE(world_.run([this] { return admin_->create_stream(stream_, {}); }).ok());
+    open_writer();
+    nodes_->machine(1).resume();
+    world_.run_for(5s);
+    EXPECT_TRUE(writes_within(1s));
 }
 
 TEST_F(Failover, TwoDeadMachinesStopWritesUntilOneReturns) {

@@ -89,7 +89,7 @@ SimNodes::~SimNodes() { MR_CHECK(tasks_ == 0); }
 metadata::MetadataStore& SimNodes::zookeeper() { return *own_sessions_->newest; }
 sim::Node& SimNodes::machine(std::uint32_t node) { return *machines_.at(node - 1).host; }
 bool SimNodes::runs(std::uint32_t node) const { return machines_.at(node - 1).process != nullptr; }
-void SimNodes::set_mounted(std::uint32_t node, bool mounted) { machines_.at(node - 1).mounted = mounted; }
+void SimNodes::set_mount(std::uint32_t node, Mount mount) { machines_.at(node - 1).mount = mount; }
 
 Task<void> SimNodes::register_bookies() {
     const std::shared_ptr<metadata::MetadataStore> session = own_sessions_->newest;
@@ -199,8 +199,9 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         auto storage = storage_.open(process.runtime.clock);
         process.storage = storage.get();
         options.storage = std::move(storage);
-        options.check_storage = [&machine]() -> Task<Result<void>> {
-            if (machine.mounted) co_return ok();
+        options.check_storage = [this, &machine]() -> Task<Result<void>> {
+            while (machine.mount == Mount::kHangs && !stopping_) co_await sleep_for(world_.clock(), 1s);
+            if (machine.mount == Mount::kWorks) co_return ok();
             co_return Error{ErrorCode::kFailedPrecondition, "the storage is not mounted"};
         };
         MR_CO_TRY_VOID(co_await process.node->start_store(std::move(options)));

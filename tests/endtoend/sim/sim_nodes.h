@@ -28,6 +28,7 @@ public:
         bool store = true;
         cluster::NodeId id = cluster::kNoNode;  // by default the machine's number
     };
+    enum class Mount : std::uint8_t { kWorks, kMissing, kHangs };
     struct Options {
         std::vector<Roles> machines = std::vector<Roles>(3);
         std::uint32_t containers = 6;
@@ -57,8 +58,10 @@ public:
     void terminate(std::uint32_t node);
     bool runs(std::uint32_t node) const;
     void cut_from_zookeeper(std::uint32_t node, std::chrono::nanoseconds duration);
+    // From now on, a silent node does not lose its session.
+    void keep_sessions() { ensemble_.options().session_timeout = std::chrono::hours{1}; }
     void expire_session(std::uint32_t node);
-    void set_mounted(std::uint32_t node, bool mounted);
+    void set_mount(std::uint32_t node, Mount mount);
     sim::Node& machine(std::uint32_t node);
     ledger::testing::FakeBookie& bookie(std::uint32_t number) { return *bookies_.at(number - 1).bookie; }
     // A session for the test itself.
@@ -77,7 +80,7 @@ private:
         sim::Node* host = nullptr;
         Roles roles;
         bool down = false;  // until start()
-        bool mounted = true;
+        Mount mount = Mount::kWorks;
         std::shared_ptr<Process> process{};
     };
     struct Bookie {
