@@ -9,8 +9,12 @@ cd "$root"
 shopt -s globstar nullglob
 
 python=(scripts/local_cluster tests/system/{cluster_script,compose}_test.py)
+# Tests and benchmarks need no type annotations, and follow their harness in imports and paths.
+untyped=(tests/system/{nodes,java_cases,cluster_kill_loop}.py tests/bench/failover_bench.py)
 shell=(scripts/{cluster,install-tests,lint,quickstart}.sh docker/*.sh)
-cpp=({common/cluster,controller/cluster,segmentstore/cluster,cli/node}/**/*.{h,cc} client/control/controllers*)
+cpp=({common/cluster,controller/cluster,segmentstore/cluster,cli/node}/**/*.{h,cc} client/control/controller{s,_list}*
+    client/segment/locations.* client/failover_test.cc client/testing/fake_controllers.* cli/node*.{h,cc} cli/cluster_command.cc
+    controller/service/topology.h controller/workflow/slow_controller_test.cc tests/endtoend/sim/{sim_nodes,sim_servers,failover}*)
 
 PATH=$root/build/lint/bin:$PATH
 failed=()
@@ -19,7 +23,8 @@ check() {
     "$@" </dev/null || failed+=("$1")
 }
 check ruff check --quiet --no-cache --config scripts/ruff.toml "${python[@]}"
-check ruff format --quiet --no-cache --config scripts/ruff.toml --diff "${python[@]}"
+check ruff check --quiet --no-cache --config scripts/ruff.toml --ignore ANN,I,PTH "${untyped[@]}"
+check ruff format --quiet --no-cache --config scripts/ruff.toml --diff "${python[@]}" "${untyped[@]}"
 # The tests call a harness that has no annotations.
 check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir build/lint/mypy "${python[@]}"
 check shellcheck --external-sources --source-path=SCRIPTDIR "${shell[@]}"

@@ -3,7 +3,7 @@
 #
 # nightly.sh [PART...]: everything that the tests of scripts/test.sh leave out because it takes long: some hours in all.
 #   sanitizers  all tests in the address-sanitizer build, and those of client and server with the thread sanitizer
-#   seeds       simulated crashes, 2,000 seeds of each workload
+#   seeds       simulated crashes, 2,000 seeds of each workload and 20,000 of the cluster
 #   images      100,000 journal directories as crashes and bad disks leave them
 #   fuzz        each fuzzer for two minutes
 #   kills       real servers under kill -9: 30, 200 and 200 times; nodes, bookies and ZooKeeper of a cluster: 50 times
@@ -36,7 +36,10 @@ night_sanitizers() {
     scripts/build.sh tsan millrace_tests millrace_endtoend_test
     ctest --test-dir build/tsan --output-on-failure -j "$(nproc)" -R '^program\.endtoend$'
 }
-night_seeds() { scripts/seeds.sh 2000; }
+night_seeds() {
+    scripts/seeds.sh 2000
+    scripts/seeds.sh 20000 cluster
+}
 night_images() { scripts/crash_images.sh 100000; }
 night_fuzz() { scripts/fuzz.sh 2; }
 night_kills() {

@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """failover_bench.py DIRECTORY: the time from kill -9 of a machine to the next acknowledgement on its segments.
 
-Three nodes and three bookies run on this machine. Each round kills the leader and its bookie, under three writers that write
-steadily to 16 segments. A writer's longest wait for an acknowledgement is its failover time. The Java client keeps addresses
-for 20 seconds, so one Java writer is older than that and the other has just started.
+Three nodes and three bookies run on this machine. Each round kills the leader and its bookie, under three writers
+that write steadily to 16 segments. A writer's longest wait for an acknowledgement is its failover time. The Java
+client keeps addresses for 20 seconds, so one Java writer is older than that and the other has just started.
 """
+
 import argparse
 import contextlib
 import json
@@ -14,10 +15,12 @@ import subprocess
 import tempfile
 import time
 
-from java_bench import BUILD, HERE, maven  # first: it puts tests/system on the path
+import bench_server  # noqa: F401 (it puts tests/system on the path)
+import maven
 from bookies import Ensemble
 from figures import Figures
 from harness import spawn
+from java_bench import BUILD, HERE
 from nodes import NUMBERS, Nodes, cluster_status, succeed
 
 JAVA_KEEPS_ADDRESSES_S = 20
@@ -25,10 +28,25 @@ JAVA_KEEPS_ADDRESSES_S = 20
 
 def one_round(nodes, classpath, stack):
     """Returns the seconds by writer."""
+
     def java_writer():
-        writer = subprocess.Popen(["java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", classpath, "millrace.bench.Main",
-                                   f"tcp://{nodes.controllers}", "pause", "s", "t", "0"],
-                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        writer = subprocess.Popen(
+            [
+                "java",
+                "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
+                "-cp",
+                classpath,
+                "millrace.bench.Main",
+                f"tcp://{nodes.controllers}",
+                "pause",
+                "s",
+                "t",
+                "0",
+            ],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         stack.callback(writer.kill)
         if writer.stdout.readline() != "running\n":
             raise SystemExit("the Java writer did not start")
@@ -37,14 +55,32 @@ def one_round(nodes, classpath, stack):
     writers = {"Java client, running for long": java_writer()}
     time.sleep(JAVA_KEEPS_ADDRESSES_S)  # the age that is measured
     writers["Java client, just started"] = java_writer()
-    writers["C++ client"] = spawn("bench", "write", "s/t", "--events", "2000", "--rate", "400", "--keys", "64", "--output", "json",
-                                  controller=nodes.controllers, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    writers["C++ client"] = spawn(
+        "bench",
+        "write",
+        "s/t",
+        "--events",
+        "2000",
+        "--rate",
+        "400",
+        "--keys",
+        "64",
+        "--output",
+        "json",
+        controller=nodes.controllers,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    )
     stack.callback(writers["C++ client"].kill)
     time.sleep(2)  # the kill falls into the five seconds of its events
     leader = cluster_status(nodes.controllers)["leader"]
     nodes.kill(leader)
     writers["C++ client"].wait(timeout=180)
-    seconds = {name: json.loads(writer.communicate("\n", timeout=180)[0])["latency_us"]["max"] / 1e6 for name, writer in writers.items()}
+    seconds = {
+        name: json.loads(writer.communicate("\n", timeout=180)[0])["latency_us"]["max"] / 1e6
+        for name, writer in writers.items()
+    }
     nodes.restart(leader)
     nodes.wait_until_shared_by(*NUMBERS)
     return seconds

@@ -2,10 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """cluster_kill_loop.py [ROUNDS]: kill -9 of a cluster's servers at random moments, under `millrace write`.
 
-Three nodes share three of Apache's bookies and one ZooKeeper server. Each round kills the next machine, a node with its
-bookie, while the stream scales, and starts it again a random time later. Every third round also kills ZooKeeper, and every
-fifth a second machine. Every line must come back once, and each key's lines in order. Prints `lost=0 doubled=0
-reordered=0` and exits with 0 when they do.
+Three nodes share three of Apache's bookies and one ZooKeeper server. Each round kills the next machine, a node with
+its bookie, while the stream scales, and starts it again a random time later. Every third round also kills ZooKeeper,
+and every fifth a second machine. Every line must come back once, and each key's lines in order. Prints `lost=0
+doubled=0 reordered=0` and exits with 0 when they do.
 
 ROUNDS is 3 by default. MILLRACE_SEED replays the choices, not the timing.
 """
@@ -52,7 +52,9 @@ def one_round(nodes, load, number, chance):
 def kill_loop(directory, rounds, chance):
     with contextlib.ExitStack() as stack:
         ensemble = stack.enter_context(contextlib.closing(Ensemble(os.path.join(directory, "ensemble")))).start()
-        nodes = stack.enter_context(contextlib.closing(Nodes(ensemble, directory, "--rebalance-after-seconds", "1"))).start()
+        nodes = stack.enter_context(
+            contextlib.closing(Nodes(ensemble, directory, "--rebalance-after-seconds", "1"))
+        ).start()
         load = stack.enter_context(contextlib.closing(Load(nodes.controllers, directory, writers=3)))
         load.wait_for_every_key()
         for number in range(1, rounds + 1):
@@ -67,7 +69,10 @@ def kill_loop(directory, rounds, chance):
         # BookKeeper's own tools must understand the ledgers. Without nodes, none vanishes while the shell reads.
         nodes.close()
         listed = ensemble.shell("listledgers", "-meta")
-        ledgers, ours = listed.count("ledgerID: "), listed.count(f"application=base64:{base64.b64encode(b'millrace').decode()}")
+        ledgers, ours = (
+            listed.count("ledgerID: "),
+            listed.count(f"application=base64:{base64.b64encode(b'millrace').decode()}"),
+        )
         if not ledgers == ours > 0:
             raise AssertionError(f"BookKeeper's shell lists {ledgers} ledgers, {ours} of them ours")
 

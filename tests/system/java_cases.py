@@ -10,7 +10,9 @@ from harness import MILLRACE, SystemTest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get("JAVA_CASES_BUILD", os.path.join(HERE, "..", "..", "build", "java"))
-CHECK_HISTORY = os.environ.get("CHECK_HISTORY", os.path.join(os.path.dirname(MILLRACE), "..", "tests", "history", "millrace_check_history"))
+CHECK_HISTORY = os.environ.get(
+    "CHECK_HISTORY", os.path.join(os.path.dirname(MILLRACE), "..", "tests", "history", "millrace_check_history")
+)
 EVENTS = int(os.environ.get("JAVA_CASES_EVENTS", "5000"))
 CASE_S = 600
 
@@ -23,11 +25,25 @@ class JavaCases(SystemTest):
         cls.classpath = maven.build(os.path.join(HERE, "java"), BUILD)
 
     def launch(self, case, events=EVENTS, **pipes):
-        errors = open(self.path(case + ".err"), "wb")
+        errors = open(self.path(case + ".err"), "wb")  # noqa: SIM115 (the cleanup closes it)
         self.addCleanup(errors.close)
         process = subprocess.Popen(
-            ["java", "-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", self.classpath, "millrace.cases.Main",
-             self.controller_uri(), self.path(case + ".history"), case, str(events)], stderr=errors, text=True, **pipes)
+            [
+                "java",
+                "-Xmx1g",
+                "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
+                "-cp",
+                self.classpath,
+                "millrace.cases.Main",
+                self.controller_uri(),
+                self.path(case + ".history"),
+                case,
+                str(events),
+            ],
+            stderr=errors,
+            text=True,
+            **pipes,
+        )
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         return process
@@ -46,6 +62,10 @@ class JavaCases(SystemTest):
         self.assertEqual(process.stdout.readline() if ready else None, line + "\n")
 
     def assert_history_is_right(self, *cases, options=()):
-        done = subprocess.run([CHECK_HISTORY, *options, *(self.path(case + ".history") for case in cases)],
-                              capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            [CHECK_HISTORY, *options, *(self.path(case + ".history") for case in cases)],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         self.assertEqual(done.returncode, 0, done.stdout[-4000:] + done.stderr[-1000:])

@@ -30,12 +30,25 @@ class Nodes:
 
     def __init__(self, ensemble, directory, *options, session_s=4):
         self.ensemble = ensemble
-        self.bookies = dict(zip(NUMBERS, ensemble.bookies))
+        self.bookies = dict(zip(NUMBERS, ensemble.bookies, strict=True))
         self.nodes = {
-            number: Node(os.path.join(directory, f"node{number}"), "--node-id", str(number), "--bind", own_address(number),
-                         "--zookeeper", f"{ensemble.zookeeper_at}/{os.path.basename(directory)}",
-                         "--storage", f"file:{directory}/storage", "--zookeeper-session-seconds", str(session_s), *options, ports=PORTS)
-            for number in NUMBERS}
+            number: Node(
+                os.path.join(directory, f"node{number}"),
+                "--node-id",
+                str(number),
+                "--bind",
+                own_address(number),
+                "--zookeeper",
+                f"{ensemble.zookeeper_at}/{os.path.basename(directory)}",
+                "--storage",
+                f"file:{directory}/storage",
+                "--zookeeper-session-seconds",
+                str(session_s),
+                *options,
+                ports=PORTS,
+            )
+            for number in NUMBERS
+        }
         self.controllers = ",".join(f"{own_address(number)}:{PORTS[0]}" for number in NUMBERS)
 
     def __getitem__(self, number):
@@ -60,20 +73,26 @@ class Nodes:
 
     def wait_for_status(self, condition, what):
         """Returns the first status that meets the condition."""
+
         def look():
             for node in self.nodes.values():
                 if node.process.poll() not in (None, 0, -signal.SIGKILL):
                     raise AssertionError(f"{node.directory} ended with {node.process.returncode}: {node.log_tail()}")
             status = cluster_status(self.controllers)
             return condition(status) and status
+
         return wait_for(look, what, pause_s=0.2)
 
     def wait_until_shared_by(self, *numbers):
         """Until exactly these nodes serve, with all containers in equal shares."""
+
         def is_shared(status):
             counts = {node["id"]: node["containers"] for node in status["nodes"] if node["state"] == "serving"}
             shares = counts.values()
-            return set(counts) == set(numbers) and sum(shares) == status["containers"] and max(shares) - min(shares) <= 1
+            return (
+                set(counts) == set(numbers) and sum(shares) == status["containers"] and max(shares) - min(shares) <= 1
+            )
+
         return self.wait_for_status(is_shared, f"nodes {numbers} to share the containers")
 
     def close(self):
@@ -113,7 +132,10 @@ class Load:
     def wait_for_every_key(self):
         """Until the reader has, for each key of each writer, a line that is written after this call."""
         before = {b"w%d-%d" % (feeder.number, key): feeder.lines for feeder in self.feeders for key in range(KEYS)}
-        wait_for(lambda: all(self.follower.newest.get(key, 0) > line for key, line in before.items()), "new events of every key")
+        wait_for(
+            lambda: all(self.follower.newest.get(key, 0) > line for key, line in before.items()),
+            "new events of every key",
+        )
 
     def finish(self, controller):
         """Checks what the follower and a new reader get. Returns a line for people."""
@@ -122,7 +144,10 @@ class Load:
         succeed("stream", "seal", STREAM, controller=controller)
         self.follower.join(PATIENCE_S)
         total = sum(written.values())
-        for reader, events in (("following", self.follower.events), ("afterwards", succeed("read", STREAM, controller=controller).splitlines())):
+        for reader, events in (
+            ("following", self.follower.events),
+            ("afterwards", succeed("read", STREAM, controller=controller).splitlines()),
+        ):
             lost, doubled, reordered = check(events, written)
             outcome = f"written={total} read={len(events)} lost={lost} doubled={doubled} reordered={reordered}"
             if (len(events), lost, doubled, reordered) != (total, 0, 0, 0):
