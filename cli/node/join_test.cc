@@ -53,11 +53,6 @@ protected:
             co_return cluster ? to_hex(cluster->id()) : cluster.error().detail();
         });
     }
-    bool enters(TestNode& node, std::chrono::nanoseconds within) {
-        auto entered = std::make_shared<bool>(false);
-        world_.spawn([&node, entered]() -> Task<void> { *entered = (co_await node.active->enter()).ok(); });
-        return world_.run_until([entered] { return *entered; }, within);
-    }
 
     sim::World world_{1};
     metadata::SimulatedEnsemble ensemble_{world_.executor(), world_.clock(), world_.fork_seed(), {.heartbeats = true}};
