@@ -11,6 +11,7 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 from harness import wait_for
@@ -43,9 +44,12 @@ class Java:
         self.command = ["setpriv", "--pdeathsig", "KILL", *apache.java(heap_mb), "-Dzookeeper.forceSync=no", *arguments]
         self.directory = ensemble.directory
         self.process = None
+        self.stopped = True
+        self.lock = threading.RLock()
 
     def launch(self):
-        with open(self.log_path, "ab") as log:
+        with self.lock, open(self.log_path, "ab") as log:
+            self.stopped = False
             self.begin = log.tell()
             self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory)
 
@@ -63,9 +67,17 @@ class Java:
         wait_for(looked, f"{self.name} to start: {self.log_path}")
 
     def stop(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
+        with self.lock:
+            self.stopped = True
+            if self.process:
+                self.process.kill()
+                self.process.wait()
+
+    def revive(self):
+        """Starts the program again if it has ended by itself."""
+        with self.lock:
+            if not self.stopped and self.process.poll() is not None:
+                self.launch()
 
 
 class Ensemble:
@@ -79,6 +91,7 @@ class Ensemble:
         with open(os.path.join(self.directory, "zookeeper.cfg"), "w") as config:
             config.write(apache.zookeeper_settings(self.address, ZOOKEEPER_PORT))
         self.zookeeper = Java(self, "zookeeper", 128, apache.ZOOKEEPER, "zookeeper.cfg")
+        self.closed = threading.Event()
         self.bookies = {}  # by id
         for number in range(1, count + 1):
             self.configure(number)
@@ -98,7 +111,14 @@ class Ensemble:
             bookie.launch()
         for name in self.bookies:
             self.wait_for_bookie(name)
+        threading.Thread(target=self.supervise, daemon=True).start()
         return self
+
+    def supervise(self):
+        """Acts as a service manager: a bookie ends when it cannot register again after an outage of ZooKeeper."""
+        while not self.closed.wait(0.5):
+            for bookie in self.bookies.values():
+                bookie.revive()
 
     def shell(self, *arguments):
         """Runs BookKeeper's own shell; returns what it says."""
@@ -118,7 +138,12 @@ class Ensemble:
         self.wait_for_bookie(name)
 
     def wait_for_bookie(self, name):
-        self.bookies[name].wait_until_ready(lambda: apache.BOOKIE_READY in self.bookies[name].log())
+        bookie = self.bookies[name]
+
+        def is_ready():
+            bookie.revive()
+            return apache.BOOKIE_READY in bookie.log()
+        wait_for(is_ready, f"{bookie.name} to start: {bookie.log_path}")
 
     def set_read_only(self, name, value):
         """Starts the bookie again, with or without a disk that takes entries."""
@@ -130,6 +155,7 @@ class Ensemble:
     def close(self):
         for process in (*self.bookies.values(), self.zookeeper):
             process.stop()
+        self.closed.set()
 
 
 def main():

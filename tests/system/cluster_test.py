@@ -48,7 +48,7 @@ class ClusterTest(JavaCases):
         if self.ensemble.zookeeper.process.poll() is not None:
             self.ensemble.start_zookeeper()
         for name, bookie in self.ensemble.bookies.items():
-            if bookie.process.poll() is not None:
+            if bookie.stopped:
                 self.ensemble.start_bookie(name)
 
     def node(self, name, *options, kind=Node):
