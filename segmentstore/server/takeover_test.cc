@@ -188,6 +188,20 @@ TEST_F(TakeoverTest, AWriterWithItsOwnConnectionHearsOfAMoveAtOnce) {
     world_.run([&] { return writer->close(); });
 }
 
+TEST_F(TakeoverTest, AWriterGetsAnAnswerWhenItsErrorIsGivenUp) {
+    start(first_);
+    wait_until_opened(first_);
+    const auto writer = connect(first_);
+    EXPECT_TRUE(call<wire::SegmentCreated>(*writer, wire::CreateSegment{1, segment_of(0), 0, 0, "", 0}));
+    EXPECT_TRUE(call<wire::AppendSetup>(*writer, wire::SetupAppend{2, test_writer(0), segment_of(0), ""}));
+    EXPECT_TRUE(call<wire::SegmentSealed>(*writer, wire::SealSegment{3, segment_of(0), ""}));
+    start(second_);
+    wait_until_opened(second_);
+    // "Sealed" waits for a proof of ownership, which fails.
+    EXPECT_TRUE(call<wire::WrongHost>(*writer, block(test_writer(0), 1, 1, "too late")));
+    world_.run([&] { return writer->close(); });
+}
+
 TEST_F(TakeoverTest, ThePortIsOpenWhileLogsWait) {
     servers_.answer = false;
     start(first_);
