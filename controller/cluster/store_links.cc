@@ -28,7 +28,7 @@ StoreLinks::StoreLinks(Runtime runtime, cluster::View& view, metadata::SessionId
 
 template <class T>
 Task<Result<T>> StoreLinks::route(std::string segment, Deadline deadline,
-                                  std::function<Task<Result<T>>(Segments&)> call) {
+                                  std::function<Task<Result<T>>(Segments&)> call, Attempts attempts) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     const ContainerId container = container_of(segment, view_.state().containers());
     std::string reason = "no node serves it";
@@ -43,6 +43,7 @@ Task<Result<T>> StoreLinks::route(std::string segment, Deadline deadline,
             if (!may_have_moved) co_return result;
             reason = error.detail();
         }
+        if (attempts == Attempts::kOne) break;
         // Without ZooKeeper, this controller will not learn of a successor.
         if (gate_.closed() || !view_.is_current()) break;
         co_await view_.wait();
@@ -52,9 +53,11 @@ Task<Result<T>> StoreLinks::route(std::string segment, Deadline deadline,
                     Fate::kUnknown};
 }
 
+// The workflow must read its stream again before another attempt: the segment may have come and gone meanwhile.
 Task<Result<void>> StoreLinks::create(std::string segment, segments::CreateOptions options, Deadline deadline) {
-    return route<void>(segment, deadline,
-                       [=, this](Segments& store) { return create_in_session(store, segment, options, deadline); });
+    return route<void>(
+        segment, deadline, [=, this](Segments& store) { return create_in_session(store, segment, options, deadline); },
+        Attempts::kOne);
 }
 
 // A controller that slept through its session could bring back a segment that its successor has deleted since.

@@ -37,9 +37,11 @@ public:
 
 private:
     struct Link;
+    enum class Attempts : std::uint8_t { kOne, kUntilDeadline };
 
     template <class T>
-    Task<Result<T>> route(std::string segment, Deadline deadline, std::function<Task<Result<T>>(Segments&)> call);
+    Task<Result<T>> route(std::string segment, Deadline deadline, std::function<Task<Result<T>>(Segments&)> call,
+                          Attempts attempts = Attempts::kUntilDeadline);
     Task<Result<void>> create_in_session(Segments& store, std::string segment, segments::CreateOptions options,
                                          Deadline deadline);
     // Null: the node is no registered store.
