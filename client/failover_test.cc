@@ -158,15 +158,27 @@ TEST(ControllerFailover, LeavesAControllerThatFailsLateInAWorkflow) {
     }
 }
 
-TEST(ControllerFailover, KeepsTheFateOfAnAbandonedAttempt) {
+TEST(ControllerFailover, SendsNoChangeToAControllerThatDoesNotAnswer) {
     for (const State state : {State::kDead, State::kSilent}) {
         ThreeNodes w{kAllGiven};
         w.controllers.states["a"] = state;
         w.cluster.delete_stream();
         const Error error = w.change().error();
         EXPECT_TRUE(error.is(ErrorCode::kNotFound));
-        EXPECT_EQ(error.fate(), state == State::kDead ? Fate::kNotApplied : Fate::kUnknown);
+        EXPECT_EQ(error.fate(), Fate::kNotApplied);
     }
+}
+
+TEST(ControllerFailover, KeepsTheFateOfAnAbandonedAttempt) {
+    ThreeNodes w{kAllGiven};
+    w.controllers.truncation_takes = 30s;
+    w.after(20s, [&] {
+        w.controllers.states["a"] = State::kSilent;
+        w.cluster.delete_stream();
+    });
+    const Error error = w.change().error();
+    EXPECT_TRUE(error.is(ErrorCode::kNotFound));
+    EXPECT_EQ(error.fate(), Fate::kUnknown);
 }
 
 TEST(ControllerFailover, NamesEveryAddress) {
