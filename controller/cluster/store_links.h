@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A controller's connections to the segment stores of a cluster. Each call goes to the store that serves the segment's
-// container, and follows the container when it moves.
+// container, and follows the container when it moves. Only create() makes a single attempt.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction; the view outlives it.
 #pragma once
 

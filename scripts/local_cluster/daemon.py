@@ -18,7 +18,7 @@ PATIENCE_SECONDS = 180
 STOP_SECONDS = 30
 
 ENDED = "cluster.sh: the server ended with exit code"
-# The pause keeps a broken server from using a whole core. The loop ends when somebody removes the directory.
+# The pause keeps a broken server from using a whole core. The loop ends when the directory is gone.
 RESTART_LOOP = f'while [ -e "$0.pid" ]; do "$@"; echo "{ENDED} $?"; sleep 1; done'
 FAILED_STARTS_MAX = 3
 
