@@ -396,7 +396,16 @@ Task<Result<std::vector<SegmentRange>>> ControllerClient::epoch_segments(StreamN
 }
 
 Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::head(StreamName stream) {
+    return get_segments(std::move(stream), 0);
+}
+
+Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::segments_at(StreamName stream, std::int64_t unix_ms) {
+    return get_segments(std::move(stream), std::max<std::int64_t>(unix_ms, 1));
+}
+
+Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::get_segments(StreamName stream, std::int64_t timestamp) {
     pb::GetSegmentsRequest request;
+    request.set_timestamp(timestamp);
     *request.mutable_streaminfo() = info_of(stream);
     MR_CO_TRY(auto reply, co_await ask_about<pb::SegmentsAtTime>(stream, "getSegments", std::move(request), normally()));
     std::map<SegmentId, std::int64_t> offsets;

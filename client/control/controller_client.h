@@ -81,6 +81,8 @@ public:
     Task<Result<std::vector<SegmentRange>>> epoch_segments(StreamName stream, StreamEpoch epoch);
     // Where the stream begins now; segments that only follow on others are left out.
     Task<Result<std::map<SegmentId, std::int64_t>>> head(StreamName stream);
+    // Like head(), for a wall-clock time: every event stored at or after `unix_ms` lies behind the cut.
+    Task<Result<std::map<SegmentId, std::int64_t>>> segments_at(StreamName stream, std::int64_t unix_ms);
     // None: the segment is current, or the stream is sealed.
     Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment, Patience patience);
     // Tries briefly, but waits while a living controller holds the call for a segment that has no store.
@@ -94,6 +96,8 @@ public:
     Task<void> close() { return controllers_.close(); }
 
 private:
+    // The protocol's getSegments; a `timestamp` of 0 asks for the head.
+    Task<Result<std::map<SegmentId, std::int64_t>>> get_segments(StreamName stream, std::int64_t timestamp);
     // The reply as a `Reply`, a message of the .cc.
     template <class Reply, class Ask>
     Task<Result<Reply>> ask(std::string_view name, Ask request, Patience patience);

@@ -320,6 +320,13 @@ Task<Result<Position>> StreamAdmin::head(StreamName stream) {
     co_return Position{std::move(stream), std::move(offsets)};
 }
 
+Task<Result<Position>> StreamAdmin::position_at(StreamName stream, std::chrono::system_clock::time_point time) {
+    MR_CO_TRY_VOID(check_stream(stream));
+    const auto unix_ms = std::chrono::floor<std::chrono::milliseconds>(time.time_since_epoch());
+    MR_CO_TRY(auto offsets, co_await client_.controller.segments_at(stream, unix_ms.count()));
+    co_return Position{std::move(stream), std::move(offsets)};
+}
+
 Task<Result<Position>> StreamAdmin::tail(StreamName stream) {
     MR_CO_TRY_VOID(check_stream(stream));
     MR_CO_TRY(const auto current, co_await client_.controller.current_segments(stream, client_.controller.normally()));

@@ -5,6 +5,7 @@
 // Thread rule: executor-confined. Lifetime: the client core outlives every call.
 #pragma once
 
+#include <chrono>
 #include <map>
 #include <memory>
 #include <string>
@@ -35,6 +36,7 @@ public:
     Task<Result<void>> remove(StreamName stream);
     Task<Result<Position>> head(StreamName stream);
     Task<Result<Position>> tail(StreamName stream);
+    Task<Result<Position>> position_at(StreamName stream, std::chrono::system_clock::time_point time);
 
 private:
     // In the order of `segments`; several at a time.

@@ -61,6 +61,9 @@ public:
     Result<Position> tail(const StreamName& stream) override {
         return block_on<Position>(client_.home, [this, stream] { return admin_.tail(stream); });
     }
+    Result<Position> position_at(const StreamName& stream, std::chrono::system_clock::time_point time) override {
+        return block_on<Position>(client_.home, [this, stream, time] { return admin_.position_at(stream, time); });
+    }
 
 private:
     ClientCore& client_;

@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A stream's scaling and retention policies. The server stores them with the stream, and every client can read them.
-// Whether a server applies them depends on its version: this one applies the retention policy, but scales only on
-// request.
 #pragma once
 
 #include <cstdint>
 
 namespace millrace {
 
-// When segments split and merge.
+// The server splits a segment whose load exceeds the target, and merges neighbours that stay well below it.
 struct ScalingPolicy {
     enum class By : std::uint8_t { kHand, kEvents, kKibibytes };
     By by = By::kHand;
     // Target load per segment and second: 1 .. 2^31 - 1. Ignored with kHand (manual scaling).
     std::int32_t target_rate = 0;
-    // Maximum number of parts to split a busy segment into: 1 .. 2^31 - 1. Ignored with kHand.
+    // Pravega's scale factor: 1 .. 2^31 - 1. Ignored with kHand. It limits the parts of one split only on a server that
+    // scales with Pravega's slow windows. By default, a segment splits into as many parts as its load needs.
     std::int32_t split_max = 0;
     bool operator==(const ScalingPolicy&) const = default;
 };
@@ -26,7 +25,7 @@ struct RetentionPolicy {
     By by = By::kNothing;  // kNothing keeps everything
     // The minimum and maximum to keep; ignored with kNothing. 0 disables a bound; if both are 0, the server keeps
     // everything. The server deletes data beyond `least` as early as it can. With only `most`, it deletes nothing until
-    // the stream exceeds that bound.
+    // the stream exceeds that bound. Reader groups that subscribe to the stream keep their unread events up to `most`.
     std::int64_t least = 0;
     std::int64_t most = 0;
     bool operator==(const RetentionPolicy&) const = default;

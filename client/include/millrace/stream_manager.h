@@ -6,6 +6,7 @@
 // safe to retry: if the work is already done, the call succeeds or returns an error that says so.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -90,6 +91,12 @@ public:
     // head() is the position of the oldest remaining event; tail() is the end of everything written so far.
     virtual Result<Position> head(const StreamName& stream) = 0;
     virtual Result<Position> tail(const StreamName& stream) = 0;
+    // Returns the position of a time on the server's clock. Every event stored at or after `time` lies after the
+    // position, and so do at most a few seconds of older events. A time before the oldest remaining event gives the
+    // head, and a time in the future gives the tail.
+    virtual Result<Position> position_at(const StreamName& /*stream*/, std::chrono::system_clock::time_point /*time*/) {
+        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement position_at()"};
+    }
 };
 
 }  // namespace millrace
