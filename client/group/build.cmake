@@ -8,7 +8,9 @@ target_sources(millrace_client PRIVATE
   reader/position.cc
   reader/reader_core.cc
   reader/run_cutter.cc
-  reader/segment_graph.cc)
+  reader/segment_graph.cc
+  state/revisioned_segment.cc
+  state/state_log.cc)
 millrace_test(client_reader
   SOURCES reader/reader_test.cc reader/segment_graph_test.cc
   USES client client_testing sim)

@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Reader groups. The readers of a group divide the segments of its streams among themselves, so each event goes to one
+// reader, and the events of a key stay in order. The server stores the group's position. C++ readers and Pravega's Java
+// readers can share a group. Delivery is at least once: when a reader dies, the others repeat the events after its last
+// stored position.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/base/bytes.h"
+#include "common/base/result.h"
+#include "millrace/event_reader.h"
+
+namespace millrace {
+
+struct GroupName {
+    std::string scope;
+    std::string group;
+
+    std::string to_string() const { return scope + "/" + group; }
+    auto operator<=>(const GroupName&) const = default;
+};
+
+// A stream that a group reads. It may belong to another scope than the group.
+struct GroupStream {
+    StreamName stream;
+    // Where to start; the head by default. StreamManager::tail() and position_at() provide other positions.
+    std::optional<Position> from{};
+    // Where to stop; by default at the end of the sealed stream.
+    std::optional<Position> until{};
+    bool operator==(const GroupStream&) const = default;
+};
+
+struct GroupConfig {
+    std::vector<GroupStream> streams;  // at least one
+    // The time between automatic checkpoints; 0 disables them. Java readers store positions, hand over segments and
+    // follow scaling only at checkpoints. C++ readers do not need them for that.
+    std::chrono::milliseconds checkpoint_interval{30'000};
+    // A stream's retention policy keeps the events that a subscriber has not released, up to its upper limit.
+    enum class Subscription : std::uint8_t { kNone, kManualRelease, kReleaseAtCheckpoint };
+    Subscription subscription = Subscription::kNone;
+    // How often Java readers poll the group's state. C++ readers see changes immediately.
+    std::chrono::milliseconds refresh_interval{3'000};
+    // How many checkpoints may wait for readers at the same time. At least 1.
+    std::int32_t pending_checkpoints_max = 3;
+    bool operator==(const GroupConfig&) const = default;
+};
+
+// A position of the whole group. It separates the events that the readers returned before kCheckpoint from the rest.
+struct Checkpoint {
+    std::string name;
+    // One for each stream. In a checkpoint that Java took, the offset -1 stands for the end of a segment.
+    std::vector<Position> positions;
+
+    // The format of Java's Checkpoint.toBytes().
+    Bytes to_bytes() const;
+    // kInvalidArgument: the bytes are not a checkpoint.
+    static Result<Checkpoint> from_bytes(ByteView bytes);
+    bool operator==(const Checkpoint&) const = default;
+};
+
+struct GroupDescription {
+    struct Segment {
+        StreamName stream;
+        SegmentId id;
+        std::int64_t offset = 0;  // the stored position; -1 if a Java reader has finished the segment
+    };
+    struct Reader {
+        std::string name;
+        std::vector<Segment> segments;
+        bool sends_heartbeats = false;  // false for a Java reader, which the group never removes automatically
+    };
+    struct Stream {
+        Position position;              // the stored position
+        std::int64_t unread_bytes = 0;  // from there to the tail or to `until`, including 8 bytes for each event
+        bool deleted = false;           // the stream was deleted, and perhaps recreated: reset the group
+    };
+
+    GroupConfig config;
+    std::int64_t generation = 0;  // increases with every reset
+    std::vector<Reader> readers;  // sorted by name
+    std::vector<Segment> unassigned;
+    std::vector<Stream> streams;    // in the order of config.streams
+    std::int64_t unread_bytes = 0;  // of all streams
+    std::vector<std::string> pending_checkpoints;
+};
+
+struct GroupReaderOptions {
+    // Unique in the group: 1 .. 250 letters, digits, '.' and '-'. By default the reader chooses a random name.
+    std::string name{};
+    // If this process dies or loses the server, other C++ readers take over its segments within this time. The client's
+    // thread sends the heartbeats, so the application may take any time between two calls. 1 s .. 1 h.
+    std::chrono::milliseconds takeover_timeout{10'000};
+    // How often the reader stores its position. 10 ms .. 1 h.
+    std::chrono::milliseconds store_interval{1'000};
+    // For applications that buffer their output. next(), commit() and close() call this function on the caller's thread
+    // before they count the events returned so far as finished. If it fails, they return its error and the position
+    // stays. It must not call the reader.
+    std::function<Result<void>()> flush{};
+    // Size of the read-ahead buffer for all segments together. 1 MiB .. 1 GiB.
+    std::size_t memory_bytes = 16 * 1024 * 1024;
+};
+
+// Bounds on the times that writers noted around the group's position. A bound is empty until a watermark provides it.
+struct TimeWindow {
+    std::optional<std::int64_t> lower;  // the group has finished all events that were written before this time
+    std::optional<std::int64_t> upper;
+    bool operator==(const TimeWindow&) const = default;
+};
+
+// A member of a group. Only one thread may use it at a time.
+class GroupReader {
+public:
+    // Without close(), the reader leaves at its last stored position, and the group repeats the events after it.
+    virtual ~GroupReader() = default;
+
+    enum class Outcome : std::uint8_t {
+        kEvent,
+        kTimedOut,
+        kEndOfStream,  // the whole group has reached the end of all its streams
+        kCheckpoint,   // save your state if you have any; the next call confirms the checkpoint
+        kRejoined,     // the group was reset or took this reader for dead; events may repeat from here on
+    };
+    struct Next {
+        Outcome outcome = Outcome::kTimedOut;
+        Event event{};
+        const StreamName* stream = nullptr;  // with kEvent; valid as long as the reader
+        std::string checkpoint{};            // with kCheckpoint
+    };
+    // Returns the next event, waiting up to `timeout` for one. The call declares all earlier events finished.
+    // Errors:
+    //   kTruncated  unread events were truncated; the next call continues at the oldest remaining event
+    //   kNotFound   the group or one of its streams was deleted
+    // Except for kTruncated and errors of `flush`, an error means that the reader has failed permanently.
+    virtual Result<Next> next(std::chrono::milliseconds timeout) = 0;
+
+    // Stores the position after the last returned event, and waits until it is durable.
+    // kFenced: the reader has lost its segments, and next() returns kRejoined.
+    virtual Result<void> commit() = 0;
+    // Commits and leaves the group. The other readers continue with the next event.
+    virtual Result<void> close() = 0;
+
+    // Reads the stream's watermarks and compares them with the group's stored position.
+    virtual Result<TimeWindow> time_window(const StreamName& stream) = 0;
+    virtual const std::string& name() const = 0;
+};
+
+// Every call fails with kNotFound if its scope, group or stream does not exist.
+class GroupManager {
+public:
+    virtual ~GroupManager() = default;
+
+    // Returns true if this call created the group, false if it already existed (it keeps its configuration).
+    // Errors: kInvalidArgument, kFailedPrecondition (a position is no longer valid; see Position).
+    virtual Result<bool> create(const GroupName& group, const GroupConfig& config) = 0;
+    virtual Result<std::vector<std::string>> list(const std::string& scope) = 0;  // sorted
+    virtual Result<GroupConfig> configuration(const GroupName& group) = 0;
+    virtual Result<GroupDescription> describe(const GroupName& group) = 0;
+    virtual Result<void> remove(const GroupName& group) = 0;
+
+    // Adds a reader. If a dead C++ reader has the same name, the call waits up to that reader's takeover_timeout and
+    // replaces it. kAlreadyExists: a living reader or a Java reader has the name.
+    virtual Result<std::unique_ptr<GroupReader>> join(const GroupName& group, GroupReaderOptions options = {}) = 0;
+    // Removes a dead reader now; the others continue at its stored position. kNotFound: no such reader.
+    virtual Result<void> reader_offline(const GroupName& group, const std::string& reader) = 0;
+
+    // Waits until every reader has confirmed the checkpoint in next(). An empty name selects a random one.
+    // Errors: kTimedOut (names the missing readers; the checkpoint stays pending), kAlreadyExists (a recent checkpoint
+    // has the name), kFailedPrecondition (too many are pending), kCancelled (the group was reset).
+    virtual Result<Checkpoint> checkpoint(const GroupName& group, const std::string& name,
+                                          std::chrono::milliseconds timeout) = 0;
+    // The newest checkpoint that readers confirmed since the last reset, without its name. kFailedPrecondition: none.
+    virtual Result<Checkpoint> last_checkpoint(const GroupName& group) = 0;
+
+    // Replaces the configuration and restarts every stream at its `from`. C++ readers return kRejoined; Java readers
+    // throw ReinitializationRequiredException.
+    virtual Result<void> reset(const GroupName& group, const GroupConfig& config) = 0;
+    // Restarts at a checkpoint, which may come from any group that reads the same streams. kInvalidArgument otherwise.
+    virtual Result<void> reset_to_checkpoint(const GroupName& group, const Checkpoint& checkpoint) = 0;
+    // Restarts every stream at StreamManager::position_at(time).
+    virtual Result<void> reset_to_time(const GroupName& group, std::chrono::system_clock::time_point time) = 0;
+
+    // Lets retention delete the events before `position`.
+    // kFailedPrecondition: the subscription is not kManualRelease, or the group has already released more.
+    virtual Result<void> release(const GroupName& group, const Position& position) = 0;
+};
+
+}  // namespace millrace
