@@ -13,6 +13,7 @@
 #include "client/bridge/blocking_call.h"
 #include "client/client_mutations.h"
 #include "client/control/controller_client.h"
+#include "client/segment/append_pool.h"
 #include "client/segment/retry.h"
 #include "client/segment/segment_pool.h"
 #include "common/runtime/gate.h"
@@ -53,6 +54,7 @@ public:
     Task<void> close() {
         gate.shut();
         co_await pool.close();
+        co_await appends.close();
         co_await gate.close();
         co_await controller.close();
         co_await locations.close();
@@ -68,6 +70,7 @@ public:
     // again; an allocator gives large pieces back to the kernel, and touching them anew costs more than copying into them.
     transport::ConnectionResources connections{.received = {}, .pool = BufferPool{}, .counters = {}};
     SegmentPool pool{runtime, locations, connections};
+    AppendPool appends{runtime, connections};
     // For what ends after its owner has let go of it.
     Gate gate;
 };

@@ -15,17 +15,23 @@ constexpr std::chrono::milliseconds kAskAgainAfter{1500};
 }  // namespace
 
 Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, bool refresh, Retry& retry,
-                                       std::function<bool()> stopping) {
+                                       std::function<bool()> stopping, bool may_guess) {
     const std::string name = segment_name(stream, segment);
     if (const auto found = known_.find(name); found != known_.end() && !refresh) co_return found->second.store;
+    if (may_guess && !refresh && can_guess()) co_return *first_store_;
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     const Controllers& controllers = controller_.controllers();
     const MonotonicTime begin = runtime_.clock.now();
-    const auto question = question_about(stream, segment);
+    const auto question = question_about(stream, segment, may_guess && !refresh);
     while (!question->answer) {
         if (stopping()) co_return Error{ErrorCode::kClosed, "the client is closing"};
-        if (co_await question->changed.wait_until(runtime_.clock, runtime_.clock.now() + controllers.slow_after()))
+        const MonotonicTime since = runtime_.clock.now();
+        if (co_await question->changed.wait_until(runtime_.clock, since + controllers.slow_after())) continue;
+        // Time in a queue that advances is not time spent failing.
+        if (question->queue != nullptr && question->queue->answered_at > since) {
+            retry.waited(since);
             continue;
+        }
         // A controller that answers other calls holds this one. With a silent controller the question fails by itself.
         if (question->answer || controllers.heard_at() < begin + controllers.slow_after()) continue;
         retry.failover_seen();
@@ -39,6 +45,7 @@ Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, boo
     // A controller that holds too many questions refuses further ones.
     if (in_cluster() && controllers.heard_at() > begin) retry.failover_seen();
     if (const auto found = known_.find(name); found != known_.end()) co_return found->second.store;
+    if (may_guess && can_guess()) co_return *first_store_;
     co_return answer;
 }
 
@@ -50,34 +57,46 @@ bool Locations::moved(const StreamName& stream, SegmentId segment, const Endpoin
     const auto found = known_.find(segment_name(stream, segment));
     if (found != known_.end() && found->second.store != silent) return true;
     if (found == known_.end() || runtime_.clock.now() - found->second.heard_at >= kAskAgainAfter) {
-        question_about(stream, segment);
+        question_about(stream, segment, false);
     }
     return false;
 }
 
-std::shared_ptr<Locations::Question> Locations::question_about(const StreamName& stream, SegmentId segment) {
+std::shared_ptr<Locations::Question> Locations::question_about(const StreamName& stream, SegmentId segment,
+                                                               bool may_guess) {
     const auto [place, is_new] = questions_.try_emplace(segment_name(stream, segment));
-    if (!is_new) return place->second;
-    auto question = place->second = std::make_shared<Question>();
+    if (is_new) place->second = std::make_shared<Question>();
+    auto question = place->second;
+    if (!may_guess) question->may_guess = false;
+    if (!is_new) return question;
     gate_.spawn(runtime_.executor, [this, stream, segment, question]() -> Task<void> {
-        question->answer.emplace(co_await ask(stream, segment));
+        question->answer.emplace(co_await ask(stream, segment, *question));
         questions_.erase(segment_name(stream, segment));
         question->changed.notify_all();
     });
     return question;
 }
 
-Task<Result<Endpoint>> Locations::ask(StreamName stream, SegmentId segment) {
+Task<Result<Endpoint>> Locations::ask(StreamName stream, SegmentId segment, Question& question) {
     const std::string name = segment_name(stream, segment);
     const auto found = known_.find(name);
     const std::string before = found == known_.end() ? "" : found->second.store.to_string();
     Queue& queue = queues_[before];
+    question.queue = &queue;
     while (queue.asking >= kAskingMax) co_await queue.room.wait();
+    question.queue = nullptr;
+    if (question.may_guess && can_guess()) {
+        queue.room.notify_one();
+        co_return *first_store_;
+    }
     ++queue.asking;
     auto answer = co_await controller_.segment_endpoint(stream, segment);
     --queue.asking;
     queue.room.notify_one();
     if (!answer) co_return answer;
+    queue.answered_at = runtime_.clock.now();
+    if (!first_store_) first_store_ = *answer;
+    if (*answer != *first_store_) several_stores_ = true;
     // The controller insists on a store that has just failed this client.
     if (in_cluster() && answer->to_string() == before) controller_.controllers().doubt();
     if (known_.size() >= kLocationsMax) known_.clear();

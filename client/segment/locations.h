@@ -27,8 +27,10 @@ public:
     // `refresh`: what is known proved wrong, so the controller is asked; when it cannot be reached
     // the old answer is as good as any (a store that restarts comes back where it was).
     // `retry` outlives the call, and bounds the wait for a held question. kClosed once `stopping` says so.
+    // `may_guess`: while all answers have named one store, that store stands in for an unknown location. That saves a
+    // call for each segment. The caller must refresh if the guess fails.
     Task<Result<Endpoint>> find(StreamName stream, SegmentId segment, bool refresh, Retry& retry,
-                                std::function<bool()> stopping);
+                                std::function<bool()> stopping, bool may_guess = false);
     // Makes every waiting find() look at its `stopping`.
     void interrupt();
 
@@ -45,24 +47,30 @@ private:
         Endpoint store;
         MonotonicTime heard_at;
     };
+    struct Queue {
+        std::size_t asking = 0;
+        MonotonicTime answered_at{};
+        Signal room;
+    };
     struct Question {
         std::optional<Result<Endpoint>> answer;
         Signal changed;
-    };
-    struct Queue {
-        std::size_t asking = 0;
-        Signal room;
+        bool may_guess = true;         // for all callers
+        const Queue* queue = nullptr;  // while it waits there
     };
 
     // The question under way, or a new one.
-    std::shared_ptr<Question> question_about(const StreamName& stream, SegmentId segment);
-    Task<Result<Endpoint>> ask(StreamName stream, SegmentId segment);
+    std::shared_ptr<Question> question_about(const StreamName& stream, SegmentId segment, bool may_guess);
+    Task<Result<Endpoint>> ask(StreamName stream, SegmentId segment, Question& question);
+    bool can_guess() const { return first_store_ && !several_stores_ && !in_cluster(); }
 
     Runtime runtime_;
     ControllerClient& controller_;
     std::map<std::string, Known> known_;                          // by segment name; bounded, see the .cc
     std::map<std::string, std::shared_ptr<Question>> questions_;  // by segment name
     std::map<std::string, Queue> queues_;                         // by the last known store
+    std::optional<Endpoint> first_store_;
+    bool several_stores_ = false;
     Gate gate_;
 };
 

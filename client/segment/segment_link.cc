@@ -11,10 +11,12 @@ namespace millrace::client {
 namespace {
 
 constexpr std::chrono::seconds kKeepAliveEvery{10};
-// A store that brakes a client still answers at least every few seconds.
+// A store that throttles a client still answers at least every few seconds.
 constexpr std::chrono::seconds kSilenceLimit{60};
-// An event of 8 MiB behind a full window of appends must fit without ending the connection.
+// An event of 8 MiB behind other requests must fit without ending the connection.
 constexpr std::size_t kSendQueueBytes = 32 * 1024 * 1024;
+// One write gathers few pieces, so small frames are copied together.
+constexpr std::size_t kCopiedFramesBytesMax = 2 * 1024;
 
 }  // namespace
 
@@ -88,7 +90,10 @@ void SegmentLink::send(const wire::Message& message) {
     connection_.send_encoded([&message](ByteBuffer& out) { wire::encode(message, out); });
 }
 
-void SegmentLink::send(Bytes frames) { connection_.send(std::move(frames)); }
+void SegmentLink::send(Bytes frames) {
+    if (frames.size() > kCopiedFramesBytesMax) return connection_.send(std::move(frames));
+    connection_.send_encoded([&frames](ByteBuffer& out) { out.append(frames.view()); });
+}
 
 void SegmentLink::shut(Error reason) { connection_.shut(std::move(reason)); }
 

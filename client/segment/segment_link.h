@@ -39,6 +39,9 @@ public:
 
     void send(const wire::Message& message);
     void send(Bytes frames);
+    std::size_t unsent_bytes() const { return connection_.queued_bytes(); }
+    // Waits until at most so many bytes are unsent. An error: the connection is over.
+    Task<Result<void>> drained(std::size_t at_most) { return connection_.drained(at_most); }
 
     // Calls `look` once a second until the connection is over. REQUIRES: called at most once.
     void every_second(std::function<void()> look);

@@ -21,9 +21,8 @@ namespace millrace::client {
 
 class SegmentPool {
 public:
-    // Calls under way on one connection; what is more gets another one. A store ends a connection on
-    // which more than 1,000 reads wait, and a reader has one waiting for each segment.
-    static constexpr std::size_t kCallsMax = 500;
+    // Calls under way on one connection; further calls get another one. A reader has one waiting for each segment.
+    static constexpr std::size_t kCallsMax = 4000;
 
     SegmentPool(Runtime runtime, Locations& locations, transport::ConnectionResources& resources)
         : runtime_{runtime}, locations_{locations}, resources_{resources} {}

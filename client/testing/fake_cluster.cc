@@ -1,18 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The fake controller and segment store.
+// The fake segment store, and the changes that tests make to the stream.
 #include "client/testing/fake_cluster.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "common/base/binary.h"
-#include "proto/controller/controller.pb.h"
-#include "proto/controller/methods.h"
 
 namespace millrace::client::testing {
-
-namespace pb = io::pravega::controller::stream::api::grpc::v1;
 
 struct FakeCluster::Peer {
     explicit Peer(Runtime runtime, std::unique_ptr<ByteStream> stream) : connection{runtime, std::move(stream)} {}
@@ -25,13 +21,17 @@ struct FakeCluster::Peer {
     std::size_t store = 0;
     wire::AppendAssembler assembler;
     std::map<WriterId, Writer> writers;
-    std::vector<std::pair<WriterId, std::int64_t>> silent;
+    std::vector<wire::DataAppended> silent;
     std::vector<wire::ReadSegment> reads;
 
     void send(const wire::Message& message) {
         ByteBuffer frame;
         wire::encode(message, frame);
         connection.send(std::move(frame));
+    }
+    void acknowledge(wire::DataAppended ack) {
+        ack.previous_event_number = std::exchange(writers.at(ack.writer_id).last_acknowledged, ack.event_number);
+        send(ack);
     }
 };
 
@@ -144,6 +144,9 @@ Task<void> FakeCluster::serve(std::shared_ptr<Peer> peer) {
             auto message = wire::decode(frame);
             go_on = message.ok() && handle(*peer, std::move(*message));
             if (!go_on) break;
+            if (append_delay.count() > 0 && frame.type == wire::FrameType::kAppendBlockEnd) {
+                co_await sleep_for(runtime_.clock, append_delay);
+            }
         }
     }
     peers_.remove(peer);
@@ -171,26 +174,12 @@ bool FakeCluster::handle(Peer& peer, wire::Message message) {
     } else if (std::holds_alternative<wire::KeepAlive>(message)) {
         peer.send(wire::KeepAlive{});
     } else if (const auto* setup = std::get_if<wire::SetupAppend>(&message)) {
-        ++setups;
-        if (turned_away(peer, setup->request_id, setup->segment)) return true;
-        FakeSegment* const segment = find(setup->segment);
-        if (segment == nullptr) {
-            peer.send(wire::NoSuchSegment{setup->request_id, setup->segment, "", -1});
-            return true;
-        }
-        if (!peer.assembler.setup_append(*setup)) return false;
-        const auto last = segment->last_number.find(setup->writer_id);
-        const std::int64_t number = last == segment->last_number.end() ? kNoEventNumber : last->second;
-        peer.writers[setup->writer_id] = {number, false};
-        peer.send(wire::AppendSetup{setup->request_id, setup->segment, setup->writer_id, number});
+        return set_up(peer, *setup);
     } else if (auto* block = std::get_if<wire::AppendBlockEnd>(&message)) {
         return append(peer, std::move(*block));
     } else if (const auto* read = std::get_if<wire::ReadSegment>(&message)) {
         if (break_read && break_read()) return false;
-        if (!try_read(peer, *read)) {
-            if (peer.reads.size() >= kWaitingReadsMax) return false;
-            peer.reads.push_back(*read);
-        }
+        if (!try_read(peer, *read)) peer.reads.push_back(*read);
     } else if (const auto* ask = std::get_if<wire::GetStreamSegmentInfo>(&message)) {
         if (turned_away(peer, ask->request_id, ask->segment)) return true;
         FakeSegment* const segment = find(ask->segment);
@@ -206,6 +195,29 @@ bool FakeCluster::handle(Peer& peer, wire::Message message) {
     return true;
 }
 
+bool FakeCluster::set_up(Peer& peer, const wire::SetupAppend& setup) {
+    ++setups;
+    if (!peer.assembler.setup_append(setup)) return false;
+    std::erase_if(peer.silent, [&](const wire::DataAppended& ack) { return ack.writer_id == setup.writer_id; });
+    peer.writers[setup.writer_id].failed = true;
+    if (turned_away(peer, setup.request_id, setup.segment)) return true;
+    FakeSegment* const segment = find(setup.segment);
+    if (segment == nullptr) {
+        peer.send(wire::NoSuchSegment{setup.request_id, setup.segment, "", -1});
+        return true;
+    }
+    if (halted.contains(segment->id)) {
+        const bool in_use = std::ranges::any_of(peer.writers, [](const auto& other) { return !other.second.failed; });
+        if (in_use) peer.send(wire::WrongHost{setup.request_id, setup.segment, "", "the container has halted"});
+        return in_use;
+    }
+    const auto last = segment->last_number.find(setup.writer_id);
+    const std::int64_t number = last == segment->last_number.end() ? kNoEventNumber : last->second;
+    peer.writers[setup.writer_id] = {number, false};
+    peer.send(wire::AppendSetup{setup.request_id, setup.segment, setup.writer_id, number});
+    return true;
+}
+
 bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
     auto append = peer.assembler.append_block_end(std::move(block));
     if (!append) return false;
@@ -213,7 +225,8 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
     const WriterId id = append->writer->id;
     Peer::Writer& writer = peer.writers.at(id);
     if (writer.failed) return true;
-    if (turned_away(peer, append->request_id, append->writer->segment)) return false;
+    writer.failed = turned_away(peer, append->request_id, append->writer->segment);
+    if (writer.failed) return true;
     FakeSegment* const segment = find(append->writer->segment);
     if (segment == nullptr) {
         writer.failed = true;
@@ -232,8 +245,10 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
             peer.send(wire::InvalidEventNumber{id, append->request_id, "", append->event_number});
             return false;
         case AppendFate::kWrongHost:
+        case AppendFate::kTurnAway:
+            writer.failed = true;
             peer.send(wire::WrongHost{append->request_id, append->writer->segment, "", ""});
-            return false;
+            return fate == AppendFate::kTurnAway;
         default: break;
     }
     // The compare-and-set of the real store: numbers of one writer only rise.
@@ -247,20 +262,16 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
         peer.connection.send(from_hex("00000309 00000000"));
         return true;
     }
-    if (fate == AppendFate::kStoreSilently) peer.silent.emplace_back(id, append->event_number);
-    else acknowledge(peer, id, append->event_number);
+    const auto length = static_cast<std::int64_t>(segment->data.size());
+    const wire::DataAppended ack{id, append->event_number, kNoEventNumber, append->request_id, length};
+    if (fate == AppendFate::kStoreSilently) peer.silent.push_back(ack);
+    else peer.acknowledge(ack);
     return true;
-}
-
-void FakeCluster::acknowledge(Peer& peer, const WriterId& writer, std::int64_t number) {
-    std::int64_t& previous = peer.writers.at(writer).last_acknowledged;
-    peer.send(wire::DataAppended{writer, number, previous, 0, 0});
-    previous = number;
 }
 
 void FakeCluster::release() {
     for (auto& peer : peers_) {
-        for (const auto& [writer, number] : std::exchange(peer->silent, {})) acknowledge(*peer, writer, number);
+        for (const wire::DataAppended& ack : std::exchange(peer->silent, {})) peer->acknowledge(ack);
     }
 }
 
@@ -375,123 +386,6 @@ std::vector<SegmentId> FakeCluster::current() const {
         if (segment.current) ids.push_back(id);
     }
     return ids;
-}
-
-namespace {
-
-template <class Message>
-Message parsed(const std::string& body) {
-    Message message;
-    MR_CHECK(message.ParseFromString(body));
-    return message;
-}
-
-void fill_range(const StreamName& stream, const FakeSegment& segment, pb::SegmentRange* range) {
-    range->mutable_segmentid()->mutable_streaminfo()->set_scope(stream.scope);
-    range->mutable_segmentid()->mutable_streaminfo()->set_stream(stream.stream);
-    range->mutable_segmentid()->set_segmentid(segment.id.value);
-    range->set_minkey(segment.range.low);
-    range->set_maxkey(segment.range.high);
-}
-
-}  // namespace
-
-bool FakeCluster::lacks_store(const std::string& body) {
-    return killed_.contains(owners[SegmentId{parsed<pb::SegmentId>(body).segmentid()}]);
-}
-
-Result<std::string> FakeCluster::answer(std::string method, std::string body) {
-    if (!reachable) return Error{ErrorCode::kUnavailable, "connection refused"};
-    const auto is = [&](std::string_view name) { return method == proto::controller_method(name); };
-    const Error not_found{ErrorCode::kNotFound, "stream not found"};
-    if (is("getURI")) {
-        ++uri_calls;
-        pb::NodeUri reply;
-        reply.set_endpoint(host_);
-        reply.set_port(listeners_.at(owners[SegmentId{parsed<pb::SegmentId>(body).segmentid()}])->local().port);
-        return reply.SerializeAsString();
-    }
-    if (is("getCurrentSegments")) {
-        const auto info = parsed<pb::StreamInfo>(body);
-        if (stream_deleted_ || info.scope() != stream_.scope || info.stream() != stream_.stream) return not_found;
-        pb::SegmentRanges reply;
-        std::vector<const FakeSegment*> sorted;
-        for (const auto& [id, segment] : segments_) {
-            if (segment.current) sorted.push_back(&segment);
-        }
-        std::sort(sorted.begin(), sorted.end(), [](auto* a, auto* b) { return a->range < b->range; });
-        for (const FakeSegment* segment : sorted) fill_range(stream_, *segment, reply.add_segmentranges());
-        return reply.SerializeAsString();
-    }
-    if (stream_deleted_) return not_found;
-    if (is("getSegments")) {
-        const auto info = parsed<pb::GetSegmentsRequest>(body).streaminfo();
-        if (info.scope() != stream_.scope || info.stream() != stream_.stream) return not_found;
-        pb::SegmentsAtTime reply;
-        for (const auto& [id, segment] : segments_) {
-            if (id.epoch() != StreamEpoch{0}) continue;
-            auto* location = reply.add_segments();
-            location->mutable_segmentid()->set_segmentid(id.value);
-            location->set_offset(segment.start_offset);
-        }
-        return reply.SerializeAsString();
-    }
-    if (is("getSegmentsImmediatelyFollowing")) {
-        const auto request = parsed<pb::SegmentId>(body);
-        pb::SuccessorResponse reply;
-        const auto found = segments_.find(SegmentId{request.segmentid()});
-        if (found == segments_.end()) return not_found;
-        for (const SegmentId id : found->second.successors) {
-            const FakeSegment& successor = segments_.at(id);
-            auto* entry = reply.add_segments();
-            fill_range(stream_, successor, entry->mutable_segment());
-            for (const SegmentId predecessor : successor.predecessors) entry->add_value(predecessor.value);
-        }
-        return reply.SerializeAsString();
-    }
-    if (is("getEpochSegments")) {
-        ++epoch_calls;
-        const StreamEpoch epoch{parsed<pb::GetEpochSegmentsRequest>(body).epoch()};
-        if (epoch > StreamEpoch{epoch_}) return not_found;
-        pb::SegmentRanges reply;
-        for (const auto& [id, segment] : segments_) {
-            const bool replaced = !segment.successors.empty() && segment.successors.front().epoch() <= epoch;
-            if (id.epoch() <= epoch && !replaced) fill_range(stream_, segment, reply.add_segmentranges());
-        }
-        return reply.SerializeAsString();
-    }
-    if (is("getStreamConfiguration")) {
-        pb::StreamConfig reply;
-        reply.mutable_scalingpolicy()->set_minnumsegments(1);
-        return reply.SerializeAsString();
-    }
-    if (is("truncateStream")) {
-        const auto request = parsed<pb::StreamCut>(body);
-        asked_cut.clear();
-        for (const auto& [segment, offset] : request.cut()) asked_cut[SegmentId{segment}] = offset;
-        pb::UpdateStreamStatus reply;
-        reply.set_status(pb::UpdateStreamStatus::SUCCESS);
-        return reply.SerializeAsString();
-    }
-    if (is("scale")) {
-        const auto request = parsed<pb::ScaleRequest>(body);
-        std::vector<SegmentId> old;
-        for (const std::int64_t id : request.sealedsegments()) old.push_back(SegmentId{id});
-        std::vector<KeyRange> ranges;
-        for (const auto& range : request.newkeyranges()) ranges.push_back({range.start(), range.end()});
-        pb::ScaleResponse reply;
-        reply.set_status(pb::ScaleResponse::STARTED);
-        reply.set_epoch(epoch_);
-        scale(old, ranges);
-        return reply.SerializeAsString();
-    }
-    if (is("checkScale")) {
-        pb::ScaleStatusResponse reply;
-        reply.set_status(parsed<pb::ScaleStatusRequest>(body).epoch() < epoch_ ? pb::ScaleStatusResponse::SUCCESS
-                                                                              : pb::ScaleStatusResponse::IN_PROGRESS);
-        return reply.SerializeAsString();
-    }
-    return Error{ErrorCode::kUnsupported, "the fake controller does not know " + method};
 }
 
 namespace {

@@ -22,9 +22,6 @@
 
 namespace millrace::client::testing {
 
-// More reads than this waiting on one connection end it, as in the real segment store.
-inline constexpr std::size_t kWaitingReadsMax = 1000;
-
 // What becomes of an append.
 enum class AppendFate : std::uint8_t {
     kStore,             // stored and acknowledged
@@ -33,6 +30,7 @@ enum class AppendFate : std::uint8_t {
     kBreakAfter,        // the connection ends after it is stored, before it is acknowledged
     kRefuseNumber,      // InvalidEventNumber, and the connection ends
     kWrongHost,         // WrongHost, and the connection ends
+    kTurnAway,          // WrongHost; the connection goes on, and drops this writer's appends until its next set-up
     kGarble,            // stored; a frame of an unknown type comes instead of the acknowledgement
 };
 
@@ -49,6 +47,12 @@ struct FakeSegment {
     std::map<WriterId, std::int64_t> last_number;
 
     std::vector<std::string> events() const;
+};
+
+struct FakeTimeNote {
+    std::string writer;
+    std::int64_t time = 0;
+    std::map<SegmentId, std::int64_t> position;
 };
 
 class FakeCluster {
@@ -80,6 +84,10 @@ public:
     bool refuse_connections = false;
     // Connections are taken, and nothing is ever said on them.
     bool mute = false;
+    // A connection rests for so long after each append, as in a store that throttles.
+    std::chrono::nanoseconds append_delay{0};
+    // Segments whose container has halted. A set-up gets WrongHost, or ends the connection if no other writer uses it.
+    std::set<SegmentId> halted;
 
     // The store that serves a segment; 0 unless named. The others answer WrongHost.
     std::map<SegmentId, std::size_t> owners;
@@ -117,6 +125,9 @@ public:
     // What the last call to truncate the stream asked for; nothing is truncated by it.
     std::map<SegmentId, std::int64_t> asked_cut;
     std::size_t waiting_reads() const;
+    std::size_t open_connections() const { return peers_.size(); }
+    std::vector<FakeTimeNote> time_notes;  // the accepted ones
+    std::vector<std::string> removed_writers;
 
 private:
     friend class FakeChannel;
@@ -125,11 +136,11 @@ private:
     Task<void> accept_loop(std::size_t store);
     Task<void> serve(std::shared_ptr<Peer> peer);
     bool handle(Peer& peer, wire::Message message);  // false: end the connection
+    bool set_up(Peer& peer, const wire::SetupAppend& setup);
     bool append(Peer& peer, wire::AppendBlockEnd block);
     // Answers a read now if it can be; otherwise it waits.
     bool try_read(Peer& peer, const wire::ReadSegment& read);
     void wake_reads();
-    void acknowledge(Peer& peer, const WriterId& writer, std::int64_t number);
     FakeSegment* find(const std::string& name);
     // Answers WrongHost if another store has the segment.
     bool turned_away(Peer& peer, wire::RequestId request, const std::string& name);

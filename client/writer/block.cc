@@ -80,6 +80,13 @@ void Block::number(const WriterId& writer, std::int64_t last_event_number, std::
     put_u64(tail + 12, static_cast<std::uint64_t>(request_id));
 }
 
+ByteBuffer Block::frame_for(std::int64_t request_id) const {
+    ByteBuffer copy;
+    copy.append(frame());
+    put_u64(copy.data() + copy.size() - sizeof request_id, static_cast<std::uint64_t>(request_id));
+    return copy;
+}
+
 void Block::notify(const Result<void>& outcome) {
     if (callbacks_.empty()) return;
     // Taken out first: a callback may look at the writer, but never at this block.

@@ -57,6 +57,8 @@ public:
     void number(const WriterId& writer, std::int64_t last_event_number, std::int64_t request_id);
     std::int64_t last_event_number() const { return last_event_number_; }
     ByteView frame() const { return frame_.view(); }
+    // A copy with another request id, for resending. The original may still be in a send queue, so it must not change.
+    ByteBuffer frame_for(std::int64_t request_id) const;
 
     // Calls the callbacks, in order, once.
     void notify(const Result<void>& outcome);

@@ -188,8 +188,8 @@ TEST_F(StagingTest, DealsASealedSegmentsEventsToItsSuccessorsInOrder) {
     ASSERT_TRUE(staging.write(0.1, "a2", {}, kWait).ok());
     ASSERT_TRUE(staging.write(0.9, "c1", {}, kWait).ok());
     // The second successor also takes over from segment 1, which is not sealed yet for us.
-    const auto touched = staging.replace(id(0), std::move(unacknowledged), {{id(2, 1), {0.0, 0.3}}, {id(3, 1), {0.3, 1.0}}});
-    EXPECT_EQ(touched, (std::vector<SegmentId>{id(2, 1), id(3, 1)}));
+    const std::vector<SegmentRange> successors{{id(2, 1), {0.0, 0.3}}, {id(3, 1), {0.3, 1.0}}};
+    EXPECT_EQ(staging.replace(id(0), std::move(unacknowledged), successors), successors);
     ASSERT_TRUE(staging.write(0.1, "a3", {}, kWait).ok());
     EXPECT_EQ(staging.write(0.9, "c2", {}, kWait)->segment, id(1));
     EXPECT_EQ(staging.write(0.4, "b2", {}, kWait)->segment, id(3, 1));

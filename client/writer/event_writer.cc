@@ -74,6 +74,11 @@ public:
 
     Stats stats() const override { return core_->stats(); }
 
+    Result<void> note_time(std::int64_t time) override {
+        MR_TRY_VOID(not_at_home("note_time"));
+        return block_on<void>(client_.home, [core = core_, time] { return core->note_time(time); });
+    }
+
 private:
     Result<void> not_at_home(std::string_view call) const {
         if (!client_.home.is_here()) return ok();

@@ -16,15 +16,17 @@ namespace {
 constexpr std::chrono::seconds kAppendConnectAttempt{5};
 // A store that has just started answers when it has recovered the segment's container.
 constexpr std::chrono::seconds kSetupAttempt{40};
+// A store drops a writer's acknowledgements when a set-up from a broken connection arrives late. A new set-up recovers
+// them. It costs a throttled writer nothing, because the store answers it after the earlier appends.
+constexpr int kSetUpAgainSeconds = 30;
 
 }  // namespace
 
-SegmentWriter::SegmentWriter(WriterCore& owner, SegmentRange segment, WriterId id, std::int64_t request_id)
+SegmentWriter::SegmentWriter(WriterCore& owner, SegmentRange segment, WriterId id)
     : owner_{owner},
       segment_{segment},
       name_{segment_name(owner.stream_, segment.id)},
       id_{id},
-      request_id_{request_id},
       retry_{owner.client_.segment_retry(owner.connected_before_)} {}
 
 bool SegmentWriter::has_work() {
@@ -43,18 +45,19 @@ void SegmentWriter::work() {
             co_await run();
             running_ = false;
         });
-    } else {
-        work_.notify_all();
+    } else if (connection_ == nullptr) {
+        changed_.notify_all();
     }
 }
 
 void SegmentWriter::interrupt() {
-    if (link_) link_->shut(Error{ErrorCode::kClosed, "the writer is closing"});
-    work_.notify_all();
+    end_attempt({End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}});
+    changed_.notify_all();
 }
 
 std::deque<BlockPtr> SegmentWriter::surrender() {
     unacknowledged_bytes_ = 0;
+    to_resend_ = 0;
     return std::exchange(unacknowledged_, {});
 }
 
@@ -62,18 +65,13 @@ Task<void> SegmentWriter::run() {
     while (true) {
         while (!owner_.stopping() && !has_work()) {
             retry_.rested();
-            co_await work_.wait();
+            co_await changed_.wait();
         }
         if (owner_.stopping()) co_return;
         owner_.staging_.not_ready(segment_.id, false);
 
         retry_.trying();
-        Ending ending = co_await one_connection();
-        ready_ = false;
-        if (link_) {
-            co_await link_->close();
-            link_.reset();
-        }
+        Ending ending = co_await attempt();
         if (owner_.stopping()) co_return;
 
         if (ending.end == End::kSealed || ending.end == End::kGone) {
@@ -90,148 +88,180 @@ Task<void> SegmentWriter::run() {
             owner_.fail(wait.error());
             co_return;
         }
-        if (!co_await owner_.pause(*wait)) co_return;
+        // A store ends a connection whose first set-up it cannot serve. Without jitter, the same segment would come
+        // first each time, and lock the others out.
+        const auto jitter = *wait * static_cast<std::int64_t>(owner_.client_.runtime.random.between(0, 250)) / 1000;
+        if (!co_await owner_.pause(*wait - jitter)) co_return;
     }
 }
 
-Task<SegmentWriter::Ending> SegmentWriter::one_connection() {
-    const Runtime& runtime = owner_.client_.runtime;
-    auto endpoint = co_await owner_.client_.locations.find(owner_.stream_, segment_.id, refresh_location_, retry_,
-                                                           [this] { return owner_.stopping(); });
-    if (!endpoint) co_return Ending{End::kBroken, std::move(endpoint).error()};
-    // Only a store that took up the writer proves the location.
+Task<SegmentWriter::Ending> SegmentWriter::attempt() {
+    ClientCore& client = owner_.client_;
+    const auto stopping = [this] { return owner_.stopping(); };
+    auto store = co_await client.locations.find(owner_.stream_, segment_.id, refresh_location_, retry_, stopping,
+                                                /*may_guess=*/true);
+    if (!store) co_return Ending{End::kBroken, std::move(store).error()};
+    // Only a store that accepts the writer proves the location.
     refresh_location_ = true;
-    if (owner_.stopping()) co_return broken("the writer is closing");
+    if (stopping()) co_return Ending{End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}};
 
-    const MonotonicTime attempt_end = std::min(runtime.clock.now() + kAppendConnectAttempt, retry_.give_up_at());
-    auto link = co_await SegmentLink::open(runtime, *endpoint, Deadline{attempt_end}, &owner_.client_.connections);
-    if (!link) co_return Ending{End::kBroken, std::move(link).error()};
-    link_ = std::move(*link);
-    if (owner_.stopping()) co_return broken("the writer is closing");
-
-    link_->send(wire::SetupAppend{request_id_, id_, name_, ""});
+    const Deadline connect_by{std::min(client.runtime.clock.now() + kAppendConnectAttempt, retry_.give_up_at())};
+    auto connection = client.appends.connection_for(*store, id_, connect_by);
+    if (!connection) co_return Ending{End::kBroken, std::move(connection).error()};
+    connection_ = *connection;
     silent_seconds_ = 0;
-    link_->every_second([this, store = *endpoint] { look_at_silence(store); });
-    const MonotonicTime setup_end = std::min(runtime.clock.now() + kSetupAttempt, retry_.give_up_at());
-    // The timer lives no longer than this coroutine, which outlives neither the object nor the link.
-    const Clock::TimerId timer = runtime.clock.schedule(setup_end, runtime.executor, [this] {
-        if (!ready_ && link_) {
-            if (owner_.client_.locations.in_cluster()) retry_.failover_seen();
-            link_->shut(Error{ErrorCode::kTimedOut, "segment store " + link_->peer() + " did not answer in time"});
+    set_up();
+    co_await wait_for_setup();
+    while (!ending_) co_await changed_.wait();
+    co_return *std::exchange(ending_, std::nullopt);
+}
+
+void SegmentWriter::set_up() {
+    ready_ = waits_for_room_ = false;
+    flow_ = connection_->attach(*this, id_, name_);
+}
+
+Task<void> SegmentWriter::wait_for_setup() {
+    Clock& clock = owner_.client_.runtime.clock;
+    MonotonicTime limit = std::min(clock.now() + kSetupAttempt, retry_.give_up_at());
+    while (!accepted_ && !ending_) {
+        if (clock.now() < limit) {
+            co_await changed_.wait_until(clock, limit);
+        } else if (connection_->busy()) {
+            // The store may be throttling the appends ahead of this set-up. A silent connection ends by itself.
+            limit = clock.now() + std::chrono::seconds{1};
+        } else {
+            const Error late = broken("did not answer in time", ErrorCode::kTimedOut).error;
+            if (connection_->connected()) connection_->shut(late);
+            on_end(late);
         }
-    });
-    while (true) {
-        auto messages = co_await link_->receive();
-        if (!messages) {
-            runtime.clock.cancel(timer);
-            Error error = std::move(messages).error();
-            const bool fatal = error.is(ErrorCode::kUnsupported);
-            // A connection that is closed here was closed for a reason that receive() gives.
-            co_return Ending{fatal ? End::kFatal : End::kBroken, std::move(error)};
-        }
-        silent_seconds_ = 0;
-        for (const wire::Message& message : *messages) {
-            auto ending = handle(message);
-            // A callback may have failed or stopped the writer.
-            if (!ending && owner_.stopping()) ending = broken("the writer is closing");
-            if (ending) {
-                runtime.clock.cancel(timer);
-                co_return std::move(*ending);
-            }
-        }
-        pump();
     }
 }
 
-// A store that throttles this writer looks like one that is frozen or has lost its log. Only the controller knows which.
-void SegmentWriter::look_at_silence(const Endpoint& store) {
-    silent_seconds_ = ready_ && unacknowledged_.empty() ? 0 : silent_seconds_ + 1;
-    if (silent_seconds_ >= kSilentSeconds && owner_.client_.locations.moved(owner_.stream_, segment_.id, store)) {
-        link_->abandon();
+void SegmentWriter::end_attempt(Ending ending) {
+    if (connection_ == nullptr) return;
+    std::exchange(connection_, nullptr)->detach(flow_);
+    accepted_ = ready_ = false;
+    ending_.emplace(std::move(ending));
+    changed_.notify_all();
+}
+
+void SegmentWriter::on_reply(const wire::Message& reply) {
+    silent_seconds_ = 0;
+    if (auto ending = handle(reply)) return end_attempt(std::move(*ending));
+    pump();
+}
+
+void SegmentWriter::on_room() {
+    waits_for_room_ = false;
+    pump();
+}
+
+void SegmentWriter::on_second() {
+    const bool idle = ready_ && unacknowledged_.empty() && !waits_for_room_;
+    silent_seconds_ = idle ? 0 : silent_seconds_ + 1;
+    if (silent_seconds_ < kSilentSeconds) return;
+    // A store that throttles this writer looks like one that is frozen or has lost its log. The controller knows which.
+    if (owner_.client_.locations.moved(owner_.stream_, segment_.id, connection_->store())) {
+        return end_attempt(broken("does not answer, and the controller names another one", ErrorCode::kWrongHost));
+    }
+    if (silent_seconds_ >= kSetUpAgainSeconds && ready_ && !waits_for_room_ && connection_->takes(id_)) {
+        connection_->detach(flow_);
+        set_up();
     }
 }
 
-SegmentWriter::Ending SegmentWriter::broken(std::string detail) const {
-    return {End::kBroken, Error{ErrorCode::kUnavailable, std::move(detail)}};
+void SegmentWriter::on_end(const Error& reason) {
+    // In a cluster, a store that leaves a set-up unanswered is opening the container, or is about to lose it.
+    if (reason.is(ErrorCode::kTimedOut) && connection_->connected() && owner_.client_.locations.in_cluster()) {
+        retry_.failover_seen();
+    }
+    end_attempt({reason.is(ErrorCode::kUnsupported) ? End::kFatal : End::kBroken, reason});
+}
+
+SegmentWriter::Ending SegmentWriter::broken(const std::string& did, ErrorCode code) const {
+    return {End::kBroken, Error{code, "segment store " + connection_->store().to_string() + " " + did}};
 }
 
 std::optional<SegmentWriter::Ending> SegmentWriter::handle(const wire::Message& message) {
-    const std::string at = "segment store " + link_->peer();
     if (const auto* appended = std::get_if<wire::DataAppended>(&message)) return handle_acknowledgement(*appended);
     if (const auto* setup = std::get_if<wire::AppendSetup>(&message)) return handle_setup(*setup);
     if (std::holds_alternative<wire::SegmentIsSealed>(message)) {
         return Ending{End::kSealed, Error{ErrorCode::kSealed, name_ + " is sealed"}};
     }
     if (std::holds_alternative<wire::NoSuchSegment>(message)) {
-        return Ending{End::kGone, Error{ErrorCode::kNotFound, name_ + " does not exist"}};
+        // A store acknowledges the appends that it has stored before it refuses one.
+        return Ending{ready_ ? End::kSealed : End::kGone, Error{ErrorCode::kNotFound, name_ + " does not exist"}};
     }
-    if (std::holds_alternative<wire::WrongHost>(message)) {
+    if (const auto* wrong = std::get_if<wire::WrongHost>(&message)) {
         refresh_location_ = true;
-        return Ending{End::kBroken, Error{ErrorCode::kWrongHost, at + " does not serve " + name_}};
+        // On a shared connection, this is also how a store reports a full disk.
+        const std::string why = wrong->server_stack_trace.substr(0, wrong->server_stack_trace.find('\n'));
+        return broken("does not serve " + name_ + (why.empty() ? "" : ": " + why), ErrorCode::kWrongHost);
     }
     if (std::holds_alternative<wire::InvalidEventNumber>(message)) {
         // An append of an earlier connection arrived late; the next setup tells the number.
-        return broken(at + " has another event number for this writer");
+        return broken("has another event number for this writer");
     }
     if (const auto* check = std::get_if<wire::AuthTokenCheckFailed>(&message)) {
         const bool expired = check->error_code == 1;
-        if (expired) return broken(at + " says that the token has expired");
-        return Ending{End::kFatal, Error{ErrorCode::kUnauthenticated, at + " refused the token"}};
+        if (expired) return broken("says that the token has expired");
+        return Ending{End::kFatal, broken("refused the token", ErrorCode::kUnauthenticated).error};
     }
-    if (const auto* refused = std::get_if<wire::ErrorMessage>(&message)) return broken(at + ": " + refused->message);
+    if (const auto* refused = std::get_if<wire::ErrorMessage>(&message)) return broken("reports: " + refused->message);
     if (const auto* refused = std::get_if<wire::OperationUnsupported>(&message)) {
-        return broken(at + " does not support " + refused->operation_name);
+        return broken("does not support " + refused->operation_name);
     }
-    return broken(at + " sent a message that answers no append");
+    return broken("sent a message that answers no append");
 }
 
 std::optional<SegmentWriter::Ending> SegmentWriter::handle_setup(const wire::AppendSetup& setup) {
-    if (setup.writer_id != id_ || ready_) return broken("segment store " + link_->peer() + " set up another writer");
+    if (setup.writer_id != id_ || ready_) return broken("set up another writer");
     if (setup.last_event_number != kNoEventNumber && setup.last_event_number > last_number_) {
-        return Ending{End::kFatal, Error{ErrorCode::kInternal, "the segment store has event " +
-                                                                   std::to_string(setup.last_event_number) +
-                                                                   " of a writer that has written only " +
-                                                                   std::to_string(last_number_)}};
+        return Ending{End::kFatal, Error{ErrorCode::kInternal,
+                                         "the segment store has event " + std::to_string(setup.last_event_number) +
+                                             " of a writer that has written only " + std::to_string(last_number_)}};
     }
-    if (std::exchange(was_ready_, true)) owner_.reconnects_.fetch_add(1, std::memory_order_relaxed);
+    if (std::exchange(was_ready_, true) && !accepted_) owner_.reconnects_.fetch_add(1, std::memory_order_relaxed);
     owner_.connected_before_ = true;
     refresh_location_ = false;
 
     const std::size_t before = unacknowledged_.size();
-    if (!owner_.client_.mutations.resend_without_asking) acknowledge_up_to(setup.last_event_number);
+    if (!owner_.client_.mutations.resend_without_asking) acknowledge_up_to(setup.last_event_number, std::nullopt);
     // A connection that is taken up but never gets anything done must not look like progress, or a
     // store that closes it at each append would be asked without a pause.
     if (unacknowledged_.size() < before || unacknowledged_.empty()) retry_.worked();
     if (owner_.stopping()) return std::nullopt;
-    ready_ = true;
-    for (const BlockPtr& block : unacknowledged_) link_->send(Bytes{block, block->frame()});
-    pump();
+    accepted_ = ready_ = true;
+    to_resend_ = unacknowledged_.size();
+    changed_.notify_all();
     return std::nullopt;
 }
 
 std::optional<SegmentWriter::Ending> SegmentWriter::handle_acknowledgement(const wire::DataAppended& appended) {
-    const std::string at = "segment store " + link_->peer();
-    if (!ready_ || appended.writer_id != id_) return broken(at + " acknowledged another writer's events");
-    if (unacknowledged_.empty()) return broken(at + " acknowledged events when none were outstanding");
+    if (!ready_ || appended.writer_id != id_) return broken("acknowledged another writer's events");
+    if (unacknowledged_.empty()) return broken("acknowledged events when none were outstanding");
     const std::int64_t lowest =
         unacknowledged_.front()->last_event_number() - static_cast<std::int64_t>(unacknowledged_.front()->events()) + 1;
     // The acknowledgement covers (previous, event]; anything else means that we and the store disagree
     // on what has been sent, and a new setup settles that.
     if (appended.previous_event_number >= appended.event_number || lowest <= appended.previous_event_number) {
-        return broken(at + " acknowledged events out of order");
+        return broken("acknowledged events out of order");
     }
-    const auto last = std::find_if(unacknowledged_.begin(), unacknowledged_.end(), [&](const BlockPtr& block) {
+    const auto sent_end = unacknowledged_.end() - static_cast<std::ptrdiff_t>(to_resend_);
+    const auto last = std::find_if(unacknowledged_.begin(), sent_end, [&](const BlockPtr& block) {
         return block->last_event_number() >= appended.event_number;
     });
-    if (last == unacknowledged_.end() || (*last)->last_event_number() != appended.event_number) {
-        return broken(at + " acknowledged an event that ends no block");
+    if (last == sent_end || (*last)->last_event_number() != appended.event_number) {
+        return broken("acknowledged an event that ends no block");
     }
     retry_.worked();
-    acknowledge_up_to(appended.event_number);
+    const std::int64_t offset = appended.current_segment_write_offset;
+    acknowledge_up_to(appended.event_number, offset < 0 ? std::nullopt : std::optional{offset});
     return std::nullopt;
 }
 
-void SegmentWriter::acknowledge_up_to(std::int64_t event_number) {
+void SegmentWriter::acknowledge_up_to(std::int64_t event_number, std::optional<std::int64_t> offset) {
     std::deque<BlockPtr> stored;
     while (!unacknowledged_.empty() && unacknowledged_.front()->last_event_number() <= event_number) {
         unacknowledged_bytes_ -= unacknowledged_.front()->event_bytes();
@@ -248,7 +278,9 @@ void SegmentWriter::acknowledge_up_to(std::int64_t event_number) {
             unacknowledged_.pop_front();
         }
     }
-    if (!stored.empty()) owner_.finish(std::move(stored), ok());
+    if (stored.empty()) return;
+    acknowledged_offset_ = offset;
+    owner_.finish(std::move(stored), ok());
 }
 
 void SegmentWriter::split_front(std::int64_t last_stored) {
@@ -262,20 +294,30 @@ void SegmentWriter::split_front(std::int64_t last_stored) {
         Block& into = ++number <= last_stored ? *stored : *rest;
         into.add_framed(event.position, event.framed, std::move(event.acknowledged));
     }
-    stored->number(id_, last_stored, request_id_);
-    rest->number(id_, whole->last_event_number(), request_id_);
+    stored->number(id_, last_stored, flow_);
+    rest->number(id_, whole->last_event_number(), flow_);
     unacknowledged_.push_front(std::move(rest));
     unacknowledged_.push_front(std::move(stored));
 }
 
 void SegmentWriter::pump() {
-    while (ready_ && !owner_.stopping()) {
+    while (ready_ && !waits_for_room_ && !owner_.stopping()) {
+        if (!connection_->has_room(flow_)) {
+            // Events that arrive meanwhile fill larger blocks.
+            owner_.staging_.not_ready(segment_.id, false);
+            waits_for_room_ = true;
+            return connection_->wait_for_room(flow_);
+        }
+        if (to_resend_ > 0) {
+            connection_->send(Bytes{unacknowledged_[unacknowledged_.size() - to_resend_--]->frame_for(flow_)});
+            continue;
+        }
         BlockPtr block = owner_.staging_.take(segment_.id, {unacknowledged_.size(), unacknowledged_bytes_});
         if (!block) return;
         last_number_ += static_cast<std::int64_t>(block->events());
-        block->number(id_, last_number_, request_id_);
+        block->number(id_, last_number_, flow_);
         unacknowledged_bytes_ += block->event_bytes();
-        link_->send(Bytes{block, block->frame()});
+        connection_->send(Bytes{block, block->frame()});
         if (owner_.client_.mutations.acknowledge_when_sent) block->notify(ok());
         unacknowledged_.push_back(std::move(block));
     }

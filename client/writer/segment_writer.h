@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes one segment's blocks over a connection of its own, exactly once: blocks are kept until they
+// Writes one segment's blocks over a shared connection, exactly once: blocks are kept until they
 // are acknowledged, and after a reconnect the segment store's last event number of this writer says
 // which of them it already has (docs/protocol/wire.md, "Writers").
 // Thread rule: executor-confined. Lifetime: what work() began must have ended before destruction.
@@ -11,8 +11,8 @@
 #include <optional>
 
 #include "client/control/controller_client.h"
+#include "client/segment/append_connection.h"
 #include "client/segment/retry.h"
-#include "client/segment/segment_link.h"
 #include "client/writer/staging.h"
 #include "common/runtime/signal.h"
 
@@ -20,9 +20,9 @@ namespace millrace::client {
 
 class WriterCore;
 
-class SegmentWriter {
+class SegmentWriter final : AppendFlow {
 public:
-    SegmentWriter(WriterCore& owner, SegmentRange segment, WriterId id, std::int64_t request_id);
+    SegmentWriter(WriterCore& owner, SegmentRange segment, WriterId id);
 
     const SegmentRange& segment() const { return segment_; }
 
@@ -32,17 +32,20 @@ public:
     void interrupt();
     // It has: the object may be destroyed.
     bool ended() const { return !running_; }
-    // Whether blocks were sent of which nobody has said what became of them.
+    // Whether any sent block is still unacknowledged.
     bool waits_for_acknowledgements() const { return !unacknowledged_.empty(); }
+    // The segment's length after the last acknowledged event; 0 before the first. Empty if a set-up acknowledged that
+    // event, because its reply has no offset.
+    std::optional<std::int64_t> acknowledged_offset() const { return acknowledged_offset_; }
     // Blocks sent and not acknowledged, now the caller's.
     std::deque<BlockPtr> surrender();
 
 private:
-    // What ended a connection.
+    // What ended an attempt.
     enum class End : std::uint8_t {
-        kBroken,  // connect again
-        kSealed,  // the segment takes no more
-        kGone,    // there is no such segment, or no more
+        kBroken,  // set up again
+        kSealed,  // the segment takes no more, and has none of the unacknowledged blocks
+        kGone,    // the segment is deleted, and may have had unacknowledged blocks
         kFatal,   // the writer cannot go on
     };
     struct Ending {
@@ -51,15 +54,26 @@ private:
     };
 
     Task<void> run();
-    Task<Ending> one_connection();
-    void look_at_silence(const Endpoint& store);
-    // Nothing while the connection may go on.
+    // Finds the store, sets the writer up there, and waits until that flow ends.
+    Task<Ending> attempt();
+    Task<void> wait_for_setup();
+    void set_up();
+    void end_attempt(Ending ending);
+
+    void on_reply(const wire::Message& reply) override;
+    void on_room() override;
+    void on_second() override;
+    void on_end(const Error& reason) override;
+    bool has_appends_in_flight() const override { return accepted_ && unacknowledged_.size() > to_resend_; }
+
+    // Empty while the attempt may go on.
     std::optional<Ending> handle(const wire::Message& message);
     std::optional<Ending> handle_setup(const wire::AppendSetup& setup);
     std::optional<Ending> handle_acknowledgement(const wire::DataAppended& appended);
-    Ending broken(std::string detail) const;
+    // "segment store ADDRESS" and then `did`.
+    Ending broken(const std::string& did, ErrorCode code = ErrorCode::kUnavailable) const;
     void pump();
-    void acknowledge_up_to(std::int64_t event_number);
+    void acknowledge_up_to(std::int64_t event_number, std::optional<std::int64_t> offset);
     // The store has the first events of the block only: keeps the others.
     void split_front(std::int64_t last_stored);
     bool has_work();
@@ -68,19 +82,24 @@ private:
     const SegmentRange segment_;
     const std::string name_;
     const WriterId id_;
-    const std::int64_t request_id_;  // the same for all of them, as one connection serves one writer
 
     std::deque<BlockPtr> unacknowledged_;  // sent, or to be sent again, in order
     std::size_t unacknowledged_bytes_ = 0;
+    std::size_t to_resend_ = 0;  // so many blocks at the end of unacknowledged_
+    std::optional<std::int64_t> acknowledged_offset_ = 0;
     std::int64_t last_number_ = 0;  // of the newest event that has a number
 
-    std::unique_ptr<SegmentLink> link_;
-    bool ready_ = false;  // the store knows the writer on this connection
+    AppendConnection* connection_ = nullptr;  // while the flow is attached
+    wire::RequestId flow_ = 0;
+    std::optional<Ending> ending_;
+    bool accepted_ = false;  // the store has answered a set-up of this attempt
+    bool ready_ = false;     // the store has answered the latest set-up
+    bool waits_for_room_ = false;
     int silent_seconds_ = 0;
     bool was_ready_ = false;
     bool refresh_location_ = false;
     bool running_ = false;
-    Signal work_;
+    Signal changed_;
     Retry retry_;
 };
 

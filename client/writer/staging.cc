@@ -184,24 +184,32 @@ void Staging::settle(std::deque<BlockPtr> blocks, bool acknowledged) {
     if (waiting_for_flush_ > 0) settled_.notify_all();
 }
 
-std::vector<SegmentId> Staging::replace(SegmentId sealed, std::deque<BlockPtr> unacknowledged,
-                                        const std::vector<SegmentRange>& successors) {
+std::vector<SegmentRange> Staging::replace(SegmentId sealed, std::deque<BlockPtr> unacknowledged,
+                                           const std::vector<SegmentRange>& successors) {
     const MutexLock lock{mutex_};
     Slot& old = slot_of(sealed);
 
     // Only the sealed segment's own keys change hands: a successor that also takes over another
     // segment gets those keys when that one has handed over what it still holds.
     std::vector<Entry> table;
+    table.reserve(table_.size() + successors.size());
+    // Joins neighbours, or the table would keep every bound of every epoch.
+    const auto add = [&table](const Entry& entry) {
+        if (!table.empty() && table.back().segment == entry.segment) table.pop_back();
+        table.push_back(entry);
+    };
+    std::vector<SegmentRange> heirs;
     double low = 0.0;
     for (const Entry& entry : table_) {
         if (entry.segment != sealed) {
-            table.push_back(entry);
+            add(entry);
         } else {
             bool covered = false;
             for (const SegmentRange& successor : successors) {
                 if (successor.range.high <= low || successor.range.low >= entry.high) continue;
                 const double high = std::min(successor.range.high, entry.high);
-                table.push_back(Entry{high, successor.id, &slot_of(successor.id)});
+                add(Entry{high, successor.id, &slot_of(successor.id)});
+                if (heirs.empty() || heirs.back() != successor) heirs.push_back(successor);
                 covered = high == entry.high;
             }
             MR_CHECK(covered);
@@ -211,7 +219,6 @@ std::vector<SegmentId> Staging::replace(SegmentId sealed, std::deque<BlockPtr> u
     table_ = std::move(table);
 
     for (BlockPtr& block : old.staged) unacknowledged.push_back(std::move(block));
-    std::vector<SegmentId> touched;
     for (BlockPtr& block : unacknowledged) {
         for (Block::Event& event : block->dissolve()) {
             Entry& entry = route(event.position);
@@ -219,13 +226,10 @@ std::vector<SegmentId> Staging::replace(SegmentId sealed, std::deque<BlockPtr> u
             room_for(slot, event.framed.size(), block->generation)
                 .add_framed(event.position, event.framed, std::move(event.acknowledged));
             slot.staged_bytes += event.framed.size();
-            if (std::find(touched.begin(), touched.end(), entry.segment) == touched.end()) {
-                touched.push_back(entry.segment);
-            }
         }
     }
     slots_.erase(sealed);
-    return touched;
+    return heirs;
 }
 
 void Staging::refuse(Error error) {

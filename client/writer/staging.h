@@ -82,9 +82,9 @@ public:
 
     // Replaces a sealed segment by its successors in one step: its keys go to them from now on,
     // behind `unacknowledged` and what was still staged, which is dealt out in order.
-    // Returns the successors that have something to send. REQUIRES: the successors cover its keys.
-    std::vector<SegmentId> replace(SegmentId sealed, std::deque<BlockPtr> unacknowledged,
-                                   const std::vector<SegmentRange>& successors);
+    // Returns the successors that got any of its keys. REQUIRES: the successors cover its keys.
+    std::vector<SegmentRange> replace(SegmentId sealed, std::deque<BlockPtr> unacknowledged,
+                                      const std::vector<SegmentRange>& successors);
 
     // write() fails from now on; what is staged still counts on being stored. The first error stays.
     void refuse(Error error);

@@ -12,12 +12,14 @@ namespace {
 
 constexpr std::size_t kWriterMemoryMin = 1024 * 1024;
 constexpr std::size_t kWriterMemoryMax = std::size_t{4} * 1024 * 1024 * 1024;
+constexpr std::chrono::milliseconds kNoteTimeEveryMin{100};
+constexpr std::chrono::milliseconds kNoteTimeEveryMax = std::chrono::hours{1};
 
 // Whether successors, sorted by range, have all keys of `range`.
-bool successors_cover(const std::vector<Successor>& successors, const KeyRange& range) {
+bool successors_cover(const std::vector<SegmentRange>& successors, const KeyRange& range) {
     double covered = range.low;
-    for (const Successor& successor : successors) {
-        const KeyRange& next = successor.segment.range;
+    for (const SegmentRange& successor : successors) {
+        const KeyRange& next = successor.range;
         if (next.low > covered) return false;
         covered = std::max(covered, next.high);
     }
@@ -32,6 +34,12 @@ Task<Result<std::shared_ptr<WriterCore>>> WriterCore::open(ClientCore& client, S
                                                          std::to_string(options.memory_bytes) +
                                                          "; it can be 1 MiB to 4 GiB"};
     }
+    const std::chrono::milliseconds every = options.note_time_every;
+    if (every.count() != 0 && (every < kNoteTimeEveryMin || every > kNoteTimeEveryMax)) {
+        co_return Error{ErrorCode::kInvalidArgument, "WriterOptions::note_time_every is " +
+                                                         std::to_string(every.count()) +
+                                                         " ms; it can be 100 ms to 1 h, or 0 for never"};
+    }
     MR_CO_TRY_VOID(check_internal_name("scope", stream.scope));
     MR_CO_TRY_VOID(check_internal_name("stream", stream.stream));
     MR_CO_TRY(auto segments, co_await client.controller.current_segments(stream, client.controller.normally()));
@@ -45,8 +53,10 @@ WriterCore::WriterCore(ClientCore& client, StreamName stream, WriterOptions opti
                        const std::vector<SegmentRange>& segments)
     : client_{client},
       stream_{std::move(stream)},
-      staging_{options.memory_bytes, client.runtime.random.next(), segments} {
+      staging_{options.memory_bytes, client.runtime.random.next(), segments},
+      note_time_every_{options.note_time_every} {
     for (const SegmentRange& segment : segments) ranges_.emplace(segment.id, segment);
+    if (note_time_every_.count() > 0) gate_.spawn(client_.runtime.executor, [this] { return note_wall_clock(); });
 }
 
 WriterCore::~WriterCore() = default;
@@ -94,7 +104,7 @@ SegmentWriter& WriterCore::segment_writer(const SegmentRange& segment) {
     if (!writer) {
         WriterId id;
         client_.runtime.random.fill(id.bytes);
-        writer = std::make_unique<SegmentWriter>(*this, segment, id, next_flow_++ << 32);
+        writer = std::make_unique<SegmentWriter>(*this, segment, id);
     }
     return *writer;
 }
@@ -127,10 +137,10 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     const SegmentRange segment = sealed.segment();
     const std::string name = segment_name(stream_, segment.id);
     Retry retry{client_.runtime.clock, client_.timeouts.retry, client_.timeouts.retry};
-    std::vector<Successor> successors;
+    std::vector<SegmentRange> successors;
     while (true) {
         retry.trying();
-        auto answer = co_await client_.controller.successors(stream_, segment.id, client_.controller.briefly());
+        auto answer = co_await successors_.find(segment, sealed.acknowledged_offset() == 0);
         if (stopping_) co_return Error{ErrorCode::kClosed, "the writer is closed"};
         if (answer) {
             successors = std::move(*answer);
@@ -158,11 +168,6 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
                                                   " do not cover its keys"};
     }
 
-    std::vector<SegmentRange> targets;
-    for (const Successor& successor : successors) {
-        targets.push_back(successor.segment);
-        ranges_.insert_or_assign(successor.segment.id, successor.segment);
-    }
     std::erase_if(retired_, [](const auto& writer) { return writer->ended(); });
     // The coroutine that runs this is the sealed writer's own.
     const auto place = segments_.find(segment.id);
@@ -172,8 +177,9 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     ranges_.erase(segment.id);
     std::deque<BlockPtr> unacknowledged = sealed.surrender();
     if (client_.mutations.forget_order_on_split) std::reverse(unacknowledged.begin(), unacknowledged.end());
-    for (const SegmentId target : staging_.replace(segment.id, std::move(unacknowledged), targets)) {
-        segment_writer(ranges_.at(target)).work();
+    for (const SegmentRange& heir : staging_.replace(segment.id, std::move(unacknowledged), successors)) {
+        ranges_.emplace(heir.id, heir);
+        segment_writer(heir).work();
     }
     co_return ok();
 }
@@ -217,6 +223,8 @@ Task<void> WriterCore::stop() {
     }
     co_await gate_.close();
     settled_.notify_all();
+    const Permits::Permit last = co_await one_note_.take();
+    co_await notes_.remove_writer();
 }
 
 }  // namespace millrace::client

@@ -15,7 +15,10 @@
 #include "client/client_core.h"
 #include "client/writer/segment_writer.h"
 #include "client/writer/staging.h"
+#include "client/writer/successor_finder.h"
+#include "client/writer/time_notes.h"
 #include "common/runtime/gate.h"
+#include "common/runtime/permits.h"
 #include "millrace/event_writer.h"
 
 namespace millrace::client {
@@ -37,6 +40,8 @@ public:
 
     // As Staging::wait_flushed, for coroutines.
     Task<Result<void>> flush(std::uint64_t flush);
+    // As EventWriter::note_time.
+    Task<Result<void>> note_time(std::int64_t time);
     // Ends everything; events that are not acknowledged fail with kClosed.
     Task<void> stop();
 
@@ -47,6 +52,11 @@ private:
                        Staging::WhenFull when_full);
     SegmentWriter& segment_writer(const SegmentRange& segment);
     void drain();
+
+    // ---- writer_time.cc ----
+    Task<void> note_wall_clock();
+    Task<Result<void>> flush_and_note(std::int64_t time);
+    Task<Result<WriterPosition>> acknowledged_position();
 
     // ---- For segment writers ----
     bool stopping() const { return stopping_; }
@@ -66,11 +76,14 @@ private:
     ClientCore& client_;
     const StreamName stream_;
     Staging staging_;
+    SuccessorFinder successors_{client_.controller, stream_};
+    const std::chrono::milliseconds note_time_every_;
+    TimeNotes notes_{client_.controller, client_.runtime.random, stream_};
+    Permits one_note_{1};  // notes must reach the controller in order
 
-    std::unordered_map<SegmentId, SegmentRange> ranges_;
+    std::unordered_map<SegmentId, SegmentRange> ranges_;  // the segments that keys are routed to
     std::unordered_map<SegmentId, std::unique_ptr<SegmentWriter>> segments_;
     std::vector<std::unique_ptr<SegmentWriter>> retired_;  // sealed, their coroutines about to end
-    std::int64_t next_flow_ = 1;
     bool stopping_ = false;
     bool connected_before_ = false;  // any segment: the first contact has been made
     std::atomic<std::uint64_t> reconnects_ = 0;

@@ -4,71 +4,13 @@
 // in order per key, whatever breaks, splits or merges.
 #include <gtest/gtest.h>
 
-#include <thread>
-
-#include "client/testing/fake_cluster.h"
-#include "client/writer/writer_core.h"
-#include "common/model/routing_hash.h"
+#include "client/writer/writer_world.h"
 #include "tests/sim/seeded_test.h"
-#include "tests/sim/world.h"
 
 namespace millrace::client::testing {
 namespace {
 
 using namespace std::chrono_literals;
-
-const StreamName kStream{"scope", "stream"};
-
-// A cluster, a client and one writer in a world of their own.
-class WriterWorld {
-public:
-    explicit WriterWorld(std::uint64_t seed, std::size_t segments, WriterOptions options = {}, bool same_thread = true,
-                         Timeouts timeouts = {10s, 0s})
-        : world{seed},
-          store{world.add_node("store")},
-          app{world.add_node("app")},
-          cluster{store.runtime(), kStream, segments},
-          client{app.runtime(), Home{world.executor(), same_thread ? std::this_thread::get_id() : std::thread::id{}},
-                 cluster.channel(), Endpoint{"controller", 9090}, timeouts} {
-        EXPECT_TRUE(world.run([this] { return cluster.start("store", "0.0.0.0"); }).ok());
-        auto opened = world.run([&] { return WriterCore::open(client, kStream, options); });
-        EXPECT_TRUE(opened.ok());
-        if (opened) writer = std::move(*opened);
-    }
-
-    ~WriterWorld() {
-        world.run([this]() -> Task<bool> {
-            if (writer) co_await writer->stop();
-            co_await client.close();
-            co_await cluster.close();
-            co_return true;
-        });
-    }
-
-    // The key's next event.
-    Result<void> write(const std::string& key, EventWriter::Acknowledged acknowledged = {}) {
-        const std::string payload = key + "#" + std::to_string(written[key]);
-        MR_TRY_VOID(writer->write(routing_position(key), payload, std::move(acknowledged)));
-        ++written[key];
-        return ok();
-    }
-    void write_round(std::size_t keys) {
-        for (std::size_t k = 0; k < keys; ++k) ASSERT_TRUE(write("key" + std::to_string(k)).ok());
-    }
-    Result<void> flush() {
-        return world.run([this] { return writer->flush(writer->staging().begin_flush()); }, 1h);
-    }
-    std::string check() const { return check_stored(cluster, written); }
-    SegmentId first() const { return cluster.segments().begin()->first; }
-
-    sim::World world;
-    sim::Node& store;
-    sim::Node& app;
-    FakeCluster cluster;
-    ClientCore client;
-    std::shared_ptr<WriterCore> writer;
-    std::map<std::string, std::uint64_t> written;
-};
 
 TEST(Writer, StoresEveryEventOnceInItsKeysSegment) {
     WriterWorld w{1, 4};
@@ -172,7 +114,7 @@ TEST_P(WriterBreak, StoresOnceWhenTheConnectionEndsAtAnyAppend) {
 
 INSTANTIATE_TEST_SUITE_P(Fates, WriterBreak,
                          ::testing::Values(AppendFate::kBreakBefore, AppendFate::kBreakAfter, AppendFate::kRefuseNumber,
-                                           AppendFate::kWrongHost, AppendFate::kGarble));
+                                           AppendFate::kWrongHost, AppendFate::kTurnAway, AppendFate::kGarble));
 
 TEST(Writer, ResendsOnlyWhatTheStoreDoesNotHave) {
     WriterWorld w{1, 1};
@@ -291,6 +233,49 @@ TEST(Writer, GoesThroughSuccessorsThatAreSealedThemselves) {
     ASSERT_TRUE(w.flush().ok());
     EXPECT_EQ(w.check(), "");
     EXPECT_EQ(w.writer->stats().acknowledged_events, 120u);
+}
+
+TEST(Writer, ReachesSuccessorsWithoutAPauseALookupOrANewConnection) {
+    WriterWorld w{1, 1};
+    w.world.network().options().latency_max = w.world.network().options().latency_min;
+    w.write_each_segment();
+    ASSERT_TRUE(w.flush().ok());
+    for (const std::size_t segments : {8, 1, 8, 1}) {
+        w.scale_to(segments);
+        const MonotonicTime begin = w.world.now();
+        w.write_round(100);
+        ASSERT_TRUE(w.flush().ok());
+        EXPECT_LT(w.world.now() - begin, 500us) << "the shortest back-off is longer";
+    }
+    EXPECT_EQ(w.check(), "");
+    EXPECT_EQ(w.cluster.connections_made, 1u);
+    EXPECT_EQ(w.cluster.uri_calls, 1u);
+}
+
+TEST(Writer, SkipsTheEpochsThatPassedWhileItWasIdle) {
+    for (const bool truncated : {false, true}) {
+        WriterWorld w{1, 1};
+        for (int round = 0; round < 3; ++round) {
+            const std::size_t setups = w.cluster.setups;
+            w.write_round(50);
+            ASSERT_TRUE(w.flush().ok());
+            EXPECT_LE(w.cluster.setups - setups, 16u);
+            for (int epoch = 0; epoch < 200; ++epoch) w.scale_to(epoch % 2 == 0 ? 8 : 1);
+            for (const auto& [id, segment] : w.cluster.segments()) {
+                w.cluster.segment(id).deleted = truncated && segment.sealed;
+            }
+        }
+        EXPECT_EQ(w.check(), "");
+    }
+}
+
+TEST(Writer, DoesNotSkipIntoANewStreamOfTheSameName) {
+    WriterWorld w{1, 1};
+    w.cluster.make_anew(1);
+    w.scale_to(2);
+    w.write_round(10);
+    EXPECT_TRUE(w.flush().error().is(ErrorCode::kNotFound));
+    EXPECT_EQ(w.cluster.appends, 0u);
 }
 
 TEST(Writer, FailsWhatASealedStreamDoesNotTake) {
@@ -480,6 +465,7 @@ TEST_P(WriterChaos, StoresEachEventOnceAndEachKeyInOrder) {
     WriterWorld w{seed(), 1 + seed() % 4, {}, seed() % 2 == 0};
     Random& random = w.world.random();
     bool chaos = true;
+    if (random.one_in(2)) w.client.appends.set_writers_max(random.between(1, 20));
     w.cluster.on_append = [&](const FakeSegment&, const wire::Append&) {
         if (!chaos) return AppendFate::kStore;
         switch (random.between(0, 30)) {
@@ -487,6 +473,8 @@ TEST_P(WriterChaos, StoresEachEventOnceAndEachKeyInOrder) {
             case 1: return AppendFate::kBreakAfter;
             case 2: return AppendFate::kRefuseNumber;
             case 3: return AppendFate::kWrongHost;
+            case 4:
+            case 5: return AppendFate::kTurnAway;
             default: return AppendFate::kStore;
         }
     };

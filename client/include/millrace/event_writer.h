@@ -4,7 +4,9 @@
 // key, even across reconnects, restarts and scaling.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <string_view>
 
@@ -20,6 +22,9 @@ struct WriterOptions {
     // bytes. A callback adds 40 bytes; memory that the callback owns is not counted. One event may overshoot the limit.
     // 1 MiB .. 4 GiB.
     std::size_t memory_bytes = 64 * 1024 * 1024;
+    // The writer notes this machine's wall clock, in milliseconds since 1970, at this interval (see note_time()), even
+    // while it is idle. If the clock is set back, the noted time stands still. 100 ms .. 1 h, or 0 for never.
+    std::chrono::milliseconds note_time_every{0};
 };
 
 class EventWriter {
@@ -63,6 +68,18 @@ public:
         std::uint64_t reconnects = 0;
     };
     virtual Stats stats() const = 0;
+
+    // Declares that this writer has written all its events up to `time`. The controller combines the times of a
+    // stream's writers into watermarks, so all writers must use the same unit. Flushes, then waits for the controller;
+    // do not call it from a callback. Closing or destroying the writer removes it from the watermarks.
+    // Errors: those of flush(), and these, which do not make the writer fail:
+    //   kInvalidArgument     `time` is before a time that this writer has noted
+    //   kFailedPrecondition  WriterOptions::note_time_every is set
+    //   kUnavailable         the controller stayed unreachable for the connect timeout
+    //   kUnsupported         the controller does not offer watermarks
+    virtual Result<void> note_time([[maybe_unused]] std::int64_t time) {
+        return Error{ErrorCode::kUnsupported, "this writer does not implement note_time()"};
+    }
 };
 
 }  // namespace millrace

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Finds the segments that take a sealed segment's keys. A writer that has fallen behind skips to the current epoch,
+// instead of trying each epoch in between. That keeps the order of a key: readers finish every older segment of a key
+// before they begin a newer one.
+// Thread rule: executor-confined. Lifetime: outlives its calls.
+#pragma once
+
+#include <vector>
+
+#include "client/control/controller_client.h"
+#include "common/runtime/signal.h"
+
+namespace millrace::client {
+
+class SuccessorFinder {
+public:
+    SuccessorFinder(ControllerClient& controller, StreamName stream)
+        : controller_{controller}, stream_{std::move(stream)} {}
+
+    // One attempt. Sorted by range; empty if the stream is sealed. `behind`: the successors are probably sealed too.
+    Task<Result<std::vector<SegmentRange>>> find(SegmentRange sealed, bool behind);
+
+private:
+    Task<void> refresh_current();
+    // Empty unless all of them were created in `epoch` or later.
+    std::vector<SegmentRange> current_for(const KeyRange& keys, StreamEpoch epoch) const;
+
+    ControllerClient& controller_;
+    const StreamName stream_;
+    // Thousands of segments may be sealed at once, so they share one list and one call.
+    std::vector<SegmentRange> current_;
+    bool refreshing_ = false;
+    Signal refreshed_;
+};
+
+}  // namespace millrace::client
