@@ -157,11 +157,15 @@ class FullDiskTest(SystemTest):
         writer = spawn("write", "s/t", lines, "--key", "k", controller=self.at.controller, stderr=subprocess.DEVNULL)
         self.addCleanup(writer.wait)
         self.addCleanup(writer.kill)
-        for _ in range(20):
-            wait_for(lambda: self.health()["status"] == "degraded" or writer.poll() is not None, "the disk is full")
-            if writer.poll() is not None:
-                break
-            self.cli("stream", "truncate", "s/t", "--at", "tail")
+        wait_for(lambda: self.health()["status"] == "degraded", "the disk is full")
+
+        def make_room():
+            # Health recovers about a second after a truncation, so the number of these calls says nothing.
+            if self.health()["status"] == "degraded":
+                self.cli("stream", "truncate", "s/t", "--at", "tail")
+            return writer.poll() is not None
+
+        wait_for(make_room, "the writer to finish")
         self.assertEqual(writer.wait(timeout=PATIENCE_S), 0)
         self.cli("stream", "truncate", "s/t", "--at", "tail")
         self.serving_again()
