@@ -90,7 +90,13 @@ class Cmake:
             folder = path.parent.relative_to(root).as_posix()
             if folder.startswith("build"):
                 continue
-            text = re.sub(r"#.*", "", path.read_text(encoding="utf-8"))
+            text = path.read_text(encoding="utf-8")
+            for part in re.findall(r"\binclude\((\w+/build\.cmake)\)", text):
+                text += (path.parent / part).read_text(encoding="utf-8")
+            text = re.sub(r"#.*", "", text)
+            for name, body in re.findall(r"\btarget_sources\(millrace_(\w+) PRIVATE([^)$]*)\)", text):
+                for source in body.split():
+                    self.home.setdefault(f"{folder}/{source}", []).append(name)
             for name in re.findall(r"\badd_library\(millrace_(\w+)", text):
                 self.folders.setdefault(folder, []).append(name)
             for kind, body in re.findall(r"\bmillrace_(library|test|bench)\(([^)]*)\)", text):
