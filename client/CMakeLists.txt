@@ -3,6 +3,10 @@
 # client: the C++ client library: event writer, event reader, stream manager; public headers in include/millrace.
 millrace_library(client
   SOURCES
+    batch/batch.cc
+    bytes/byte_reader.cc
+    bytes/byte_segment.cc
+    bytes/byte_writer.cc
     client.cc
     control/controller_client.cc
     control/controller_list.cc
@@ -12,6 +16,7 @@ millrace_library(client
     streams/stream_admin.cc
     streams/stream_cut.cc
     streams/stream_manager.cc
+    synchronizer/synchronizer.cc
   USES base runtime runtime_asio model wire transport rpc rpc_grpc proto)
 target_include_directories(millrace_client PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 if(NOT MILLRACE_SANITIZER)

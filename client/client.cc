@@ -6,10 +6,14 @@
 
 #include <utility>
 
+#include "client/batch/batch.h"
+#include "client/bytes/byte_streams.h"
 #include "client/client_core.h"
 #include "client/control/controller_list.h"
+#include "client/group/group_manager.h"
 #include "client/reader/event_reader.h"
 #include "client/streams/stream_admin.h"
+#include "client/synchronizer/synchronizer.h"
 #include "client/writer/event_writer.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/runtime/asio/asio_runtime.h"
@@ -24,7 +28,8 @@ public:
         : rpc_{(runtime_.start_thread("millrace-client"), rpc::make_grpc_rpc(runtime_.bundle()))},
           core_{runtime_.bundle(), find_home(), *rpc_, std::move(controllers),
                 client::Timeouts{options.connect_timeout, options.retry_timeout}},
-          streams_{client::make_stream_manager(core_)} {}
+          streams_{client::make_stream_manager(core_)},
+          groups_{client::make_group_manager(core_)} {}
 
     ~ClientOnAThread() override {
         (void)client::block_on<bool>(core_.home, [this]() -> Task<Result<bool>> {
@@ -36,6 +41,7 @@ public:
     }
 
     StreamManager& streams() override { return *streams_; }
+    GroupManager& groups() override { return *groups_; }
 
     Result<std::unique_ptr<EventWriter>> create_writer(const StreamName& stream, WriterOptions options) override {
         return client::make_event_writer(core_, stream, options);
@@ -43,6 +49,27 @@ public:
 
     Result<std::unique_ptr<EventReader>> create_reader(const StreamName& stream, ReaderOptions options) override {
         return client::make_event_reader(core_, stream, std::move(options));
+    }
+
+    Result<std::vector<BatchRange>> batch_ranges(const StreamName& stream, const BatchOptions& options) override {
+        return client::block_on<std::vector<BatchRange>>(core_.home,
+                                                         [&] { return client::find_batch_ranges(core_, stream, options); });
+    }
+
+    Result<std::unique_ptr<EventReader>> create_batch_reader(const BatchRange& range) override {
+        return client::make_batch_reader(core_, range);
+    }
+
+    Result<std::unique_ptr<ByteWriter>> create_byte_writer(const StreamName& stream) override {
+        return client::make_byte_writer(core_, stream);
+    }
+
+    Result<std::unique_ptr<ByteReader>> create_byte_reader(const StreamName& stream) override {
+        return client::make_byte_reader(core_, stream);
+    }
+
+    Result<std::unique_ptr<StateSynchronizer>> create_synchronizer(const StreamName& stream, SharedState& state) override {
+        return client::make_synchronizer(core_, stream, state);
     }
 
 private:
@@ -57,6 +84,7 @@ private:
     std::unique_ptr<rpc::Rpc> rpc_;
     client::ClientCore core_;
     std::unique_ptr<StreamManager> streams_;
+    std::unique_ptr<GroupManager> groups_;
 };
 
 Result<void> check_timeout(std::string_view name, std::chrono::milliseconds value, bool zero_allowed) {

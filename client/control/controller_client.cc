@@ -416,6 +416,21 @@ Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::get_segments(S
     co_return offsets;
 }
 
+Task<Result<std::vector<SegmentId>>> ControllerClient::segments_between(StreamName stream,
+                                                                        std::map<SegmentId, std::int64_t> from,
+                                                                        std::map<SegmentId, std::int64_t> to) {
+    pb::StreamCutRange request;
+    *request.mutable_streaminfo() = info_of(stream);
+    for (const auto& [segment, offset] : from) (*request.mutable_from())[segment.value] = offset;
+    for (const auto& [segment, offset] : to) (*request.mutable_to())[segment.value] = offset;
+    MR_CO_TRY(const auto reply,
+              co_await ask_about<pb::StreamCutRangeResponse>(stream, "getSegmentsBetween", std::move(request), normally()));
+    std::vector<SegmentId> segments;
+    for (const pb::SegmentId& segment : reply.segments()) segments.push_back(SegmentId{segment.segmentid()});
+    std::ranges::sort(segments);
+    co_return segments;
+}
+
 Task<Result<std::vector<Successor>>> ControllerClient::successors(StreamName stream, SegmentId segment,
                                                                   Patience patience) {
     MR_CO_TRY(auto reply, co_await ask_about<pb::SuccessorResponse>(stream, "getSegmentsImmediatelyFollowing",

@@ -83,6 +83,9 @@ public:
     Task<Result<std::map<SegmentId, std::int64_t>>> head(StreamName stream);
     // Like head(), for a wall-clock time: every event stored at or after `unix_ms` lies behind the cut.
     Task<Result<std::map<SegmentId, std::int64_t>>> segments_at(StreamName stream, std::int64_t unix_ms);
+    // The segments that lie at least partly between two cuts, oldest first. kInvalidArgument: `to` lies before `from`.
+    Task<Result<std::vector<SegmentId>>> segments_between(StreamName stream, std::map<SegmentId, std::int64_t> from,
+                                                          std::map<SegmentId, std::int64_t> to);
     // None: the segment is current, or the stream is sealed.
     Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment, Patience patience);
     // Tries briefly, but waits while a living controller holds the call for a segment that has no store.

@@ -26,9 +26,13 @@ target_compile_features(millrace_client_shared INTERFACE cxx_std_20)
 # Inside of this tree the public headers include common/..., a name too common for other people's include paths: they are
 # installed as one family below millrace/.
 set(public_headers
+  client/include/millrace/batch.h
+  client/include/millrace/byte_stream.h
   client/include/millrace/client.h
   client/include/millrace/event_reader.h
   client/include/millrace/event_writer.h
+  client/include/millrace/reader_group.h
+  client/include/millrace/state_synchronizer.h
   client/include/millrace/stream_config.h
   client/include/millrace/stream_manager.h
   common/base/bytes.h

@@ -86,8 +86,8 @@ Result<void> check_end(std::string_view what, const wire::StreamSegmentInfo& inf
 
 Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what, Position position) {
     const StreamName& stream = position.stream;
-    // Says so when there is no such stream.
-    MR_CO_TRY(const auto current, co_await client.controller.current_segments(stream, client.controller.normally()));
+    // Fails if the stream does not exist. The reply is small, which matters with one batch reader per segment.
+    MR_CO_TRY_VOID(co_await client.controller.configuration(stream));
     const std::vector<std::pair<SegmentId, std::int64_t>> places{position.offsets.begin(), position.offsets.end()};
     SegmentQuestions ask{client};
     std::vector<SegmentId> gone;

@@ -287,21 +287,26 @@ Task<Result<std::vector<Successor>>> StreamAdmin::successors_of(Position positio
     co_return all;
 }
 
-Task<Result<void>> StreamAdmin::truncate(StreamName stream, Position begin) {
+Task<Result<std::map<SegmentId, std::int64_t>>> StreamAdmin::checked_cut(std::string what, StreamName stream,
+                                                                         Position position) {
     MR_CO_TRY_VOID(check_stream(stream));
-    const std::string what = "the position to truncate at";
-    MR_CO_TRY_VOID(check_position(what, begin, stream));
-    // A stream that began inside an event could not be read any more.
-    MR_CO_TRY(const Standing standing, co_await find_saved_position(client_, what, begin));
+    MR_CO_TRY_VOID(check_position(what, position, stream));
+    MR_CO_TRY(const Standing standing, co_await find_saved_position(client_, what, position));
     if (standing == Standing::kEarlierStream) {
         co_return Error{ErrorCode::kFailedPrecondition, what + " is of an earlier stream " + stream.to_string() + ", which was deleted"};
     }
-    MR_CO_TRY(const auto ranges, co_await ranges_of(begin));
+    MR_CO_TRY(const auto ranges, co_await ranges_of(position));
     std::vector<Successor> successors;
     if (!keys_that_wait(ranges).empty()) {
-        MR_CO_TRY(successors, co_await successors_of(begin));
+        MR_CO_TRY(successors, co_await successors_of(position));
     }
-    co_return co_await client_.controller.truncate(std::move(stream), stream_cut(begin.offsets, ranges, successors));
+    co_return stream_cut(position.offsets, ranges, successors);
+}
+
+Task<Result<void>> StreamAdmin::truncate(StreamName stream, Position begin) {
+    // A stream that began inside an event could not be read any more.
+    MR_CO_TRY(auto cut, co_await checked_cut("the position to truncate at", stream, std::move(begin)));
+    co_return co_await client_.controller.truncate(std::move(stream), std::move(cut));
 }
 
 Task<Result<void>> StreamAdmin::seal(StreamName stream) {

@@ -37,6 +37,9 @@ public:
     Task<Result<Position>> head(StreamName stream);
     Task<Result<Position>> tail(StreamName stream);
     Task<Result<Position>> position_at(StreamName stream, std::chrono::system_clock::time_point time);
+    // Checks an application's position against the stream and converts it to the protocol's stream cut. Errors begin
+    // with `what`.
+    Task<Result<std::map<SegmentId, std::int64_t>>> checked_cut(std::string what, StreamName stream, Position position);
 
 private:
     // In the order of `segments`; several at a time.

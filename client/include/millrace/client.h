@@ -8,10 +8,15 @@
 #include <chrono>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "common/base/result.h"
+#include "millrace/batch.h"
+#include "millrace/byte_stream.h"
 #include "millrace/event_reader.h"
 #include "millrace/event_writer.h"
+#include "millrace/reader_group.h"
+#include "millrace/state_synchronizer.h"
 #include "millrace/stream_manager.h"
 
 namespace millrace {
@@ -33,16 +38,56 @@ public:
     // Checks the options (kInvalidArgument); connects only when first used.
     static Result<std::unique_ptr<Client>> create(ClientOptions options);
 
-    // Destroy all writers and readers first.
+    // Destroy all writers, readers and synchronizers first.
     virtual ~Client() = default;
 
     virtual StreamManager& streams() = 0;
     // Errors: kNotFound (no such stream), kSealed (the stream accepts no more events).
-    virtual Result<std::unique_ptr<EventWriter>> create_writer(const StreamName& stream, WriterOptions options = {}) = 0;
+    virtual Result<std::unique_ptr<EventWriter>> create_writer(const StreamName& stream,
+                                                               WriterOptions options = {}) = 0;
     // Errors: kNotFound (no such stream), kInvalidArgument (the position belongs to another stream),
     // kFailedPrecondition (the stream has lost events, so a position is no longer valid; see Position). After
     // kFailedPrecondition, start at the head to read all remaining events, or at the tail.
-    virtual Result<std::unique_ptr<EventReader>> create_reader(const StreamName& stream, ReaderOptions options = {}) = 0;
+    virtual Result<std::unique_ptr<EventReader>> create_reader(const StreamName& stream,
+                                                               ReaderOptions options = {}) = 0;
+
+    // The functions below have bodies so that older subclasses still compile. In such a subclass they return
+    // kUnsupported, and groups() aborts.
+
+    virtual GroupManager& groups() { check_failed("the subclass of Client implements groups()", __FILE__, __LINE__); }
+
+    // Returns one range for each segment that has events between the two positions, oldest segment first. Reading the
+    // ranges in this order keeps the events of each key in order.
+    // Errors: those of create_reader(), kTruncated (`from` lies before the head), kInvalidArgument (`until` lies before
+    // `from`).
+    virtual Result<std::vector<BatchRange>> batch_ranges(const StreamName& /*stream*/,
+                                                         const BatchOptions& /*options*/ = {}) {
+        return not_overridden("batch_ranges");
+    }
+    // The reader returns kEndOfStream at the end of the range. Errors: those of create_reader().
+    virtual Result<std::unique_ptr<EventReader>> create_batch_reader(const BatchRange& /*range*/) {
+        return not_overridden("create_batch_reader");
+    }
+
+    // Errors: kNotFound, kFailedPrecondition (see byte_stream.h), and kSealed for a writer.
+    virtual Result<std::unique_ptr<ByteWriter>> create_byte_writer(const StreamName& /*stream*/) {
+        return not_overridden("create_byte_writer");
+    }
+    virtual Result<std::unique_ptr<ByteReader>> create_byte_reader(const StreamName& /*stream*/) {
+        return not_overridden("create_byte_reader");
+    }
+
+    // Loads the shared state into `state`, which must outlive the synchronizer. If the stream is empty, the first
+    // caller's `state` becomes the shared one. kFailedPrecondition: the stream has a scaling or retention policy.
+    virtual Result<std::unique_ptr<StateSynchronizer>> create_synchronizer(const StreamName& /*stream*/,
+                                                                           SharedState& /*state*/) {
+        return not_overridden("create_synchronizer");
+    }
+
+private:
+    static Error not_overridden(const std::string& function) {
+        return Error{ErrorCode::kUnsupported, "this subclass of Client does not implement " + function + "()"};
+    }
 };
 
 }  // namespace millrace

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One block is in flight while the application fills the next, so blocks grow with the load.
+#include <algorithm>
+#include <utility>
+
+#include "client/bridge/home_object.h"
+#include "client/bytes/byte_segment.h"
+#include "client/bytes/byte_streams.h"
+#include "client/streams/stream_admin.h"
+
+namespace millrace::client {
+namespace {
+
+// The part of a byte writer that both threads use.
+struct ByteSender {
+    static constexpr std::size_t kBlockBytes = 4 * 1024 * 1024;
+
+    ByteSender(ClientCore& client, const StreamName& stream) : segment{client, stream} {}
+
+    // Returns nothing when the sender must stop.
+    Bytes take_block(const Result<void>& previous) {
+        const MutexLock lock{mutex};
+        if (!previous) failure = previous.error();
+        sending = !failure && !queued.empty();
+        progress.notify_all();
+        return sending ? Bytes{std::exchange(queued, {})} : Bytes{};
+    }
+
+    Task<void> send(std::int64_t offset) {
+        for (Bytes block = take_block(ok()); !block.empty();) {
+            const auto stored = co_await segment.append(offset, block);
+            offset += static_cast<std::int64_t>(block.size());
+            block = take_block(stored);
+        }
+    }
+
+    Task<void> close() {
+        co_await segment.close();
+        co_await gate.close();
+    }
+
+    ByteSegment segment;
+    Gate gate;
+    Mutex mutex;
+    Condition progress;
+    ByteBuffer queued MR_GUARDED_BY(mutex);
+    bool sending MR_GUARDED_BY(mutex) = false;
+    std::optional<Error> failure MR_GUARDED_BY(mutex);
+};
+
+class BlockingByteWriter final : public ByteWriter {
+public:
+    BlockingByteWriter(ClientCore& client, const StreamName& stream)
+        : client_{client}, stream_{stream}, sender_{std::make_shared<ByteSender>(client, stream)} {}
+    ~BlockingByteWriter() override { close_at_home(client_, sender_); }
+
+    Result<void> open() {
+        MR_TRY(const StreamConfig config, make_stream_manager(client_)->configuration(stream_));
+        if (config.scaling.by != ScalingPolicy::By::kHand) {
+            return Error{
+                ErrorCode::kFailedPrecondition,
+                "stream " + stream_.to_string() + " has a scaling policy, but a byte stream must keep its one segment"};
+        }
+        MR_TRY(const auto info,
+               block_on<wire::StreamSegmentInfo>(client_.home, [&] { return sender_->segment.open(); }));
+        if (info.is_sealed) return Error{ErrorCode::kSealed, "stream " + stream_.to_string() + " is sealed"};
+        offset_ = info.write_offset;
+        return ok();
+    }
+
+    Result<void> write(std::string_view bytes) override {
+        MR_TRY_VOID(check_thread());
+        ByteSender& sender = *sender_;
+        const MutexLock lock{sender.mutex};
+        while (!sender.failure && !bytes.empty()) {
+            const std::string_view part = bytes.substr(0, ByteSender::kBlockBytes - sender.queued.size());
+            if (part.empty()) {
+                sender.progress.wait(sender.mutex);
+                continue;
+            }
+            sender.queued.append(as_bytes(part));
+            if (!sender.sending) start_sending();
+            sender.sending = true;
+            offset_ += static_cast<std::int64_t>(part.size());
+            bytes.remove_prefix(part.size());
+        }
+        return sender.failure ? Result<void>{*sender.failure} : ok();
+    }
+
+    Result<void> flush() override {
+        MR_TRY_VOID(check_thread());
+        ByteSender& sender = *sender_;
+        const MutexLock lock{sender.mutex};
+        while (sender.sending) sender.progress.wait(sender.mutex);
+        return sender.failure ? Result<void>{*sender.failure} : ok();
+    }
+
+    std::int64_t offset() const override { return offset_; }
+
+    Result<void> truncate(std::int64_t offset) override {
+        if (offset < 0 || offset > offset_) {
+            return Error{ErrorCode::kInvalidArgument, "cannot truncate " + stream_.to_string() + " at offset " +
+                                                          std::to_string(offset) + ": it ends at " +
+                                                          std::to_string(offset_)};
+        }
+        MR_TRY(const auto info, flush_and_ask());
+        if (offset <= info.start_offset) return ok();
+        // Through the controller, so that the stream's head moves too.
+        return block_on<void>(client_.home,
+                              [&] { return client_.controller.truncate(stream_, {{sender_->segment.id(), offset}}); });
+    }
+
+    Result<void> seal() override {
+        MR_TRY_VOID(flush_and_ask());
+        return make_stream_manager(client_)->seal(stream_);
+    }
+
+private:
+    Result<void> check_thread() const {
+        if (!client_.home.is_here()) return ok();
+        return Error{ErrorCode::kFailedPrecondition, "a byte writer may block, so a callback must not use it"};
+    }
+
+    // Fails if the stream was deleted, which protects a new stream of the same name.
+    Result<wire::StreamSegmentInfo> flush_and_ask() {
+        MR_TRY_VOID(flush());
+        return block_on<wire::StreamSegmentInfo>(client_.home, [&] { return sender_->segment.info(); });
+    }
+
+    void start_sending() {
+        spawn(client_.runtime.executor, [sender = sender_, offset = offset_]() -> Task<void> {
+            if (const auto pass = sender->gate.enter()) co_await sender->send(offset);
+        });
+    }
+
+    ClientCore& client_;
+    const StreamName stream_;
+    const std::shared_ptr<ByteSender> sender_;
+    std::int64_t offset_ = 0;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<ByteWriter>> make_byte_writer(ClientCore& client, const StreamName& stream) {
+    auto writer = std::make_unique<BlockingByteWriter>(client, stream);
+    MR_TRY_VOID(writer->open());
+    return std::unique_ptr<ByteWriter>{std::move(writer)};
+}
+
+}  // namespace millrace::client
