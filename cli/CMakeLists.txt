@@ -10,6 +10,7 @@ millrace_library(cli
     bench_write.cc cluster_command.cc command.cc command_tree.cc commands.cc completion.cc completion_command.cc epoch_picture.cc event_printer.cc histogram.cc key_rule.cc length_reader.cc
     line_reader.cc machine.cc memory_limit.cc metrics_command.cc node.cc node_server.cc node_settings.cc null_controller.cc null_server.cc output.cc read.cc reader_lock.cc reference_page.cc rpc_metrics.cc run.cc saved_file.cc scope.cc
     server_process.cc server_settings.cc settings_command.cc settings_options.cc standalone.cc standalone_server.cc storage_lock.cc stream.cc stream_epochs.cc stream_policy.cc
+    controller_call.cc group.cc group_description.cc group_read.cc heatmap_svg.cc heatmap_text.cc heatmap_view.cc stream_heatmap.cc stream_place.cc wall_time.cc
     version_command.cc wire_check.cc wire_stream.cc write.cc write_progress.cc
   USES node cluster client controller inspect segmentstore container ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
@@ -29,6 +30,7 @@ install(TARGETS millrace RUNTIME COMPONENT server)
 
 millrace_test(cli
   SOURCES cli_test.cc command_tree_test.cc epoch_picture_test.cc event_input_test.cc output_test.cc settings_test.cc storage_lock_test.cc stream_policy_test.cc wire_check_test.cc
+    heatmap_view_test.cc wall_time_test.cc
   USES cli config telemetry RUNS release)
 # The generated pages are compared with those of the tree.
 target_compile_definitions(millrace_cli_test PRIVATE MILLRACE_DOCS="${CMAKE_SOURCE_DIR}/docs")

@@ -53,6 +53,11 @@ struct ClientSettings : config::SettingsSet {
         Duration{0},
         "How long to keep reconnecting after a connection is lost; 0 means no limit",
         {.max = 3600 * kSecond}};
+    config::Setting<Duration> takeover_timeout{*this,
+                                               "takeover-timeout",
+                                               10 * kSecond,
+                                               "How soon the other readers of a group take over if this reader dies",
+                                               {.min = kSecond, .max = 3600 * kSecond}};
     config::Setting<config::Choice> output{
         *this, "output", config::Choice{"table"}, "Output format", {.words = {"table", "json"}}};
 

@@ -8,10 +8,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/command.h"
-#include "client/control/controller_client.h"
+#include "cli/controller_call.h"
 #include "common/cluster/status.h"
-#include "common/rpc/grpc/grpc_rpc.h"
-#include "common/runtime/asio/asio_runtime.h"
 
 namespace millrace::cli {
 namespace {
@@ -44,19 +42,12 @@ std::string status_as_table(const cluster::Status& status) {
            (status.leader == cluster::kNoNode ? "none" : "node " + std::to_string(status.leader));
 }
 
-Task<int> show_cluster_status(Runtime runtime, const CommandLine& line) {
-    const auto rpc = rpc::make_grpc_rpc(runtime);
-    client::ControllerClient controllers{runtime, *rpc, line.client.controllers(), *line.client.timeout};
-    const Result<std::string> reply = co_await controllers.call(std::string{cluster::kStatusMethod}, "");
-    co_await controllers.close();
-    if (!reply && reply.error().is(ErrorCode::kUnsupported)) {
-        co_return fail(line, {ErrorCode::kUnsupported,
-                              "the controller reports no status: it is an older Millrace, or another program"});
-    }
-    if (!reply) co_return fail(line, reply.error());
+int show_cluster_status(const CommandLine& line) {
+    const Result<std::string> reply = call_controller(line, cluster::kStatusMethod, "", "status");
+    if (!reply) return fail(line, reply.error());
     const Result<cluster::Status> status = cluster::decode_status(*reply);
-    if (!status) co_return fail(line, status.error());
-    co_return print_line(line, line.json() ? status_as_json(*status) : status_as_table(*status)) ? kDone : kFailed;
+    if (!status) return fail(line, status.error());
+    return print_line(line, line.json() ? status_as_json(*status) : status_as_table(*status)) ? kDone : kFailed;
 }
 
 }  // namespace
@@ -74,12 +65,7 @@ void add_cluster_commands(CLI::App& root, CommandLine& line) {
         "Examples:\n"
         "  millrace cluster status\n"
         "  millrace cluster status --controller node1:9090,node2:9090,node3:9090 --output json");
-    status->callback([&line] {
-        line.action = [&line] {
-            AsioRuntime runtime;
-            return runtime.run_main([&] { return show_cluster_status(runtime.bundle(), line); });
-        };
-    });
+    status->callback([&line] { line.action = [&line] { return show_cluster_status(line); }; });
 }
 
 }  // namespace millrace::cli

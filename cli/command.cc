@@ -59,6 +59,10 @@ void add_client_options(CLI::App& command, CommandLine& line) {
     add_setting_flag(command, line, line.client.config_file);
 }
 
+CLI::Option* add_text_option(CLI::App& command, const char* name, std::optional<std::string>& value, const char* about) {
+    return command.add_option_function<std::string>(name, [&value](const std::string& text) { value = text; }, about);
+}
+
 void add_retry_option(CLI::App& command, CommandLine& line) { add_setting_flag(command, line, line.client.retry_timeout); }
 
 int fail(const CommandLine& line, const Error& error) {
@@ -76,6 +80,10 @@ int fail_usage(const CommandLine& line, const Error& error) {
     std::cerr << "millrace " << line.command << ": " << error.detail() << "\nSee 'millrace " << line.command
               << " --help'." << std::endl;
     return kUsage;
+}
+
+void remark(const CommandLine& line, const std::string& sentence) {
+    std::cerr << "millrace " + line.command + ": " + sentence + "\n" << std::flush;
 }
 
 Result<std::unique_ptr<Client>> connect(const CommandLine& line) {
@@ -165,7 +173,7 @@ Result<std::vector<KeyRange>> parse_key_ranges(std::string_view text) {
     return ranges;
 }
 
-Result<Position> parse_position(const std::string& text, const StreamName& stream) {
+Result<Position> parse_position(const std::string& text, const std::optional<StreamName>& stream) {
     std::string spelled = text;
     if (text.starts_with('@')) {
         MR_TRY(spelled, read_small_file(text.substr(1)));
@@ -177,9 +185,9 @@ Result<Position> parse_position(const std::string& text, const StreamName& strea
         return Error{ErrorCode::kInvalidArgument,
                      (text.starts_with('@') ? "file '" + text.substr(1) + "': " : std::string{}) + position.error().detail()};
     }
-    if (position->stream != stream) {
+    if (stream && position->stream != *stream) {
         return Error{ErrorCode::kInvalidArgument, "the position '" + text + "' is of stream " +
-                                                      position->stream.to_string() + ", not of " + stream.to_string()};
+                                                      position->stream.to_string() + ", not of " + stream->to_string()};
     }
     return position;
 }

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -24,7 +25,8 @@
 
 namespace CLI {
 class App;
-}
+class Option;
+}  // namespace CLI
 
 namespace millrace::cli {
 
@@ -63,6 +65,8 @@ void add_wire_check_command(CLI::App& root, CommandLine& line);
 void add_scope_commands(CLI::App& root, CommandLine& line);
 void add_stream_commands(CLI::App& root, CommandLine& line);
 void add_stream_epochs_command(CLI::App& stream, CommandLine& line);
+void add_stream_heatmap_command(CLI::App& stream, CommandLine& line);
+void add_group_commands(CLI::App& root, CommandLine& line);
 void add_write_command(CLI::App& root, CommandLine& line);
 void add_read_command(CLI::App& root, CommandLine& line);
 void add_admin_commands(CLI::App& root, CommandLine& line);
@@ -78,6 +82,8 @@ void add_bench_null_server_command(CLI::App& bench, CommandLine& line);
 // --controller, --output, --timeout and --config, which all client commands have.
 void add_client_options(CLI::App& command, CommandLine& line);
 void add_output_option(CLI::App& command, CommandLine& line);
+// Unlike add_option(), keeps an empty value, so that a script's unset variable is an error instead of a missing option.
+CLI::Option* add_text_option(CLI::App& command, const char* name, std::optional<std::string>& value, const char* about);
 // --retry-timeout, for commands that stay connected.
 void add_retry_option(CLI::App& command, CommandLine& line);
 
@@ -88,6 +94,8 @@ int run(const std::vector<std::string>& arguments);
 // arguments (kInvalidArgument) found before anything was asked of a server is a wrong usage.
 int fail(const CommandLine& line, const Error& error);
 int fail_usage(const CommandLine& line, const Error& error);
+// The same line for something that is no error.
+void remark(const CommandLine& line, const std::string& sentence);
 
 Result<std::unique_ptr<Client>> connect(const CommandLine& line);
 // Parses a stream's name, connects, and calls `act` with a manager: the frame of most commands on streams.
@@ -117,7 +125,7 @@ Result<SegmentId> parse_segment_id(std::string_view text);
 Result<std::vector<SegmentId>> parse_segment_ids(std::string_view text);
 // "0-0.25,0.25-0.5". Bounds in [0, 1], each range not empty.
 Result<std::vector<KeyRange>> parse_key_ranges(std::string_view text);
-// As it stands, or the first line of a file: "@FILE".
-Result<Position> parse_position(const std::string& text, const StreamName& stream);
+// As it stands, or the first line of a file: "@FILE". With `stream`, the position must belong to it.
+Result<Position> parse_position(const std::string& text, const std::optional<StreamName>& stream);
 
 }  // namespace millrace::cli

@@ -25,6 +25,7 @@ void add_commands(CLI::App& root, CommandLine& line) {
     add_stream_commands(root, line);
     add_write_command(root, line);
     add_read_command(root, line);
+    add_group_commands(root, line);
     add_bench_commands(root, line);
     add_admin_commands(root, line);
     add_settings_command(root, line);

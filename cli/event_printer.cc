@@ -28,8 +28,9 @@ std::string base64(std::string_view bytes) {
     return text;
 }
 
-std::string event_json(const Event& event) {
+std::string event_json(const Event& event, const StreamName* stream) {
     nlohmann::ordered_json json{{"segment", event.segment.value}, {"offset", event.offset}};
+    if (stream != nullptr) json["stream"] = stream->to_string();
     const std::string payload{as_text(event.payload)};
     json["payload"] = payload;
     try {
@@ -43,6 +44,16 @@ std::string event_json(const Event& event) {
 
 }  // namespace
 
+void append_event(std::string& text, EventFormat format, const Event& event, const StreamName* stream) {
+    if (format == EventFormat::kLengths) {
+        const auto prefix = length_prefix(event.payload.size());
+        text.append(prefix.data(), prefix.size());
+    }
+    if (format == EventFormat::kJson) text += event_json(event, stream);
+    else text += as_text(event.payload);
+    if (format != EventFormat::kLengths) text += '\n';
+}
+
 EventPrinter::EventPrinter(EventFormat format, Output& output, std::optional<SavedFile> save_to, const EventReader& reader)
     : format_{format}, output_{output}, save_to_{std::move(save_to)}, reader_{reader}, saved_ns_{now_ns()} {
     buffer_.reserve(kOutputBytes + kOutputBytes / 4);
@@ -50,13 +61,7 @@ EventPrinter::EventPrinter(EventFormat format, Output& output, std::optional<Sav
 }
 
 Result<void> EventPrinter::print(const Event& event) {
-    if (format_ == EventFormat::kLengths) {
-        const auto prefix = length_prefix(event.payload.size());
-        buffer_.append(prefix.data(), prefix.size());
-    }
-    if (format_ == EventFormat::kJson) buffer_ += event_json(event);
-    else buffer_ += as_text(event.payload);
-    if (format_ != EventFormat::kLengths) buffer_ += '\n';
+    append_event(buffer_, format_, event);
     if (save_to_) {
         const std::size_t framed = wire::kEventHeaderBytes + event.payload.size();
         ends_.push_back({buffer_.size(), event.segment, event.offset + static_cast<std::int64_t>(framed)});

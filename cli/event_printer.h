@@ -22,6 +22,9 @@ enum class EventFormat : std::uint8_t {
     kLengths,  // four bytes of length, and the event
 };
 
+// JSON also names the `stream`, if there is one.
+void append_event(std::string& text, EventFormat format, const Event& event, const StreamName* stream = nullptr);
+
 class EventPrinter {
 public:
     // `save_to`: where the position goes; none: nowhere. Everything given outlives this.

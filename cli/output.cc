@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -84,6 +85,22 @@ Output::Written Output::write(std::string_view bytes) {
 bool Output::closed() const {
     pollfd peer{.fd = descriptor_, .events = 0, .revents = 0};
     return ::poll(&peer, 1, 0) > 0 && (peer.revents & (POLLERR | POLLHUP)) != 0;
+}
+
+Result<void> Output::drain() const {
+    struct stat about {};
+    if (::fstat(descriptor_, &about) != 0 || !S_ISFIFO(about.st_mode)) return ok();
+    std::int64_t give_up_ns = now_ns() + kAfterStopNs;
+    // The kernel has no event for an empty pipe.
+    for (std::int64_t pause_ns = 100'000;; pause_ns = std::min<std::int64_t>(2 * pause_ns, 20'000'000)) {
+        const bool abandoned = closed();
+        int unread = 0;
+        if (::ioctl(descriptor_, FIONREAD, &unread) != 0 || unread == 0) return ok();
+        if (abandoned) return system_error("cannot write " + name_, EPIPE);
+        if (!stop_requested()) give_up_ns = now_ns() + kAfterStopNs;
+        if (now_ns() >= give_up_ns) return Error{ErrorCode::kCancelled, "interrupted while " + name_ + " held unread events"};
+        sleep_until_ns(now_ns() + pause_ns);
+    }
 }
 
 Result<void> Output::sync() {

@@ -30,6 +30,8 @@ public:
 
     // Whether nobody reads the pipe any more.
     bool closed() const;
+    // Waits until the next program has taken everything out of a pipe; does nothing for other outputs. Fails like write().
+    Result<void> drain() const;
     // Makes what was written to a file durable; nothing to do for anything else.
     Result<void> sync();
 

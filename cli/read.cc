@@ -10,27 +10,40 @@
 
 #include "cli/command.h"
 #include "cli/event_printer.h"
+#include "cli/group_read.h"
 #include "cli/machine.h"
 #include "cli/output.h"
 #include "cli/saved_file.h"
+#include "cli/settings_options.h"
+#include "cli/stream_place.h"
 
 namespace millrace::cli {
 namespace {
 
 struct ReadArguments {
     std::string stream;
-    std::string from = "head";
+    std::optional<std::string> from;
+    std::optional<std::string> since;
     std::string until = "tail";
     bool follow = false;
     std::uint64_t count = 0;  // 0: all
     std::optional<std::string> save_position;
     std::string framing = "lines";
+    std::optional<std::string> group;
+    std::string reader;
+};
+
+struct ReadSpan {
+    StreamName stream;
+    StreamPlace from;
+    StreamPlace until;
 };
 
 // How long one turn waits for an event: the delay until a stop signal or a closed pipe is noticed.
 constexpr std::chrono::milliseconds kTurn{200};
 
-Result<void> read_events(const ReadArguments& arguments, EventReader& reader, const Output& output, EventPrinter& printer) {
+Result<void> read_events(const ReadArguments& arguments, EventReader& reader, const Output& output,
+                         EventPrinter& printer) {
     constexpr std::uint64_t kEventsPerLook = 4096;
     for (std::uint64_t events = 0; arguments.count == 0 || events < arguments.count;) {
         if (stop_requested()) return ok();
@@ -43,7 +56,8 @@ Result<void> read_events(const ReadArguments& arguments, EventReader& reader, co
             next = reader.next(kTurn);
         }
         if (!next && next.error().is(ErrorCode::kTruncated)) {
-            std::cerr << "millrace read: " << next.error().detail() << "; going on at the oldest event there is" << std::endl;
+            std::cerr << "millrace read: " << next.error().detail() << "; going on at the oldest event there is"
+                      << std::endl;
             continue;
         }
         if (!next) return std::move(next).error();
@@ -65,33 +79,33 @@ int fail_to_read(const CommandLine& line, const Error& error) {
     const bool is_about_until = error.detail().starts_with("the position to end at");
     // The position that reading began at, or came to, does not fit the stream any more.
     if (error.is(ErrorCode::kFailedPrecondition) && !is_about_until) {
-        std::cerr << "Go on with --from head to get all events there are, some of them perhaps again, or with --from tail to "
-                     "get only new ones."
-                  << std::endl;
+        std::cerr
+            << "Go on with --from head to get all events there are, some of them perhaps again, or with --from tail to "
+               "get only new ones."
+            << std::endl;
     }
     return code;
 }
 
-int read_command(const CommandLine& line, const ReadArguments& arguments) {
-    const auto name = StreamName::parse(arguments.stream);
-    if (!name) return fail_usage(line, name.error());
-    if (arguments.framing == "length" && line.json()) {
-        return fail_usage(line, {ErrorCode::kInvalidArgument, "--framing length and --output json exclude each other"});
-    }
+// Finds the start first, so that a recent time never lies beyond the end.
+Result<ReaderOptions> locate_span(const ReadSpan& span, bool follow, StreamManager& streams) {
     ReaderOptions options;
-    if (arguments.from == "tail") {
+    if (span.from.position || span.from.time) {
+        MR_TRY(options.position, locate(span.from, span.stream, streams));
+    } else if (span.from.tail) {
         options.from = ReaderOptions::From::kTail;
-    } else if (arguments.from != "head") {
-        auto position = parse_position(arguments.from, *name);
-        if (!position) return fail_usage(line, std::move(position).error().while_doing("--from"));
-        options.position = std::move(position).value();
     }
-    if (!arguments.follow && arguments.until != "tail") {
-        auto position = parse_position(arguments.until, *name);
-        if (!position) return fail_usage(line, std::move(position).error().while_doing("--until"));
-        options.until = std::move(position).value();
+    if (follow) return options;
+    if (span.until.tail) {
+        MR_TRY(const StreamDescription description, streams.describe(span.stream));
+        // A sealed stream has an end of its own.
+        if (description.sealed) return options;
     }
+    MR_TRY(options.until, locate(span.until, span.stream, streams));
+    return options;
+}
 
+int read_alone(const CommandLine& line, const ReadArguments& arguments, const ReadSpan& span) {
     std::optional<SavedFile> save_to;
     if (arguments.save_position && arguments.save_position->empty()) {
         // A variable of a script that has no value. The first release did not mind.
@@ -104,17 +118,9 @@ int read_command(const CommandLine& line, const ReadArguments& arguments) {
 
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    if (!arguments.follow && !options.until) {
-        const auto description = (*client)->streams().describe(*name);
-        if (!description) return fail(line, description.error());
-        // A sealed stream has an end of its own.
-        if (!description->sealed) {
-            auto tail = (*client)->streams().tail(*name);
-            if (!tail) return fail(line, tail.error());
-            options.until = std::move(tail).value();
-        }
-    }
-    auto reader = (*client)->create_reader(*name, options);
+    const auto options = locate_span(span, arguments.follow, (*client)->streams());
+    if (!options) return fail(line, options.error());
+    auto reader = (*client)->create_reader(span.stream, *options);
     if (!reader) return fail_to_read(line, reader.error());
     catch_stop_signals();
 
@@ -125,7 +131,7 @@ int read_command(const CommandLine& line, const ReadArguments& arguments) {
     const auto note = [&](const Result<void>& result) {
         if (result) return;
         code = kFailed;
-        // Who closed the pipe (head, less) knows why. A file that cannot be written fails twice.
+        // A program that closes the pipe (head, less) needs no explanation. A file that cannot be written fails twice.
         if (result.error().is(ErrorCode::kClosed) || result.error().detail() == said) return;
         fail_to_read(line, result.error());
         said = result.error().detail();
@@ -137,19 +143,57 @@ int read_command(const CommandLine& line, const ReadArguments& arguments) {
     return code;
 }
 
+Result<ReadSpan> parse_span(const CommandLine& line, const ReadArguments& arguments) {
+    ReadSpan span;
+    MR_TRY(span.stream, StreamName::parse(arguments.stream));
+    MR_TRY(span.from, parse_place(line, "--from", arguments.from.value_or("head"), span.stream));
+    if (arguments.since) {
+        MR_TRY(span.from.time, parse_time_option(line, "--since", *arguments.since));
+    }
+    MR_TRY(span.until, parse_place(line, "--until", arguments.until, span.stream));
+    if (span.from.time && span.until.time && *span.until.time < *span.from.time) {
+        return Error{ErrorCode::kInvalidArgument, "--until " + arguments.until + " lies before the start"};
+    }
+    return span;
+}
+
+int read_command(const CommandLine& line, const ReadArguments& arguments) {
+    const auto span = parse_span(line, arguments);
+    if (!span) return fail_usage(line, span.error());
+    if (arguments.framing == "length" && line.json()) {
+        return fail_usage(line, {ErrorCode::kInvalidArgument, "--framing length and --output json exclude each other"});
+    }
+    if (!arguments.group) return read_alone(line, arguments, *span);
+    const auto group = parse_group_name(*arguments.group, span->stream.scope);
+    if (!group) return fail_usage(line, group.error());
+    if (const auto legal = check_user_name("reader", arguments.reader); !legal && !arguments.reader.empty()) {
+        return fail_usage(line, legal.error());
+    }
+    return read_in_group(line, {.stream = span->stream,
+                                .group = *group,
+                                .reader = arguments.reader,
+                                .from = arguments.from || arguments.since ? std::optional{span->from} : std::nullopt,
+                                .follow = arguments.follow,
+                                .count = arguments.count,
+                                .format = format_of(line, arguments)});
+}
+
 }  // namespace
 
 void add_read_command(CLI::App& root, CommandLine& line) {
     const auto arguments = std::make_shared<ReadArguments>();
     CLI::App* read = root.add_subcommand("read", "Print the events of a stream, one per line");
     read->add_option("SCOPE/STREAM", arguments->stream, "The stream")->required();
-    read->add_option("--from", arguments->from,
-                     "Where to start reading; @FILE loads a position that --save-position wrote")
-        ->type_name("head|tail|POSITION|@FILE")
-        ->capture_default_str();
+    CLI::Option* from = add_text_option(*read, "--from", arguments->from,
+                                        "Where to start reading; @FILE loads a position that --save-position wrote")
+                            ->type_name("head|tail|TIME|POSITION|@FILE")
+                            ->default_str("head");
+    add_text_option(*read, "--since", arguments->since, "Start at this age or time, such as 2h")
+        ->type_name("AGE|TIME")
+        ->excludes(from);
     CLI::Option* until =
         read->add_option("--until", arguments->until, "Where to stop reading; tail is the current end of the stream")
-            ->type_name("tail|POSITION|@FILE")
+            ->type_name("tail|TIME|POSITION|@FILE")
             ->capture_default_str();
     CLI::Option* follow =
         read->add_flag("--follow", arguments->follow, "Wait for new events, until interrupted or the stream is sealed");
@@ -157,15 +201,26 @@ void add_read_command(CLI::App& root, CommandLine& line) {
     read->add_option("--count", arguments->count, "Stop after N events")
         ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1} << 62))
         ->type_name("N");
-    read->add_option("--save-position", arguments->save_position,
-                     "Save the position after the last printed event to this file, once a second and on exit; a named "
-                     "pipe or a device receives one line per save")
-        ->type_name("FILE");
+    CLI::Option* save =
+        read->add_option(
+                "--save-position", arguments->save_position,
+                "Save the position after the last printed event to this file, once a second and on exit; a named "
+                "pipe or a device receives one line per save")
+            ->type_name("FILE");
     read->add_option("--framing", arguments->framing,
                      "How to delimit events: a newline after each, or a 4-byte big-endian length before each")
         ->check(CLI::IsMember({"lines", "length"}).description(""))
         ->type_name("lines|length")
         ->capture_default_str();
+    CLI::Option* group = add_text_option(*read, "--group", arguments->group,
+                                         "Share the stream with the other readers of this group, and continue at the "
+                                         "group's position; a missing group is created at --from")
+                             ->type_name("NAME")
+                             ->excludes(until, save);
+    read->add_option("--reader", arguments->reader, "This reader's name in the group; random by default")
+        ->type_name("NAME")
+        ->needs(group);
+    add_setting_flag(*read, line, line.client.takeover_timeout);
     add_client_options(*read, line);
     add_retry_option(*read, line);
     read->footer(
@@ -177,9 +232,13 @@ void add_read_command(CLI::App& root, CommandLine& line) {
         "only new ones.\n"
         "The command stops at the first signal or when its output is closed, and saves the position in both\n"
         "cases.\n"
+        "A TIME is 2026-12-18, '2026-12-18 10:00', 2026-12-18T10:00:30Z or an age such as 2h. Without a zone it\n"
+        "is local time. It stands for a position up to a few seconds earlier; a future time means the tail.\n"
         "Examples:\n"
         "  millrace read logs/dpkg\n"
         "  millrace read logs/dpkg --from tail --follow\n"
+        "  millrace read logs/dpkg --since 2h --until 1h\n"
+        "  millrace read logs/dpkg --group indexer --follow\n"
         "  millrace read logs/dpkg --count 100 --save-position here && millrace read logs/dpkg --from @here\n"
         "  millrace read logs/pictures --framing length > pictures");
     read->callback([&line, arguments] { line.action = [&line, arguments] { return read_command(line, *arguments); }; });

@@ -197,7 +197,9 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
     };
 
     CLI::App* create = add("create", "Create a stream in an existing scope",
-                           "Examples:\n  millrace stream create logs/dpkg --segments 4", create_stream);
+                           "Examples:\n  millrace stream create logs/dpkg --segments 4\n"
+                           "  millrace stream create logs/web --scaling events --target-rate 1000",
+                           create_stream);
     create
         ->add_option("--segments", arguments->segments,
                      "Initial number of segments, and the minimum that scaling keeps")
@@ -228,12 +230,12 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
 
     CLI::App* update =
         add("update", "Change a stream's configuration; options that you omit keep their values",
-            "The server adds segments if the stream has fewer than --min-segments. It stores the scaling policy\n"
-            "but does not apply it yet. With a retention policy, it deletes the oldest events automatically\n"
-            "unless the stream is sealed. The command prints the stream's description.\n"
+            "The server adds segments if the stream has fewer than --min-segments. With a scaling policy, it\n"
+            "splits busy segments and merges idle ones. With a retention policy, it deletes the oldest events\n"
+            "automatically unless the stream is sealed. The command prints the stream's description.\n"
             "Examples:\n"
             "  millrace stream update logs/dpkg --min-segments 8\n"
-            "  millrace stream update logs/dpkg --scaling events --target-rate 10000 --scale-factor 2\n"
+            "  millrace stream update logs/dpkg --scaling events --target-rate 10000\n"
             "  millrace stream update logs/dpkg --retention time --keep-at-least 7d --keep-at-most 30d",
             update_stream);
     update
@@ -264,6 +266,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
     add("delete", "Delete a sealed stream and its events",
         "Examples:\n  millrace stream seal logs/dpkg && millrace stream delete logs/dpkg", delete_stream);
     add_stream_epochs_command(*stream, line);
+    add_stream_heatmap_command(*stream, line);
 }
 
 }  // namespace millrace::cli

@@ -35,6 +35,15 @@ std::string spell_kept(std::int64_t amount, Retention type) {
     return config::to_string(config::ByteSize{static_cast<std::uint64_t>(amount)});
 }
 
+// CLI::Range would say that "1.5" or "10k" is out of range.
+CLI::Validator positive_count() {
+    const CLI::Range range{1, INT32_MAX};
+    const auto check = [range](const std::string& text) {
+        return range(text).empty() ? "" : "'" + text + "' is not a whole number from 1 to 2147483647";
+    };
+    return {check, range.get_description()};
+}
+
 }  // namespace
 
 bool PolicyWords::empty() const {
@@ -44,19 +53,19 @@ bool PolicyWords::empty() const {
 void add_policy_options(CLI::App& command, PolicyWords& words) {
     command
         .add_option("--scaling", words.scaling,
-                    "Scale manually (fixed) or by segment load (kib: KiB/s, events: events/s); the server stores this "
-                    "policy but does not apply it yet")
+                    "Scale manually (fixed), or automatically by segment load (kib: KiB/s, events: events/s)")
         ->check(CLI::IsMember({"fixed", "kib", "events"}).description(""))
         ->type_name("fixed|kib|events");
     command
         .add_option("--target-rate", words.target_rate,
-                    "With --scaling kib|events: the load above which a segment is split")
-        ->check(CLI::Range(1, INT32_MAX))
+                    "With --scaling kib|events: the load per second above which a segment splits")
+        ->check(positive_count())
         ->type_name("N");
     command
         .add_option("--scale-factor", words.scale_factor,
-                    "With --scaling kib|events: the maximum number of parts to split a segment into")
-        ->check(CLI::Range(1, INT32_MAX))
+                    "With --scaling kib|events: the most parts per split on a server that runs with "
+                    "--scaling slow; by default, a segment splits into as many parts as its load needs")
+        ->check(positive_count())
         ->type_name("N");
     command.add_option("--retention", words.retention, "Truncate the stream automatically, by age or by size")
         ->check(CLI::IsMember({"none", "time", "size"}).description(""))
@@ -138,7 +147,8 @@ Json to_json(const RetentionPolicy& policy) {
 std::string spelled(const ScalingPolicy& policy) {
     if (policy.by == Scaling::kHand) return "scaled by hand";
     return "to be split at " + std::to_string(policy.target_rate) +
-           (policy.by == Scaling::kEvents ? " events/s" : " KiB/s") + " into " + std::to_string(policy.split_max);
+           (policy.by == Scaling::kEvents ? " events/s" : " KiB/s") + " (scale factor " +
+           std::to_string(policy.split_max) + ")";
 }
 
 std::string spelled(const RetentionPolicy& policy) {

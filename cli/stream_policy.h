@@ -41,7 +41,7 @@ nlohmann::ordered_json to_json(const ScalingPolicy& policy);
 // {"type": "none"}, {"type": "time", "keep_at_least_ms": 86400000, "keep_at_most_ms": null}, {"type": "size",
 // "keep_at_least_bytes": ...}
 nlohmann::ordered_json to_json(const RetentionPolicy& policy);
-// "scaled by hand", "to be split at 1000 events/s into 2"
+// "scaled by hand", "to be split at 1000 events/s (scale factor 2)"
 std::string spelled(const ScalingPolicy& policy);
 // "no retention", "to keep at least 168h and at most 720h"
 std::string spelled(const RetentionPolicy& policy);

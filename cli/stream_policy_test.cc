@@ -35,7 +35,7 @@ TEST(StreamPolicy, ReadsRatesAndAmounts) {
     EXPECT_EQ(to_json(config->scaling).dump(), R"({"type":"events","target_rate":100,"scale_factor":2})");
     EXPECT_EQ(to_json(config->retention).dump(),
               R"({"type":"time","keep_at_least_ms":604800000,"keep_at_most_ms":2592000000})");
-    EXPECT_EQ(spelled(config->scaling), "to be split at 100 events/s into 2");
+    EXPECT_EQ(spelled(config->scaling), "to be split at 100 events/s (scale factor 2)");
     EXPECT_EQ(spelled(config->retention), "to keep at least 168h and at most 720h");
 
     // Amounts of another kind do not stay.

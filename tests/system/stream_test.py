@@ -45,7 +45,7 @@ class StreamTest(SystemTest):
         now = self.described()
         self.assertEqual((now["scaling"], now["retention"]), (described["scaling"], described["retention"]))
         self.assertGreaterEqual(len(now["segments"]), 6)
-        self.assertIn("to be split at 100 events/s into 2, to keep at least 168h",
+        self.assertIn("to be split at 100 events/s (scale factor 2), to keep at least 168h",
                       self.done(self.cli("stream", "describe", "s/t")).out.decode())
         self.done(self.cli("stream", "seal", "s/t"))
         self.refused(self.cli("stream", "update", "s/t", "--min-segments", "2"), 1, "sealed")

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// millrace read --group: prints one member's share of a reader group's events.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "cli/command.h"
+#include "cli/event_printer.h"
+#include "cli/stream_place.h"
+
+namespace millrace::cli {
+
+struct GroupRead {
+    StreamName stream;
+    GroupName group;
+    std::string reader;               // empty: a random name
+    std::optional<StreamPlace> from;  // applies only if the command creates the group
+    bool follow = false;
+    std::uint64_t count = 0;  // 0: all
+    EventFormat format = EventFormat::kLines;
+};
+
+// "SCOPE/GROUP", or "GROUP" if there is a `default_scope`.
+Result<GroupName> parse_group_name(const std::string& text, const std::string& default_scope = "");
+
+// Returns the exit code.
+int read_in_group(const CommandLine& line, const GroupRead& read);
+
+}  // namespace millrace::cli

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A place in a stream as an option names it: head, tail, a position, @FILE or a time.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "cli/command.h"
+#include "cli/wall_time.h"
+
+namespace millrace::cli {
+
+// At most one member is set; none means the head.
+struct StreamPlace {
+    bool tail = false;
+    std::optional<Position> position{};
+    std::optional<std::chrono::system_clock::time_point> time{};
+};
+
+// Errors begin with `option`. Both functions say on stderr which zone a local time uses, and if a time is in the
+// future.
+Result<StreamPlace> parse_place(const CommandLine& line, const std::string& option, const std::string& text,
+                                const std::optional<StreamName>& stream);
+Result<std::chrono::system_clock::time_point> parse_time_option(const CommandLine& line, const std::string& option,
+                                                                const std::string& text);
+
+// Asks the server, unless the place already is a position.
+Result<Position> locate(const StreamPlace& place, const StreamName& stream, StreamManager& streams);
+
+}  // namespace millrace::cli
