@@ -12,6 +12,7 @@ struct ClientMutations {
     bool forget_order_on_split = false;     // successors get what was sent last before what was sent first
     bool begin_successors_early = false;    // a segment is read when one of its predecessors has been
     bool forget_segments_early = false;     // positions drop a segment as soon as it has been read
+    bool ignore_group_lease = false;        // a group reader returns events after its lease has expired
 };
 
 }  // namespace millrace::client

@@ -166,10 +166,10 @@ TEST(Reader, WaitsAtMoreSegmentsThanAStoreTakesReadsOnOneConnection) {
     ReaderWorld w{1, 1200};
     auto reader = w.read();
     ASSERT_TRUE(w.world.run_until([&] { return w.cluster.waiting_reads() == 1200; }, 1s));
-    EXPECT_EQ(w.cluster.connections_made, 3u);
+    EXPECT_EQ(w.cluster.connections_made, (1200 + SegmentPool::kCallsMax - 1) / SegmentPool::kCallsMax);
     w.put_round(20);
     EXPECT_EQ(check_order(reader->rest(1s), w.written), "");
-    EXPECT_EQ(w.cluster.connections_made, 3u);
+    EXPECT_EQ(w.cluster.connections_made, (1200 + SegmentPool::kCallsMax - 1) / SegmentPool::kCallsMax);
 }
 
 TEST(Reader, TellsWhereEachEventIs) {

@@ -176,7 +176,7 @@ public:
     // has the name), kFailedPrecondition (too many are pending), kCancelled (the group was reset).
     virtual Result<Checkpoint> checkpoint(const GroupName& group, const std::string& name,
                                           std::chrono::milliseconds timeout) = 0;
-    // The newest checkpoint that readers confirmed since the last reset, without its name. kFailedPrecondition: none.
+    // The newest complete checkpoint since the last reset; its name may be lost. kFailedPrecondition: there is none.
     virtual Result<Checkpoint> last_checkpoint(const GroupName& group) = 0;
 
     // Replaces the configuration and restarts every stream at its `from`. C++ readers return kRejoined; Java readers

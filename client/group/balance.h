@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Decides how many segments a reader should hold. Pure; any thread.
+#pragma once
+
+#include "client/group/leases.h"
+
+namespace millrace::client::group {
+
+// The shares of all readers add up to the active segments and differ by at most one. The readers that hold the most get
+// the larger shares, so that as few segments as possible move. REQUIRES: the reader is in the group.
+std::size_t fair_share(const State& state, const std::string& reader);
+
+// Whether a Java reader holds more than its share, or a finished segment. It releases segments only at checkpoints.
+bool java_reader_needs_checkpoint(const State& state);
+
+// Like fair_share(), but also takes over the share of a Java reader that does not claim it and may be dead.
+class Balancer {
+public:
+    std::size_t target(const State& state, const std::string& reader, Millis now);
+
+private:
+    // A Java reader, as it was when unassigned segments appeared.
+    struct Offer {
+        std::size_t held = 0;
+        std::int64_t distance = 0;
+        Millis since{};
+        bool stalled = false;
+    };
+    std::map<std::string, Offer> offers_;  // by reader
+};
+
+}  // namespace millrace::client::group

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The controller's calls for reader groups.
+// Thread rule: executor-confined. Lifetime: the controller client outlives every call.
+#pragma once
+
+#include "client/control/controller_client.h"
+#include "client/group/state.h"
+#include "millrace/reader_group.h"
+
+namespace millrace::client::group {
+
+Error no_such_group(const GroupName& group);
+
+// Returns the stored configuration, whose id shows whether this call created the group.
+Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config);
+Task<Result<Config>> fetch_config(ControllerClient& controller, GroupName group);
+// Increments the generation. Returns false if the stored id or generation differs from that of `config`.
+Task<Result<bool>> update_config(ControllerClient& controller, GroupName group, Config config);
+Task<Result<void>> delete_group(ControllerClient& controller, GroupName group, Config config);
+// kFailedPrecondition: the controller refuses the cut.
+Task<Result<void>> update_subscriber(ControllerClient& controller, GroupName group, Config config, StreamName stream,
+                                     Cut cut);
+
+}  // namespace millrace::client::group

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Turns an application's configuration into the stored one, and that into a group's first state.
+// Thread rule: executor-confined. Lifetime: the client core outlives every call.
+#pragma once
+
+#include "client/client_core.h"
+#include "client/group/state.h"
+#include "millrace/reader_group.h"
+
+namespace millrace::client::group {
+
+Result<void> check_group_name(const GroupName& group);
+// Checks that the position is a place in the stream as it is today. Errors begin with `what`.
+Task<Result<void>> check_group_position(ClientCore& client, std::string what, StreamName stream, Position position);
+
+// Also checks that a group can start with it. The result has no id and generation yet.
+Task<Result<Config>> to_stored_config(ClientCore& client, GroupConfig config);
+GroupConfig to_public_config(const Config& config);
+inline GroupConfig::Subscription subscription_of(const Config& config) {
+    return static_cast<GroupConfig::Subscription>(config.subscription);
+}
+
+// Returns a Start or a State.
+Task<Result<Update>> first_state(ClientCore& client, Config config);
+
+// Releases the events before a checkpoint. It skips streams that were deleted or have released more.
+Task<Result<void>> publish_checkpoint(ClientCore& client, GroupName group, Config config, Offsets offsets);
+
+}  // namespace millrace::client::group

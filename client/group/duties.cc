@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/group/duties.h"
+
+#include <algorithm>
+
+#include "client/group/balance.h"
+#include "client/group/calls.h"
+#include "client/group/config.h"
+
+namespace millrace::client::group {
+
+namespace {
+
+// A Java reader releases one segment at each checkpoint, and at most one a second.
+constexpr Millis kJavaRebalanceInterval{1'500};
+constexpr Millis kControllerPause{5'000};
+
+}  // namespace
+
+std::string random_name(Random& random, const std::string& prefix) {
+    std::array<std::byte, 6> bytes{};
+    random.fill(bytes);
+    return prefix + "-" + to_hex(bytes);
+}
+
+bool Duties::must_publish() const {
+    const State& state = replica_.state();
+    return subscription_of(state.config) == GroupConfig::Subscription::kReleaseAtCheckpoint &&
+           !state.checkpoints.last_published;
+}
+
+Millis Duties::until_checkpoint(Millis now) {
+    const State& state = replica_.state();
+    const auto& names = state.checkpoints.names;
+    const auto newest = std::find_if_not(names.rbegin(), names.rend(), is_silent);
+    if (newest != names.rend() && std::exchange(checkpoint_seen_, *newest) != *newest) checkpoint_seen_at_ = now;
+    // The interval starts when a checkpoint ends, so that readers can move segments in between.
+    if (!state.checkpoints.pending().empty()) checkpoint_seen_at_ = now;
+    Millis interval{state.config.checkpoint_interval_ms};
+    if (interval.count() <= 0 || !state.checkpoints.missing.empty()) return Millis::max();
+    if (java_reader_needs_checkpoint(state)) interval = std::min(interval, kJavaRebalanceInterval);
+    return interval - (now - checkpoint_seen_at_);
+}
+
+Millis Duties::add_due(const std::string& reader, Updates& updates) {
+    const State& state = replica_.state();
+    const Millis now = client_.runtime.clock.uptime();
+    const bool published = must_publish() && published_ == std::pair{state.config.generation, state.checkpoints.last};
+    if (published) updates.emplace_back(SetPublished{true});
+    const bool has_calls = state.resetting || (must_publish() && !published);
+    if (has_calls && gate_.inside() == 0 && now >= next_call_at_ && *leased_readers(state).begin() == reader) {
+        gate_.spawn(client_.runtime.executor, [this] { return call_controller(); });
+    }
+    const Millis left = until_checkpoint(now);
+    if (left.count() <= 0) begin_checkpoint(state, random_name(client_.runtime.random, "auto"), updates);
+    if (state.config.generation >= reset_generation_) reset_.reset();
+    if (reset_) updates.push_back(*reset_);
+    return left;
+}
+
+void Duties::add_farewell(Updates& updates) {
+    const State& state = replica_.state();
+    if (subscription_of(state.config) != GroupConfig::Subscription::kReleaseAtCheckpoint) return;
+    if (state.config.checkpoint_interval_ms <= 0 || state.assigned.size() > 1) return;
+    begin_checkpoint(state, random_name(client_.runtime.random, "auto"), updates);
+}
+
+Task<Result<void>> Duties::publish() {
+    if (!must_publish()) co_return ok();
+    const State& state = replica_.state();
+    std::pair checkpoint{state.config.generation, state.checkpoints.last};
+    MR_CO_TRY_VOID(co_await publish_checkpoint(client_, replica_.group(), state.config, checkpoint.second));
+    published_ = std::move(checkpoint);
+    co_return ok();
+}
+
+Task<Result<void>> Duties::prepare_reset() {
+    MR_CO_TRY(const Config config, co_await fetch_config(client_.controller, replica_.group()));
+    if (config.generation <= replica_.state().config.generation) co_return ok();
+    MR_CO_TRY(reset_, co_await first_state(client_, config));
+    reset_generation_ = config.generation;
+    co_return ok();
+}
+
+Task<void> Duties::call_controller() {
+    // The state keeps showing what has failed here, so a later round retries it.
+    const auto done = co_await publish();
+    const bool resetting = replica_.state().resetting;
+    if (resetting) (void)co_await prepare_reset();
+    if (!done || resetting) next_call_at_ = client_.runtime.clock.uptime() + kControllerPause;
+}
+
+}  // namespace millrace::client::group

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Fetches the segments that a group reader holds into its inbox, and looks up their successors when they end.
+// Thread rule: executor-confined. Lifetime: stop() must have completed before destruction.
+#pragma once
+
+#include "client/group/inbox.h"
+#include "client/reader/segment_fetcher.h"
+#include "common/runtime/permits.h"
+
+namespace millrace::client::group {
+
+class Feed {
+public:
+    // `state` always shows the group's current state. It and `inbox` outlive the feed.
+    Feed(ClientCore& client, const State& state, Inbox& inbox, std::size_t memory_bytes)
+        : client_{client}, state_{state}, inbox_{inbox}, memory_bytes_{memory_bytes}, context_{client} {}
+
+    // Starts and stops fetching so that it matches `held`.
+    void assign(const Offsets& held);
+    Task<void> stop();
+
+private:
+    // Lives in the frame of run().
+    struct Job {
+        std::shared_ptr<Lane> lane;
+        SegmentFetcher fetcher;
+    };
+    struct Finished {
+        std::int64_t generation = 0;
+        std::set<SegmentId> segments;
+    };
+
+    std::int64_t end_of(const Segment& segment) const;
+    Task<void> run(std::shared_ptr<Lane> lane, std::int64_t offset);
+    Task<Result<void>> fetch_all(Job& job);
+    Task<Result<Complete>> find_successors(Segment segment);
+    // Predecessors that no reader will complete, because the group started behind them.
+    Task<Result<std::set<SegmentId>>> finished_predecessors(StreamName stream);
+
+    ClientCore& client_;
+    const State& state_;
+    Inbox& inbox_;
+    const std::size_t memory_bytes_;
+    std::size_t share_bytes_ = 0;
+    FetchContext context_;
+    std::multimap<Segment, Job*> in_flight_;  // the jobs that wait for a reply
+    std::map<StreamName, Finished> finished_;
+    Permits lookups_{16};
+    Permits searching_{1};
+    Gate gate_;
+};
+
+}  // namespace millrace::client::group

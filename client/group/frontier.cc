@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/group/frontier.h"
+
+#include <algorithm>
+
+#include "client/streams/at_once.h"
+#include "client/streams/segment_questions.h"
+#include "client/streams/stream_admin.h"
+
+namespace millrace::client::group {
+
+namespace {
+
+// The keys that no range has covered yet.
+class Gaps {
+public:
+    bool empty() const { return lows_.empty(); }
+    bool contains(const KeyRange& range) const {
+        const auto gap = lows_.lower_bound(range.high);
+        return gap != lows_.end() && gap->second <= range.low;
+    }
+    // Returns whether the range covers any new keys.
+    bool cover(const KeyRange& range) {
+        for (bool any = false;; any = true) {
+            const auto gap = lows_.upper_bound(range.low);
+            if (gap == lows_.end() || gap->second >= range.high) return any;
+            const auto [high, low] = *gap;
+            lows_.erase(gap);
+            if (low < range.low) lows_[range.low] = low;
+            if (high > range.high) lows_[high] = range.high;
+        }
+    }
+
+private:
+    std::map<double, double> lows_{{1.0, 0.0}};  // by upper bound
+};
+
+// The unfinished segments found so far, with their predecessors.
+using Reached = std::map<SegmentId, Successor>;
+
+class FrontierSearch {
+public:
+    FrontierSearch(ClientCore& client, StreamName stream) : client_{client}, stream_{std::move(stream)} {}
+
+    Task<Result<Frontier>> run(Cut offsets, Cut until) {
+        MR_CO_TRY_VOID(co_await add_active(std::move(offsets)));
+        if (!gaps_.empty() && !until.empty()) MR_CO_TRY_VOID(co_await add_finished_ends(std::move(until)));
+        MR_CO_TRY_VOID(co_await add_waiting());
+        if (!gaps_.empty()) {
+            MR_CO_TRY(const auto open,
+                      co_await client_.controller.current_segments(stream_, client_.controller.normally()));
+            if (open.empty()) {
+                StreamAdmin admin{client_};
+                MR_CO_TRY(const Position tail, co_await admin.tail(stream_));
+                MR_CO_TRY_VOID(co_await add_finished_ends(tail.offsets));
+            }
+        }
+        if (gaps_.empty()) co_return std::move(found_);
+        co_return Error{ErrorCode::kInvalidArgument,
+                        "the position does not cover all keys of stream " + stream_.to_string()};
+    }
+
+private:
+    // `offsets` lives in the caller's frame.
+    Task<Result<void>> look_up_ranges(const Cut& offsets) {
+        // Newest first, because an epoch also lists the older segments that are still open.
+        for (auto entry = offsets.rbegin(); entry != offsets.rend(); ++entry) {
+            const SegmentId id = entry->first;
+            if (found_.ranges.contains(id)) continue;
+            MR_CO_TRY(const auto epoch, co_await client_.controller.epoch_segments(stream_, id.epoch()));
+            for (const SegmentRange& segment : epoch) found_.ranges.emplace(segment.id, segment.range);
+            if (!found_.ranges.contains(id)) {
+                co_return Error{ErrorCode::kNotFound, "segment " + segment_name(stream_, id) +
+                                                          " does not exist: its stream was deleted and recreated"};
+            }
+        }
+        co_return ok();
+    }
+
+    Task<Result<void>> add_active(Cut offsets) {
+        MR_CO_TRY_VOID(co_await look_up_ranges(offsets));
+        Gaps unnamed;
+        for (auto entry = offsets.rbegin(); entry != offsets.rend(); ++entry) {
+            auto [id, offset] = *entry;
+            const KeyRange range = found_.ranges.at(id);
+            // An EventReader's position may still name a segment whose successor has started.
+            const bool superseded = !unnamed.contains(range);
+            unnamed.cover(range);
+            if (superseded || !gaps_.cover(range)) continue;
+            if (offset < 0) {
+                SegmentQuestions ask{client_};
+                const auto info = co_await ask.info(stream_, id);
+                if (!info && !info.error().is(ErrorCode::kNotFound)) co_return info.error();
+                offset = info ? info->write_offset : 0;
+            }
+            found_.active[id] = offset;
+        }
+        co_return ok();
+    }
+
+    // Visits the active segments and their descendants epoch by epoch, so each one after all its unfinished
+    // predecessors. `visit` returns whether to look up the segment's successors.
+    Task<Result<Reached>> descend(std::function<bool(const Successor&, const Reached&)> visit) {
+        Reached reached;
+        for (const auto& [id, offset] : found_.active) reached[id].segment = {id, found_.ranges.at(id)};
+        for (auto next = reached.begin(); next != reached.end();) {
+            std::vector<SegmentId> level;
+            SegmentId last = next->first;
+            for (; next != reached.end() && next->first.epoch() == last.epoch(); ++next) {
+                last = next->first;
+                if (visit(next->second, reached)) level.push_back(last);
+            }
+            const auto expand = [&](std::size_t i) -> Task<Result<void>> {
+                MR_CO_TRY(const auto successors,
+                          co_await client_.controller.successors(stream_, level[i], client_.controller.normally()));
+                for (const Successor& successor : successors) reached.emplace(successor.segment.id, successor);
+                co_return ok();
+            };
+            MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, level.size(), expand));
+            next = reached.upper_bound(last);
+        }
+        co_return reached;
+    }
+
+    // The group has finished every segment of its end that no active segment leads to.
+    Task<Result<void>> add_finished_ends(Cut ends) {
+        const auto precedes_end = [&](const Successor& one, const Reached&) {
+            return !ends.contains(one.segment.id) && ends.upper_bound(one.segment.id) != ends.end();
+        };
+        MR_CO_TRY(const Reached reached, co_await descend(precedes_end));
+        std::erase_if(ends, [&](const auto& end) { return reached.contains(end.first); });
+        co_return co_await add_active(std::move(ends));
+    }
+
+    Task<Result<void>> add_waiting() {
+        const auto fill_gap = [this](const Successor& one, const Reached& reached) {
+            if (gaps_.cover(one.segment.range)) {
+                found_.ranges[one.segment.id] = one.segment.range;
+                for (const SegmentId predecessor : one.predecessors) {
+                    (reached.contains(predecessor) ? found_.waiting[one.segment.id] : found_.finished)
+                        .insert(predecessor);
+                }
+            }
+            return !gaps_.empty();
+        };
+        MR_CO_TRY_VOID(co_await descend(fill_gap));
+        co_return ok();
+    }
+
+    ClientCore& client_;
+    const StreamName stream_;
+    Frontier found_;
+    Gaps gaps_;
+};
+
+}  // namespace
+
+Cut Frontier::stream_cut() const {
+    Cut cut = active;
+    for (const auto& [id, predecessors] : waiting) cut[id] = -1;
+    return cut;
+}
+
+bool Frontier::passes(const Frontier& end) const {
+    // Youngest first: a segment of the end must not share keys with a younger one of this frontier.
+    Gaps not_younger;
+    auto mine = active.rbegin();
+    const Cut bounds = end.stream_cut();
+    for (auto bound = bounds.rbegin(); bound != bounds.rend(); ++bound) {
+        for (; mine != active.rend() && *mine > *bound; ++mine) not_younger.cover(ranges.at(mine->first));
+        if (!not_younger.contains(end.ranges.at(bound->first))) return true;
+    }
+    return false;
+}
+
+Task<Result<Frontier>> find_frontier(ClientCore& client, StreamName stream, Cut offsets, Cut until) {
+    FrontierSearch search{client, std::move(stream)};
+    co_return co_await search.run(std::move(offsets), std::move(until));
+}
+
+Task<Result<std::int64_t>> bytes_after(ClientCore& client, StreamName stream, Frontier from, Cut until) {
+    Frontier end;
+    if (!until.empty()) {
+        MR_CO_TRY(end, co_await find_frontier(client, stream, std::move(until), {}));
+    }
+    MR_CO_TRY(const auto segments,
+              co_await client.controller.segments_between(stream, from.stream_cut(), end.stream_cut()));
+    SegmentQuestions ask{client};
+    std::int64_t bytes = 0;
+    const auto measure = [&](std::size_t i) -> Task<Result<void>> {
+        const SegmentId id = segments[i];
+        const auto info = co_await ask.info(stream, id);
+        if (!info) co_return info.error().is(ErrorCode::kNotFound) ? ok() : info.error();
+        const std::int64_t last = end.active.contains(id) ? end.active.at(id) : info->write_offset;
+        bytes += std::max<std::int64_t>(0, last - std::max(info->start_offset, from.active[id]));
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(client.runtime.executor, segments.size(), measure));
+    co_return bytes;
+}
+
+}  // namespace millrace::client::group

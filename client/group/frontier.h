@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Restores what a position or checkpoint omits. Both name only the segments being read, so they have a gap in the key
+// space where a merged segment waits for its last predecessor, or where the group has reached its end.
+// Thread rule: executor-confined. Lifetime: the client core outlives every call.
+#pragma once
+
+#include "client/client_core.h"
+#include "client/group/state.h"
+
+namespace millrace::client::group {
+
+struct Frontier {
+    Cut active;                                        // no two overlap, and no offset is negative
+    std::map<SegmentId, std::set<SegmentId>> waiting;  // next in the gaps, with their unfinished predecessors
+    std::set<SegmentId> finished;                      // their other predecessors
+    std::map<SegmentId, KeyRange> ranges;
+
+    // In the controller's form, where a negative offset marks a waiting segment.
+    Cut stream_cut() const;
+    // Whether it lies behind `end` for some key.
+    bool passes(const Frontier& end) const;
+};
+
+// A negative offset means the end of its segment. `until` is the group's end, or empty.
+// Errors: kNotFound (the stream or a segment), kInvalidArgument (some keys have no segment).
+Task<Result<Frontier>> find_frontier(ClientCore& client, StreamName stream, Cut offsets, Cut until);
+
+// The bytes between the frontier and `until` or the tail, except for truncated ones.
+Task<Result<std::int64_t>> bytes_after(ClientCore& client, StreamName stream, Frontier from, Cut until);
+
+}  // namespace millrace::client::group

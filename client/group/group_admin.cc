@@ -1,0 +1,256 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/group/group_admin.h"
+
+#include <algorithm>
+
+#include "client/group/calls.h"
+#include "client/group/config.h"
+#include "client/group/duties.h"
+#include "client/group/frontier.h"
+#include "client/streams/stream_admin.h"
+
+namespace millrace::client::group {
+
+namespace {
+
+std::vector<GroupDescription::Segment> describe_segments(const Offsets& offsets) {
+    std::vector<GroupDescription::Segment> segments;
+    for (const auto& [segment, offset] : offsets) segments.push_back({segment.stream, segment.id, offset});
+    std::ranges::sort(segments, {}, [](const auto& segment) { return std::tie(segment.stream, segment.id); });
+    return segments;
+}
+
+std::string missing_readers(const State& state, const std::string& checkpoint) {
+    std::string text;
+    for (const std::string& reader : state.checkpoints.missing.at(checkpoint))
+        text += (text.empty() ? "" : ", ") + reader;
+    return text + ". A reader confirms a checkpoint when it reads; take dead readers offline";
+}
+
+Result<Updates> plan_checkpoint(const State& state, const std::string& name) {
+    if (state.checkpoints.offsets.contains(name))
+        return Error{ErrorCode::kAlreadyExists, "the group already has a checkpoint " + name};
+    const auto pending = state.checkpoints.pending();
+    if (!pending.empty() && std::ssize(pending) >= state.config.pending_checkpoints_max) {
+        return Error{ErrorCode::kFailedPrecondition, "too many checkpoints are pending; the oldest waits for " +
+                                                         missing_readers(state, pending.front())};
+    }
+    Updates updates;
+    begin_checkpoint(state, name, updates);
+    return updates;
+}
+
+}  // namespace
+
+Task<Result<State>> GroupAdmin::with_replica(GroupName group, std::function<Task<Result<void>>(Replica&)> work) {
+    MR_CO_TRY_VOID(check_group_name(group));
+    Replica replica{client_, std::move(group)};
+    auto done = co_await replica.refresh();
+    if (done && work) done = co_await work(replica);
+    co_await replica.close();
+    if (!done) co_return done.error();
+    co_return replica.state();
+}
+
+Task<Result<Config>> GroupAdmin::stored_config(GroupName group) {
+    MR_CO_TRY_VOID(check_group_name(group));
+    co_return co_await fetch_config(client_.controller, std::move(group));
+}
+
+Task<Result<bool>> GroupAdmin::create(GroupName group, GroupConfig config) {
+    MR_CO_TRY_VOID(check_group_name(group));
+    MR_CO_TRY(Config wanted, co_await to_stored_config(client_, std::move(config)));
+    wanted.generation = 0;
+    client_.runtime.random.fill(wanted.id);
+    MR_CO_TRY(const Config stored, co_await create_group(client_.controller, group, wanted));
+    // Java readers expect the first state to be there.
+    MR_CO_TRY_VOID(co_await with_replica(group));
+    co_return stored.id == wanted.id;
+}
+
+Task<Result<std::vector<std::string>>> GroupAdmin::list(std::string scope) {
+    MR_CO_TRY_VOID(check_internal_name("scope", scope));
+    MR_CO_TRY(const auto streams, co_await client_.controller.list_streams(scope));
+    std::vector<std::string> groups;
+    for (const std::string& stream : streams) {
+        if (stream.starts_with(kStateStreamPrefix)) groups.push_back(stream.substr(kStateStreamPrefix.size()));
+    }
+    std::ranges::sort(groups);
+    co_return groups;
+}
+
+Task<Result<GroupConfig>> GroupAdmin::configuration(GroupName group) {
+    MR_CO_TRY(const Config config, co_await stored_config(std::move(group)));
+    co_return to_public_config(config);
+}
+
+Task<Result<GroupDescription>> GroupAdmin::describe(GroupName group) {
+    MR_CO_TRY(const State state, co_await with_replica(std::move(group)));
+    GroupDescription description;
+    description.config = to_public_config(state.config);
+    description.generation = state.config.generation;
+    const auto leased = leased_readers(state);
+    for (const auto& [reader, held] : state.assigned)
+        description.readers.push_back({reader, describe_segments(held), leased.contains(reader)});
+    description.unassigned = describe_segments(state.unassigned);
+    description.pending_checkpoints = state.checkpoints.pending();
+    const Offsets active = state.active();
+    for (const auto& [stream, from] : state.config.from) {
+        GroupDescription::Stream one{{stream, cut_of(active, stream)}};
+        const Cut until = state.config.end_of(stream);
+        const auto frontier = co_await find_frontier(client_, stream, one.position.offsets, until);
+        if (frontier) {
+            one.position.offsets = frontier->active;
+            MR_CO_TRY(one.unread_bytes, co_await bytes_after(client_, stream, *frontier, until));
+        } else {
+            // A stream that the group has finished can have open segments only if it was recreated.
+            one.deleted = frontier.error().is(ErrorCode::kNotFound) ||
+                          (frontier.error().is(ErrorCode::kInvalidArgument) && one.position.offsets.empty());
+            if (!one.deleted) co_return frontier.error();
+        }
+        description.unread_bytes += one.unread_bytes;
+        description.streams.push_back(std::move(one));
+    }
+    co_return description;
+}
+
+Task<Result<void>> GroupAdmin::remove(GroupName group) {
+    MR_CO_TRY(Config config, co_await stored_config(group));
+    co_return co_await delete_group(client_.controller, std::move(group), std::move(config));
+}
+
+Task<Result<void>> GroupAdmin::reader_offline(GroupName group, std::string reader) {
+    const auto decide = [&](const State& state) -> Result<Updates> {
+        if (!state.assigned.contains(reader))
+            return Error{ErrorCode::kNotFound, "reader group " + group.to_string() + " has no reader " + reader};
+        Updates updates;
+        add_removal(state, reader, updates);
+        return updates;
+    };
+    MR_CO_TRY_VOID(co_await with_replica(group, [&](Replica& replica) { return replica.write(decide); }));
+    co_return ok();
+}
+
+Task<Result<Checkpoint>> GroupAdmin::to_checkpoint(std::string name, Config config, Offsets offsets) {
+    Checkpoint checkpoint{std::move(name), {}};
+    for (const auto& [stream, from] : config.from) {
+        MR_CO_TRY(Frontier frontier,
+                  co_await find_frontier(client_, stream, cut_of(offsets, stream), config.end_of(stream)));
+        checkpoint.positions.push_back({stream, std::move(frontier.active)});
+    }
+    co_return checkpoint;
+}
+
+Task<Result<Checkpoint>> GroupAdmin::checkpoint(GroupName group, std::string name, Millis timeout) {
+    if (name.empty()) name = random_name(client_.runtime.random, "checkpoint");
+    MR_CO_TRY_VOID(check_user_name("checkpoint", name));
+    Clock& clock = client_.runtime.clock;
+    const auto deadline = Deadline::after(clock, std::clamp<Millis>(timeout, Millis{}, std::chrono::years{1}));
+    const auto take = [&](Replica& replica) -> Task<Result<void>> {
+        MR_CO_TRY_VOID(co_await replica.write([&](const State& state) { return plan_checkpoint(state, name); }));
+        while (replica.state().checkpoints.missing.contains(name)) {
+            if (deadline.passed(clock)) {
+                co_return Error{ErrorCode::kTimedOut,
+                                "checkpoint " + name + " still waits for " + missing_readers(replica.state(), name),
+                                Fate::kUnknown};
+            }
+            co_await replica.wait(deadline.when());
+            MR_CO_TRY_VOID(co_await replica.refresh());
+        }
+        co_return ok();
+    };
+    MR_CO_TRY(const State state, co_await with_replica(group, take));
+    if (!state.checkpoints.offsets.contains(name)) {
+        co_return Error{ErrorCode::kCancelled,
+                        "checkpoint " + name + " was dropped by a reset or by newer checkpoints; try again"};
+    }
+    const Offsets& offsets = state.checkpoints.offsets.at(name);
+    // The group may have no reader that would do this.
+    if (subscription_of(state.config) == GroupConfig::Subscription::kReleaseAtCheckpoint) {
+        MR_CO_TRY_VOID(co_await publish_checkpoint(client_, group, state.config, offsets));
+    }
+    co_return co_await to_checkpoint(name, state.config, offsets);
+}
+
+Task<Result<Checkpoint>> GroupAdmin::last_checkpoint(GroupName group) {
+    MR_CO_TRY(const State state, co_await with_replica(group));
+    const Checkpoints& all = state.checkpoints;
+    // `last` misses a checkpoint that had no reader to wait for.
+    const auto newest = std::find_if(all.names.rbegin(), all.names.rend(), [&](const std::string& name) {
+        return !is_silent(name) && all.offsets.contains(name) && !all.missing.contains(name);
+    });
+    if (newest != all.names.rend()) co_return co_await to_checkpoint(*newest, state.config, all.offsets.at(*newest));
+    if (!all.last.empty()) co_return co_await to_checkpoint("", state.config, all.last);
+    co_return Error{ErrorCode::kFailedPrecondition,
+                    "reader group " + group.to_string() + " has no checkpoint since its creation or last reset"};
+}
+
+Task<Result<void>> GroupAdmin::reset(GroupName group, GroupConfig config) {
+    const auto restart = [&](Replica& replica) -> Task<Result<void>> {
+        MR_CO_TRY(Config next, co_await to_stored_config(client_, config));
+        for (bool accepted = false; !accepted;) {
+            MR_CO_TRY(const Config current, co_await fetch_config(client_.controller, group));
+            next.id = current.id;
+            next.generation = current.generation;
+            // If this process dies after the controller's update, the flag makes the readers finish the reset.
+            MR_CO_TRY_VOID(co_await replica.write([](const State&) { return Updates{SetResetting{true}}; }));
+            MR_CO_TRY(accepted, co_await update_config(client_.controller, group, next));
+        }
+        ++next.generation;
+        auto first = co_await first_state(client_, next);
+        if (!first) co_return std::move(first).error().with_unknown_fate();
+        co_return co_await replica.write([&](const State& state) {
+            return state.config.generation < next.generation ? Updates{*first} : Updates{};
+        });
+    };
+    MR_CO_TRY_VOID(co_await with_replica(group, restart));
+    co_return ok();
+}
+
+Task<Result<void>> GroupAdmin::reset_to_checkpoint(GroupName group, Checkpoint checkpoint) {
+    MR_CO_TRY(Config config, co_await stored_config(group));
+    const std::string foreign = "the checkpoint belongs to another group than " + group.to_string() + ": it ";
+    for (auto& [stream, cut] : config.from) cut.clear();
+    for (const auto& [stream, offsets] : checkpoint.positions) {
+        if (!config.from.contains(stream)) {
+            co_return Error{ErrorCode::kInvalidArgument,
+                            foreign + "names stream " + stream.to_string() + ", which the group does not read"};
+        }
+        config.from[stream] = offsets;
+    }
+    for (auto& [stream, cut] : config.from) {
+        if (!cut.empty()) continue;
+        // Java omits a stream that the group has read to its end.
+        const auto end = co_await find_frontier(client_, stream, {}, config.end_of(stream));
+        if (!end && !end.error().is(ErrorCode::kInvalidArgument)) co_return end.error();
+        if (!end) co_return Error{ErrorCode::kInvalidArgument, foreign + "lacks stream " + stream.to_string()};
+        cut = end->active;
+    }
+    co_return co_await reset(std::move(group), to_public_config(config));
+}
+
+Task<Result<void>> GroupAdmin::reset_to_time(GroupName group, std::chrono::system_clock::time_point time) {
+    MR_CO_TRY(GroupConfig config, co_await configuration(group));
+    StreamAdmin streams{client_};
+    for (GroupStream& one : config.streams) {
+        MR_CO_TRY(one.from, co_await streams.position_at(one.stream, time));
+    }
+    co_return co_await reset(std::move(group), std::move(config));
+}
+
+Task<Result<void>> GroupAdmin::release(GroupName group, Position position) {
+    MR_CO_TRY(const Config config, co_await stored_config(group));
+    const StreamName& stream = position.stream;
+    const std::string who = "reader group " + group.to_string();
+    if (subscription_of(config) != GroupConfig::Subscription::kManualRelease) {
+        co_return Error{ErrorCode::kFailedPrecondition, who + " is not a subscriber with manual release"};
+    }
+    if (!config.from.contains(stream))
+        co_return Error{ErrorCode::kInvalidArgument, who + " does not read stream " + stream.to_string()};
+    MR_CO_TRY_VOID(co_await check_group_position(client_, "the position to release", stream, position));
+    MR_CO_TRY(const Frontier frontier,
+              co_await find_frontier(client_, stream, position.offsets, config.end_of(stream)));
+    co_return co_await update_subscriber(client_.controller, group, config, stream, frontier.stream_cut());
+}
+
+}  // namespace millrace::client::group

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The calls of GroupManager as coroutines; millrace/reader_group.h describes them.
+// Thread rule: executor-confined. Lifetime: this object and the client core outlive every call.
+#pragma once
+
+#include "client/group/replica.h"
+
+namespace millrace::client::group {
+
+class GroupAdmin {
+public:
+    explicit GroupAdmin(ClientCore& client) : client_{client} {}
+
+    Task<Result<bool>> create(GroupName group, GroupConfig config);
+    Task<Result<std::vector<std::string>>> list(std::string scope);
+    Task<Result<GroupConfig>> configuration(GroupName group);
+    Task<Result<GroupDescription>> describe(GroupName group);
+    Task<Result<void>> remove(GroupName group);
+    Task<Result<void>> reader_offline(GroupName group, std::string reader);
+    Task<Result<Checkpoint>> checkpoint(GroupName group, std::string name, std::chrono::milliseconds timeout);
+    Task<Result<Checkpoint>> last_checkpoint(GroupName group);
+    Task<Result<void>> reset(GroupName group, GroupConfig config);
+    Task<Result<void>> reset_to_checkpoint(GroupName group, Checkpoint checkpoint);
+    Task<Result<void>> reset_to_time(GroupName group, std::chrono::system_clock::time_point time);
+    Task<Result<void>> release(GroupName group, Position position);
+
+private:
+    // Runs `work`, if there is any, on a fresh replica. Returns the state afterwards.
+    Task<Result<State>> with_replica(GroupName group, std::function<Task<Result<void>>(Replica&)> work = {});
+    Task<Result<Config>> stored_config(GroupName group);
+    Task<Result<Checkpoint>> to_checkpoint(std::string name, Config config, Offsets offsets);
+
+    ClientCore& client_;
+};
+
+}  // namespace millrace::client::group

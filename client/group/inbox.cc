@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/group/inbox.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "client/reader/run_cutter.h"
+
+namespace millrace::client::group {
+
+void Inbox::notify() {
+    if (!std::exchange(changed_, true)) condition_.notify_all();
+}
+
+void Inbox::purge() {
+    std::erase_if(items_, [](const auto& item) { return item.first->phase != Lane::Phase::kReading; });
+}
+
+std::vector<std::shared_ptr<Lane>> Inbox::assign(const Offsets& held) {
+    const MutexLock lock{mutex_};
+    const std::size_t dropped = std::erase_if(lanes_, [&](const auto& entry) {
+        if (held.contains(entry.first)) return false;
+        entry.second->phase = Lane::Phase::kDropped;
+        entry.second->room.notify_all();
+        return true;
+    });
+    if (dropped > 0) purge();
+    std::vector<std::shared_ptr<Lane>> added;
+    if (lanes_.size() == held.size()) return added;
+    for (const auto& [segment, offset] : held) {
+        if (lanes_.contains(segment)) continue;
+        added.push_back(std::make_shared<Lane>(segment, &*streams_.insert(segment.stream).first, offset));
+        lanes_.emplace(segment, added.back());
+    }
+    return added;
+}
+
+void Inbox::push(std::shared_ptr<Lane> lane, Item item) {
+    const MutexLock lock{mutex_};
+    if (lane->phase != Lane::Phase::kReading) return;
+    if (const auto* run = std::get_if<Bytes>(&item)) lane->buffered_bytes += run->size();
+    items_.emplace_back(std::move(lane), std::move(item));
+    notify();
+}
+
+Inbox::Demand Inbox::demand(Lane& lane, std::size_t bytes_max) {
+    const MutexLock lock{mutex_};
+    if (lane.phase != Lane::Phase::kReading) return Demand::kNone;
+    lane.full = lane.buffered_bytes >= bytes_max;
+    return lane.full ? Demand::kFull : Demand::kMore;
+}
+
+void Inbox::shrink_to(std::size_t count) {
+    const MutexLock lock{mutex_};
+    std::vector<Lane*> reading;
+    for (const auto& [segment, lane] : lanes_) {
+        if (lane->phase == Lane::Phase::kReading) reading.push_back(lane.get());
+    }
+    if (reading.size() <= count) return;
+    // A segment without unfinished events can move without waiting for the application.
+    std::ranges::partition(reading, [](const Lane* lane) { return lane->returned != lane->finished; });
+    if (reading[count]->returned != reading[count]->finished) must_settle_ = true;
+    for (std::size_t i = count; i < reading.size(); ++i) reading[i]->phase = Lane::Phase::kReleasing;
+    purge();
+    notify();
+}
+
+void Inbox::announce(const std::optional<std::string>& checkpoint, bool at_end) {
+    const MutexLock lock{mutex_};
+    if (std::exchange(at_end_, at_end) != at_end) notify();
+    if (std::exchange(checkpoint_, checkpoint) == checkpoint) return;
+    checkpoint_returned_ = false;
+    at_checkpoint_.reset();
+    notify();
+}
+
+void Inbox::request_settle() {
+    const MutexLock lock{mutex_};
+    if (unsettled_.empty()) return;
+    must_settle_ = true;
+    notify();
+}
+
+Offsets Inbox::finished() const {
+    Offsets offsets;
+    for (const auto& [segment, lane] : lanes_) offsets.emplace_hint(offsets.end(), segment, lane->finished);
+    return offsets;
+}
+
+Progress Inbox::progress() {
+    const MutexLock lock{mutex_};
+    Progress progress{finished(), {}, {}, at_checkpoint_};
+    for (const auto& [segment, lane] : lanes_) {
+        if (lane->returned != lane->finished) continue;
+        if (lane->phase == Lane::Phase::kReleasing) progress.released.push_back(segment);
+        if (lane->phase == Lane::Phase::kDrained) progress.completed.push_back(lane->completion);
+    }
+    return progress;
+}
+
+void Inbox::extend_lease(Millis until) {
+    const MutexLock lock{mutex_};
+    lease_until_ = until;
+    notify();
+}
+
+void Inbox::report_loss() {
+    announce(std::nullopt, false);
+    assign({});
+    const MutexLock lock{mutex_};
+    lost_ = true;
+    notify();
+}
+
+bool Inbox::has_unreported_loss() {
+    const MutexLock lock{mutex_};
+    return lost_;
+}
+
+void Inbox::fail(Error error) {
+    const MutexLock lock{mutex_};
+    if (!failed_) failed_ = std::move(error);
+    notify();
+}
+
+std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
+    using Next = GroupReader::Next;
+    using Outcome = GroupReader::Outcome;
+    const MutexLock lock{mutex_};
+    changed_ = false;
+    if (failed_) return *failed_;
+    if (std::exchange(lost_, false)) return Next{Outcome::kRejoined};
+    if (must_settle_) return std::nullopt;
+    if (uptime >= lease_until_) return Next{};
+    if (checkpoint_ && !at_checkpoint_) {
+        if (!unsettled_.empty()) return std::nullopt;
+        if (!is_silent(*checkpoint_) && !std::exchange(checkpoint_returned_, true)) {
+            return Next{.outcome = Outcome::kCheckpoint, .checkpoint = *checkpoint_};
+        }
+        at_checkpoint_ = finished();
+        post(executor_, progressed_);
+    }
+    if (items_.empty()) return Next{at_end_ ? Outcome::kEndOfStream : Outcome::kTimedOut};
+    return take_item();
+}
+
+std::optional<Result<GroupReader::Next>> Inbox::take_item() {
+    if (std::holds_alternative<Bytes>(items_.front().second)) return take_event();
+    auto [lane, item] = std::move(items_.front());
+    items_.pop_front();
+    if (auto* gap = std::get_if<Gap>(&item)) {
+        advance(lane, gap->resume_at);
+        return std::move(gap->error);
+    }
+    if (auto* error = std::get_if<Error>(&item)) return failed_.emplace(std::move(*error));
+    // The successors wait until the application has finished this segment's events.
+    lane->phase = Lane::Phase::kDrained;
+    must_settle_ = true;
+    return std::nullopt;
+}
+
+GroupReader::Next Inbox::take_event() {
+    auto& [lane, item] = items_.front();
+    Bytes& run = std::get<Bytes>(item);
+    const std::size_t size = framed_event_bytes(run).value();
+    Event event{run.slice(wire::kEventHeaderBytes, size - wire::kEventHeaderBytes), lane->segment.id, lane->returned};
+    GroupReader::Next next{GroupReader::Outcome::kEvent, std::move(event), lane->stream};
+    advance(lane, lane->returned + static_cast<std::int64_t>(size));
+    lane->buffered_bytes -= size;
+    run = run.slice(size);
+    if (run.empty()) {
+        if (std::exchange(lane->full, false)) post(executor_, [lane] { lane->room.notify_all(); });
+        items_.pop_front();
+    }
+    return next;
+}
+
+void Inbox::advance(const std::shared_ptr<Lane>& lane, std::int64_t offset) {
+    if (lane->returned == lane->finished) unsettled_.push_back(lane);
+    lane->returned = offset;
+}
+
+void Inbox::settle() {
+    const MutexLock lock{mutex_};
+    for (const auto& lane : unsettled_) lane->finished = lane->returned;
+    unsettled_.clear();
+    must_settle_ = false;
+    post(executor_, progressed_);
+}
+
+void Inbox::wait(std::chrono::nanoseconds duration) {
+    const MutexLock lock{mutex_};
+    if (!changed_) condition_.wait_for(mutex_, duration);
+}
+
+}  // namespace millrace::client::group

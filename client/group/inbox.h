@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The border between a group reader's executor side and the application's thread. Events travel one way, and the
+// application's progress travels back. An event is "returned" when poll() hands it out, and "finished" after settle().
+// Thread rule: see the two sections of Inbox.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <memory>
+
+#include "client/bridge/mutex.h"
+#include "client/group/leases.h"
+#include "common/runtime/signal.h"
+#include "millrace/reader_group.h"
+
+namespace millrace::client::group {
+
+// One segment, from its acquisition until the reader gives it up.
+struct Lane {
+    enum class Phase : std::uint8_t { kReading, kReleasing, kDrained, kDropped };
+
+    Lane(Segment segment_in, const StreamName* stream_in, std::int64_t offset)
+        : segment{std::move(segment_in)}, stream{stream_in}, returned{offset}, finished{offset} {}
+
+    const Segment segment;
+    const StreamName* const stream;  // outlives the lane, for GroupReader::Next
+
+    // Guarded by the inbox's mutex.
+    Phase phase = Phase::kReading;
+    std::int64_t returned;
+    std::int64_t finished;
+    std::size_t buffered_bytes = 0;
+    bool full = false;
+
+    // Executor-confined.
+    Signal room;
+    Complete completion;  // set before the lane can drain
+};
+
+// The application's progress, as far as the group may rely on it.
+struct Progress {
+    Offsets finished;
+    std::vector<Segment> released;
+    std::vector<Complete> completed;
+    std::optional<Offsets> at_checkpoint;  // set once the application has confirmed the announced checkpoint
+};
+
+class Inbox {
+public:
+    struct Gap {
+        Error error;
+        std::int64_t resume_at = 0;
+    };
+    struct End {};
+    // Whole events, a truncation, the segment's end, or a final error.
+    using Item = std::variant<Bytes, Gap, End, Error>;
+
+    // The inbox posts `progressed` to the executor when progress() has news.
+    Inbox(Executor executor, std::function<void()> progressed)
+        : executor_{std::move(executor)}, progressed_{std::move(progressed)} {}
+
+    // ---- The executor's side ----
+
+    // Drops the lanes that `held` lacks, and returns the new ones.
+    std::vector<std::shared_ptr<Lane>> assign(const Offsets& held);
+    void push(std::shared_ptr<Lane> lane, Item item);
+    enum class Demand : std::uint8_t { kMore, kFull, kNone };
+    // After kFull, the lane's signal reports a change.
+    Demand demand(Lane& lane, std::size_t bytes_max);
+    // Stops returning the events of all but `count` segments.
+    void shrink_to(std::size_t count);
+    void announce(const std::optional<std::string>& checkpoint, bool at_end);
+    void request_settle();
+    Progress progress();
+    // poll() returns events only before this uptime.
+    void extend_lease(Millis until);
+    void report_loss();
+    bool has_unreported_loss();
+    void fail(Error error);
+
+    // ---- The application's side: one thread at a time ----
+
+    // Returns kTimedOut if there is nothing to return now, and nothing if the caller must flush and settle() first.
+    std::optional<Result<GroupReader::Next>> poll(Millis uptime);
+    void settle();
+    // Returns early if anything has changed since the last poll().
+    void wait(std::chrono::nanoseconds duration);
+
+private:
+    void notify() MR_REQUIRES(mutex_);
+    void purge() MR_REQUIRES(mutex_);
+    void advance(const std::shared_ptr<Lane>& lane, std::int64_t offset) MR_REQUIRES(mutex_);
+    Offsets finished() const MR_REQUIRES(mutex_);
+    std::optional<Result<GroupReader::Next>> take_item() MR_REQUIRES(mutex_);
+    GroupReader::Next take_event() MR_REQUIRES(mutex_);
+
+    const Executor executor_;
+    const std::function<void()> progressed_;
+    std::set<StreamName> streams_;  // only grows
+    Mutex mutex_;
+    Condition condition_;
+    bool changed_ MR_GUARDED_BY(mutex_) = false;
+    std::map<Segment, std::shared_ptr<Lane>> lanes_ MR_GUARDED_BY(mutex_);
+    std::deque<std::pair<std::shared_ptr<Lane>, Item>> items_ MR_GUARDED_BY(mutex_);
+    std::vector<std::shared_ptr<Lane>> unsettled_ MR_GUARDED_BY(mutex_);
+    bool must_settle_ MR_GUARDED_BY(mutex_) = false;
+    std::optional<std::string> checkpoint_ MR_GUARDED_BY(mutex_);
+    bool checkpoint_returned_ MR_GUARDED_BY(mutex_) = false;
+    std::optional<Offsets> at_checkpoint_ MR_GUARDED_BY(mutex_);
+    Millis lease_until_ MR_GUARDED_BY(mutex_){};
+    bool at_end_ MR_GUARDED_BY(mutex_) = false;
+    bool lost_ MR_GUARDED_BY(mutex_) = false;
+    std::optional<Error> failed_ MR_GUARDED_BY(mutex_);
+};
+
+}  // namespace millrace::client::group

@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/group/member.h"
+
+#include <algorithm>
+
+#include "client/group/config.h"
+#include "client/group/plan.h"
+
+namespace millrace::client::group {
+
+namespace {
+
+Result<void> check_duration(const std::string& what, Millis value, Millis least) {
+    if (value >= least && value <= kTakeoverMax) return ok();
+    return Error{ErrorCode::kInvalidArgument, "the reader's " + what + " is " + std::to_string(value.count()) +
+                                                  " ms; it can be " + spell_duration(least) + " to 1 h"};
+}
+
+}  // namespace
+
+Task<Result<std::shared_ptr<Member>>> Member::join(ClientCore& client, GroupName group, GroupReaderOptions options) {
+    if (options.name.empty()) options.name = random_name(client.runtime.random, "reader");
+    MR_CO_TRY_VOID(check_group_name(group));
+    MR_CO_TRY_VOID(check_user_name("reader", options.name));
+    MR_CO_TRY_VOID(check_duration("takeover timeout", options.takeover_timeout, kTakeoverMin));
+    MR_CO_TRY_VOID(check_duration("store interval", options.store_interval, Millis{10}));
+    MR_CO_TRY_VOID(check_reader_memory("GroupReaderOptions::memory_bytes", options.memory_bytes));
+    auto member = std::make_shared<Member>(client, std::move(group), options);
+    member->gate_.spawn(client.runtime.executor, [self = member.get()] { return self->run(); });
+    while (!member->heartbeat_at_ && !member->ended_) co_await member->changed_.wait();
+    if (!member->ended_) co_return member;
+    const Error reason = *member->ended_;
+    co_await member->stop();
+    co_return reason;
+}
+
+Member::Member(ClientCore& client, GroupName group, const GroupReaderOptions& options)
+    : client_{client},
+      lease_{options.name, options.takeover_timeout, client.runtime.random.next()},
+      store_interval_{options.store_interval},
+      replica_{client, std::move(group)},
+      inbox_{client.runtime.executor,
+             [self = self_] {
+                 if (*self != nullptr) (*self)->wake();
+             }},
+      feed_{client, replica_.state(), inbox_, options.memory_bytes},
+      duties_{client, replica_},
+      windows_{client} {}
+
+// A busy loop needs no wake-up: it plans again before it waits.
+void Member::wake() { replica_.interrupt(); }
+
+Task<void> Member::run() {
+    Clock& clock = client_.runtime.clock;
+    Retry retry = client_.segment_retry(true);
+    while (!ended_) {
+        retry.trying();
+        const auto done = co_await round();
+        if (done) {
+            retry.worked();
+            continue;
+        }
+        const Error& error = done.error();
+        const bool permanent =
+            !may_pass(error) || error.is(ErrorCode::kCorrupt) || error.is(ErrorCode::kFailedPrecondition);
+        if (permanent || !heartbeat_at_) co_return end(error);
+        const auto pause = retry.failed(error, "reaching reader group " + replica_.group().to_string());
+        if (!pause) co_return end(pause.error());
+        stale_ = true;
+        if (!ended_) co_await changed_.wait_until(clock, clock.now() + *pause);
+    }
+}
+
+Task<Result<void>> Member::round() {
+    Clock& clock = client_.runtime.clock;
+    if (std::exchange(stale_, false)) MR_CO_TRY_VOID(co_await replica_.refresh());
+    const Millis started = uptime();
+    const std::uint64_t commits = commits_requested_;
+    detector_.observe(replica_.state(), started);
+    MR_CO_TRY(Updates updates, lease_.holds(replica_.state()) ? plan_inside() : plan_outside());
+    if (ended_) co_return ok();
+    if (updates.empty()) {
+        const bool news = co_await replica_.wait(clock.now() + idle_for_);
+        stale_ = news || !inside_;
+        co_return ok();
+    }
+    MR_CO_TRY(const bool written, co_await replica_.try_write(std::move(updates)));
+    if (!written) {
+        stale_ = true;
+        farewell_sent_ = false;
+        // All readers react to the same record at once; random pauses spread their attempts.
+        const std::uint64_t spread = std::min<std::uint64_t>(++conflicts_, 4) * (replica_.state().assigned.size() + 1);
+        co_await sleep_for(clock, std::chrono::microseconds{client_.runtime.random.between(0, 500 * spread)});
+        co_return ok();
+    }
+    conflicts_ = 0;
+    heartbeat_at_ = started;
+    commits_done_ = commits;
+    inbox_.extend_lease(client_.mutations.ignore_group_lease ? Millis::max() : started + lease_.valid_for());
+    detector_.log_works(uptime());
+    changed_.notify_all();
+    co_return ok();
+}
+
+Result<Updates> Member::plan_outside() {
+    const State& state = replica_.state();
+    if (std::exchange(inside_, false) && !farewell_sent_) inbox_.report_loss();
+    if (leaving_) return Error{ErrorCode::kClosed, "the reader has left its group"};
+    Updates updates;
+    if (state.assigned.contains(name())) {
+        MR_TRY(const bool dead, namesake_is_dead());
+        idle_for_ = detector_.interval();
+        if (!dead) return updates;
+        add_removal(state, name(), updates);
+    }
+    updates.emplace_back(AddReader{name()});
+    add_heartbeat(state, lease_, {}, updates);
+    return updates;
+}
+
+Result<bool> Member::namesake_is_dead() {
+    const State& state = replica_.state();
+    const std::string taken = "reader group " + replica_.group().to_string() + " already has a reader " + name();
+    if (!leased_readers(state).contains(name())) {
+        return Error{ErrorCode::kAlreadyExists,
+                     taken + ". Choose another name, or take that reader offline if it is dead"};
+    }
+    // One new heartbeat proves nothing: it may have been in flight when its sender died.
+    namesake_heartbeats_.insert(state.distances.at(name()));
+    if (namesake_heartbeats_.size() > 2) return Error{ErrorCode::kAlreadyExists, taken + ". Choose another name"};
+    // An outsider cannot write, so the read that began this round has to do.
+    detector_.log_works(uptime());
+    return std::ranges::count(detector_.dead_readers(), name()) > 0;
+}
+
+Result<Updates> Member::plan_inside() {
+    if (ended_) return *ended_;
+    const State& state = replica_.state();
+    const Millis now = uptime();
+    inside_ = true;
+    namesake_heartbeats_.clear();
+    feed_.assign(state.assigned.at(name()));
+    const auto checkpoints = state.checkpoints.waiting_for(name());
+    inbox_.announce(checkpoints.empty() ? std::nullopt : std::optional{checkpoints.front()}, state.active_count() == 0);
+    if (now >= settle_at_) {
+        inbox_.request_settle();
+        settle_at_ = now + store_interval_;
+    }
+    const std::size_t target = balancer_.target(state, name(), now);
+    inbox_.shrink_to(target);
+
+    MR_TRY(Plan plan, plan_record(state, lease_, inbox_.progress(), leaving_ ? 0 : target));
+    if (leaving_) {
+        duties_.add_farewell(plan.updates);
+        add_removal(state, name(), plan.updates);
+        farewell_sent_ = true;
+        return std::move(plan.updates);
+    }
+    const std::size_t own = plan.updates.size();
+    add_evictions(plan.updates);
+    const Millis until_checkpoint = duties_.add_due(name(), plan.updates);
+    const Millis until_heartbeat = heartbeat_at_ ? *heartbeat_at_ + detector_.interval() - now : Millis{};
+    idle_for_ = std::min({until_heartbeat, until_checkpoint, settle_at_ - now});
+    const bool due =
+        plan.news || plan.updates.size() > own || until_heartbeat.count() <= 0 || commits_done_ < commits_requested_;
+    return due ? std::move(plan.updates) : Updates{};
+}
+
+void Member::add_evictions(Updates& updates) const {
+    for (const std::string& reader : detector_.dead_readers()) {
+        if (reader != name()) add_removal(replica_.state(), reader, updates);
+    }
+    // Java's readerOffline() leaves the lease behind.
+    for (const Lease& lease : all_leases(replica_.state())) {
+        if (!lease.holds(replica_.state())) updates.emplace_back(RemoveReader{lease.key});
+    }
+}
+
+Task<Result<void>> Member::commit() {
+    Clock& clock = client_.runtime.clock;
+    const MonotonicTime deadline = clock.now() + client_.timeouts.connect;
+    const std::uint64_t ticket = ++commits_requested_;
+    wake();
+    while (commits_done_ < ticket && !ended_ && clock.now() < deadline) co_await changed_.wait_until(clock, deadline);
+    const std::string what = "reader " + name() + " could not store its position";
+    if (inbox_.has_unreported_loss())
+        co_return Error{ErrorCode::kFenced, what + ": its group was reset, or took it for dead"};
+    if (commits_done_ >= ticket) co_return ok();
+    if (ended_ && !(farewell_sent_ && ended_->is(ErrorCode::kClosed))) co_return *ended_;
+    co_return Error{ErrorCode::kUnavailable, what + " within " + spell_duration(client_.timeouts.connect),
+                    Fate::kUnknown};
+}
+
+Task<Result<void>> Member::leave() {
+    leaving_ = true;
+    auto left = co_await commit();
+    // If this fails, the checkpoint stays unpublished and the next reader retries.
+    if (left) (void)co_await duties_.publish();
+    co_await stop();
+    co_return left;
+}
+
+void Member::end(Error reason) {
+    if (!ended_) ended_ = reason;
+    inbox_.fail(std::move(reason));
+    changed_.notify_all();
+}
+
+Task<void> Member::stop() {
+    *self_ = nullptr;
+    end(Error{ErrorCode::kClosed, "the reader is closed"});
+    co_await replica_.close();
+    co_await gate_.close();
+    co_await feed_.stop();
+    co_await duties_.stop();
+    co_await windows_.close();
+}
+
+Task<Result<TimeWindow>> Member::time_window(StreamName stream) {
+    if (ended_) co_return *ended_;
+    co_return co_await windows_.find(replica_.state(), std::move(stream));
+}
+
+}  // namespace millrace::client::group

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A local copy of a group's state, kept in step with the log in the stream _RG<group>.
+// Thread rule: executor-confined, one call at a time. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <functional>
+
+#include "client/group/state.h"
+#include "client/state/state_log.h"
+#include "millrace/reader_group.h"
+
+namespace millrace::client::group {
+
+inline constexpr std::string_view kStateStreamPrefix = "_RG";
+
+class Replica {
+public:
+    Replica(ClientCore& client, GroupName group);
+
+    // Applies the log's new records. It writes the first state if the group's creator has not done so.
+    // kNotFound: the group was deleted. After kCorrupt the state is useless.
+    Task<Result<void>> refresh();
+    // Appends and applies the updates if the state is current. After false or an error, refresh and decide again.
+    Task<Result<bool>> try_write(Updates updates);
+    // Calls `decide` on newer and newer states until its updates are written, or until it has none.
+    Task<Result<void>> write(std::function<Result<Updates>(const State&)> decide);
+
+    // Returns true when refresh() may have news, false at `until` or after interrupt().
+    Task<bool> wait(MonotonicTime until) { return log_.segment().wait_beyond(log_.revision(), until); }
+    void interrupt() { log_.segment().interrupt(); }
+
+    const State& state() const { return state_; }
+    const GroupName& group() const { return group_; }
+    Task<void> close() { return log_.close(); }
+
+private:
+    Task<Result<void>> fetch();
+    Error explain(Error error) const;
+
+    ClientCore& client_;
+    const GroupName group_;
+    StateLog log_;
+    State state_;
+};
+
+}  // namespace millrace::client::group

@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/reader/segment_fetcher.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "client/streams/saved_position.h"
+#include "client/streams/segment_questions.h"
+#include "common/runtime/rare.h"
+
+namespace millrace::client {
+
+namespace {
+
+constexpr std::size_t kReaderMemoryMin = 1024 * 1024;
+constexpr std::size_t kReaderMemoryMax = 1024 * 1024 * 1024;
+// The size of one read: large enough to be fast, small enough to bound the memory that a reply holds.
+constexpr std::size_t kReadBytesMax = 1024 * 1024;
+constexpr std::size_t kReadBytesMin = 4 * 1024;
+// A store that is shutting down answers waiting reads with nothing.
+constexpr std::chrono::milliseconds kEmptyReplyPause{10};
+// A connection whose store ignores even keep-alives ends after a time between these.
+constexpr std::chrono::seconds kSilenceMin{60};
+constexpr std::chrono::seconds kSilenceMax{90};
+
+}  // namespace
+
+Result<void> check_reader_memory(std::string_view option, std::size_t bytes) {
+    if (bytes >= kReaderMemoryMin && bytes <= kReaderMemoryMax) return ok();
+    return Error{ErrorCode::kInvalidArgument,
+                 std::string{option} + " is " + std::to_string(bytes) + "; it can be 1 MiB to 1 GiB"};
+}
+
+std::size_t read_ahead_share(std::size_t memory_bytes, std::size_t segments) {
+    // Half of a segment's share holds finished reads, the other half the read in flight.
+    return std::max(kReadBytesMin, memory_bytes / (2 * std::max<std::size_t>(1, segments)));
+}
+
+Task<Result<std::vector<Successor>>> FetchContext::successors(StreamName stream, SegmentId segment) {
+    Retry retry{client_.runtime.clock, client_.timeouts.retry, client_.timeouts.retry};
+    while (true) {
+        retry.trying();
+        auto answer = co_await client_.controller.successors(stream, segment, client_.controller.briefly());
+        if (answer) co_return answer;
+        MR_CO_TRY_VOID(
+            co_await back_off(retry, answer.error(), "asking for the successors of " + segment_name(stream, segment)));
+    }
+}
+
+Task<Result<void>> FetchContext::back_off(Retry& retry, Error error, std::string doing) {
+    MR_CO_TRY(const auto wait, retry.failed(std::move(error), doing));
+    co_return co_await pause(wait);
+}
+
+Task<Result<void>> FetchContext::pause(std::chrono::nanoseconds duration) {
+    const MonotonicTime end = client_.runtime.clock.now() + duration;
+    while (!stopping_) {
+        if (!co_await stop_.wait_until(client_.runtime.clock, end)) break;
+    }
+    if (stopping_) co_return Error{ErrorCode::kClosed, "the reader is closed"};
+    co_return ok();
+}
+
+Task<void> FetchContext::stop() {
+    stopping_ = true;
+    stop_.notify_all();
+    co_await pool_.close();
+}
+
+SegmentFetcher::SegmentFetcher(FetchContext& context, StreamName stream, SegmentId segment, std::int64_t offset,
+                               std::int64_t until)
+    : context_{context},
+      stream_{std::move(stream)},
+      segment_{segment},
+      name_{segment_name(stream_, segment)},
+      offset_{offset},
+      until_{until},
+      retry_{context.client_.segment_retry(context.connected_before_)},
+      broken_{context.pool_.broken()} {}
+
+Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_max) {
+    if (damage_) co_return *damage_;
+    Clock& clock = context_.client_.runtime.clock;
+    SegmentPool& pool = context_.pool_;
+    const std::size_t most = std::min(bytes_max, MR_RARE("client.reads_little") ? kReadBytesMin : kReadBytesMax);
+    const auto length = static_cast<std::int32_t>(std::min(static_cast<std::int64_t>(most), until_ - offset_));
+    retry_.trying();
+    // A connection may break unnoticed while the application is slow and no read is in flight.
+    if (const std::uint64_t broken = pool.broken(); std::exchange(broken_, broken) != broken) store_was_away_ = true;
+    if (store_was_away_) {
+        // A read beyond the end would wait until the segment has grown, and then start inside an event.
+        SegmentQuestions ask{clock, pool, retry_};
+        const auto info = co_await ask.info(stream_, segment_);
+        if (info) {
+            MR_CO_TRY_VOID(check_end("the reader's place", *info, offset_));
+        } else if (!info.error().is(ErrorCode::kNotFound)) {
+            co_return co_await retry_after(info.error(), "reading segment " + name_);
+        }
+        store_was_away_ = false;
+    }
+    std::optional<MonotonicTime> asked;
+    const auto make = [&](wire::RequestId id) -> wire::Message {
+        asked = clock.now();  // there is a connection
+        return wire::ReadSegment{name_, offset_, length, "", id};
+    };
+    auto reply = co_await pool.call(stream_, segment_, make, retry_, std::nullopt);
+    if (asked) waited_since(*asked);
+    if (reply) co_return co_await take_reply(std::move(*reply));
+    store_was_away_ = true;
+    co_return co_await retry_after(reply.error(), "reading segment " + name_);
+}
+
+Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::retry_after(Error error, std::string doing) {
+    MR_CO_TRY_VOID(co_await context_.back_off(retry_, std::move(error), std::move(doing)));
+    co_return Fetched{};
+}
+
+void SegmentFetcher::waited_since(MonotonicTime asked) {
+    const auto wait = context_.client_.runtime.clock.now() - asked;
+    if (wait > kSilenceMax) {
+        // The store has at least answered keep-alives meanwhile.
+        context_.connected_before_ = true;
+        retry_.worked();
+    } else if (!retry_.failing() || wait < kSilenceMin) {
+        retry_.waited(asked);
+    }
+    // Otherwise the store may have been dead all along, so the wait counts as retrying.
+}
+
+Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message reply) {
+    context_.connected_before_ = true;
+    if (auto* read = std::get_if<wire::SegmentRead>(&reply);
+        read && read->segment == name_ && read->offset == offset_) {
+        if (read->data.empty() && !read->end_of_segment) MR_CO_TRY_VOID(co_await context_.pause(kEmptyReplyPause));
+        co_return take_data(std::move(read->data), read->end_of_segment);
+    }
+    if (std::holds_alternative<wire::SegmentIsSealed>(reply)) co_return take_data({}, true);
+    if (std::holds_alternative<wire::NoSuchSegment>(reply)) co_return co_await segment_missing();
+
+    const std::string where = "segment " + name_ + " at offset " + std::to_string(offset_);
+    if (const auto* gap = std::get_if<wire::SegmentIsTruncated>(&reply); gap && gap->start_offset > offset_) {
+        retry_.worked();
+        cutter_.reset();
+        offset_ = gap->start_offset;
+        co_return Fetched{.truncated = Error{ErrorCode::kTruncated,
+                                             where + ": truncated away up to offset " + std::to_string(offset_)}};
+    }
+    if (const auto* check = std::get_if<wire::AuthTokenCheckFailed>(&reply); check && check->error_code != 1) {
+        co_return Error{ErrorCode::kUnauthenticated, where + ": the segment store refused the token"};
+    }
+    if (const auto* unsupported = std::get_if<wire::OperationUnsupported>(&reply)) {
+        co_return Error{ErrorCode::kUnsupported,
+                        where + ": the segment store does not offer " + unsupported->operation_name};
+    }
+    Error odd{ErrorCode::kBadRequest, "the reply does not answer this read"};
+    if (const auto* refused = std::get_if<wire::ErrorMessage>(&reply)) {
+        if (refused->error_code == 0)
+            co_return Error{ErrorCode::kInvalidArgument, where + " cannot be read: " + refused->message};
+        odd = Error{ErrorCode::kInternal, refused->message};
+    }
+    co_return co_await retry_after(std::move(odd), "reading " + where);
+}
+
+SegmentFetcher::Fetched SegmentFetcher::take_data(Bytes data, bool ended) {
+    retry_.worked();
+    offset_ += static_cast<std::int64_t>(data.size());
+    Fetched fetched;
+    if (auto cut = cutter_.feed(std::move(data), fetched.runs); !cut) {
+        damage_ = std::move(cut).error().while_doing("segment " + name_ + " before offset " + std::to_string(offset_));
+    } else if (ended && cutter_.pending_bytes() != 0) {
+        damage_.emplace(ErrorCode::kCorrupt, "segment " + name_ + " ends inside an event");
+    }
+    fetched.ended = ended && !damage_;
+    return fetched;
+}
+
+Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::segment_missing() {
+    const auto head = co_await context_.client_.controller.head(stream_);
+    if (!head) co_return co_await retry_after(head.error(), "segment " + name_ + " is gone");
+    // The stream exists. A segment with successors was truncated as a whole. One without belongs to a stream that is
+    // being deleted or was recreated.
+    const auto followers = co_await context_.successors(stream_, segment_);
+    if (!followers && !followers.error().is(ErrorCode::kNotFound)) co_return followers.error();
+    if (!followers || followers->empty()) {
+        co_return Error{ErrorCode::kNotFound, "segment " + name_ + " is gone: stream " + stream_.to_string() +
+                                                  " was deleted, and perhaps made anew"};
+    }
+    retry_.worked();
+    co_return Fetched{.truncated = Error{ErrorCode::kTruncated, "segment " + name_ + " was truncated away"},
+                      .ended = true};
+}
+
+}  // namespace millrace::client

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Reads the events of one segment in order, and retries until its store answers.
+// Thread rule: executor-confined, one call at a time for each fetcher.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "client/client_core.h"
+#include "client/reader/run_cutter.h"
+
+namespace millrace::client {
+
+// kInvalidArgument names `option` unless the size is 1 MiB to 1 GiB.
+Result<void> check_reader_memory(std::string_view option, std::size_t bytes);
+// How much each of so many segments may read ahead.
+std::size_t read_ahead_share(std::size_t memory_bytes, std::size_t segments);
+
+// The connections that the fetchers of one reader share.
+// Lifetime: outlives its fetchers; stop() must have completed before destruction.
+class FetchContext {
+public:
+    explicit FetchContext(ClientCore& client)
+        : client_{client}, pool_{client.runtime, client.locations, client.connections} {}
+
+    // Retries for the client's retry timeout.
+    Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment);
+    // Pauses before the next attempt, or returns the final error.
+    Task<Result<void>> back_off(Retry& retry, Error error, std::string doing);
+    bool stopping() const { return stopping_; }
+    // Ends all calls with kClosed.
+    Task<void> stop();
+
+private:
+    friend class SegmentFetcher;
+
+    Task<Result<void>> pause(std::chrono::nanoseconds duration);
+
+    ClientCore& client_;
+    SegmentPool pool_;  // not shared, because only closing its connection ends a read that waits
+    bool connected_before_ = false;
+    bool stopping_ = false;
+    Signal stop_;
+};
+
+class SegmentFetcher {
+public:
+    struct Fetched {
+        std::vector<Bytes> runs{};         // whole events, starting at the previous position()
+        std::optional<Error> truncated{};  // events are lost, and position() lies behind them
+        bool ended = false;                // the segment is sealed and exhausted, or truncated as a whole
+    };
+
+    SegmentFetcher(FetchContext& context, StreamName stream, SegmentId segment, std::int64_t offset,
+                   std::int64_t until);
+
+    // Makes one attempt, which may yield nothing. At the tail it waits for the next event, however long that takes.
+    // Every error is final. REQUIRES: !at_until().
+    Task<Result<Fetched>> fetch(std::size_t bytes_max);
+
+    // The end of the last whole event.
+    std::int64_t position() const { return offset_ - static_cast<std::int64_t>(cutter_.pending_bytes()); }
+    std::int64_t until() const { return until_; }
+    bool at_until() const { return !damage_ && offset_ >= until_; }
+
+private:
+    Task<Result<Fetched>> retry_after(Error error, std::string doing);
+    // Waiting for events does not count as retrying.
+    void waited_since(MonotonicTime asked);
+    Task<Result<Fetched>> take_reply(wire::Message reply);
+    Fetched take_data(Bytes data, bool ended);
+    Task<Result<Fetched>> segment_missing();
+
+    FetchContext& context_;
+    const StreamName stream_;
+    const SegmentId segment_;
+    const std::string name_;
+    std::int64_t offset_;  // of the next byte to ask for
+    const std::int64_t until_;
+    RunCutter cutter_;
+    Retry retry_;
+    std::optional<Error> damage_;  // reported after the events that precede it
+    bool store_was_away_ = false;  // it may come back from an older copy
+    std::uint64_t broken_;         // connections, as of the last read
+};
+
+}  // namespace millrace::client
