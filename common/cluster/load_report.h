@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What a segment store tells controllers about the load of streams, and which controller looks after which stream
+// (docs/internals/decisions/scaling.md). Values; any thread.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/cluster/state.h"
+#include "common/model/segment_name.h"
+
+namespace millrace::cluster {
+
+// Millrace's own call on the controller's port. Its reply is empty.
+inline constexpr std::string_view kReportLoadMethod = "/millrace.Cluster/reportLoad";
+
+// Controllers divide the streams among themselves by groups of names.
+inline constexpr std::uint32_t kNameGroups = 64;
+std::uint32_t name_group_of(const StreamName& stream);
+// The controller that looks after a group. When one comes or goes, only its own groups move. Null: none runs.
+const Member* holder_of(const ClusterState& state, std::uint32_t group);
+// The address at which other nodes reach a controller.
+Endpoint controller_inside(const Member& member);
+
+struct LoadReport {
+    struct Segment {
+        SegmentId id;
+        std::uint64_t events = 0;
+        std::uint64_t bytes = 0;
+        bool operator==(const Segment&) const = default;
+    };
+    // One without segments only reminds the controller of a stream that may have to merge.
+    struct Stream {
+        bool reshaped = false;  // its segments or its policy have changed
+        std::vector<Segment> segments;
+        bool operator==(const Stream&) const = default;
+    };
+
+    std::chrono::milliseconds interval{};
+    // A segment of these groups and containers was idle unless the report names it. Of others it says nothing.
+    std::uint64_t groups = ~std::uint64_t{0};
+    std::vector<ContainerId> containers;
+    std::map<StreamName, Stream> streams;
+    bool operator==(const LoadReport&) const = default;
+};
+
+// One report for each controller that holds a group.
+std::map<NodeId, LoadReport> divide(LoadReport report, const ClusterState& state);
+
+std::string encode(const LoadReport& report);
+// kCorrupt, kUnsupported, kInvalidArgument.
+Result<LoadReport> decode_load_report(const std::string& bytes);
+
+}  // namespace millrace::cluster

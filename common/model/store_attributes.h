@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Segment attributes that have a meaning to the segment store itself (docs/protocol/wire.md). Each id is eight ASCII
+// characters and a big-endian number. Pure; any thread.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "common/base/binary.h"
+#include "common/model/ids.h"
+
+namespace millrace {
+
+// REQUIRES: `tag` has eight characters.
+inline AttributeId tagged_attribute(std::string_view tag, std::int64_t number) {
+    ByteBuffer bytes;
+    BigEndianWriter out{bytes};
+    out.bytes(as_bytes(tag));
+    out.i64(number);
+    AttributeId id;
+    MR_CHECK(bytes.size() == id.bytes.size());
+    std::ranges::copy(bytes, id.bytes.begin());
+    return id;
+}
+
+// Holds a scaling policy that was set after the segment's creation.
+inline AttributeId policy_attribute() { return tagged_attribute("mr-scale", 0); }
+
+inline constexpr std::string_view kOffsetAtTag = "mr-time@";
+
+// The store computes this one: the offset behind which all bytes lie that it stored at or after `time_ms`.
+inline AttributeId offset_at_attribute(std::int64_t time_ms) { return tagged_attribute(kOffsetAtTag, time_ms); }
+
+// The inverse; empty for any other attribute.
+inline std::optional<std::int64_t> time_of_attribute(const AttributeId& id) {
+    BigEndianReader in{id.bytes};
+    if (as_text(in.bytes(kOffsetAtTag.size())) != kOffsetAtTag) return std::nullopt;
+    return in.i64();
+}
+
+}  // namespace millrace
