@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/model/store_attributes.h"
 #include "common/runtime/assert_on.h"
 #include "segmentstore/container/replay.h"
 
@@ -14,6 +15,7 @@ namespace millrace::container {
 namespace {
 
 constexpr std::chrono::milliseconds kWallClockEvery{1};
+constexpr std::int64_t kClockStepMs = 60'000;
 
 bool legal_segment_name(std::string_view name) {
     return !name.empty() && name.size() <= kMaxSegmentNameBytes &&
@@ -116,6 +118,7 @@ void Container::give_back() {
     const std::size_t uncommitted = std::exchange(uncommitted_bytes_, 0);
     if (uncommitted > 0 && !options_.mutations.keep_credits) credits_.give_back(uncommitted);
     pending_.clear();
+    meter_.clear();
     table_.forget_cached();
     cache_.forget_reads(options_.id);
     mover_.leave_pace();
@@ -131,7 +134,10 @@ std::optional<Status> Container::refusal() const {
 std::int64_t Container::wall_ms(MonotonicTime now) {
     // A clock costs as much as the rest of admitting a small append.
     if (wall_ms_ == 0 || now - wall_read_at_ >= kWallClockEvery) {
-        wall_ms_ = std::max<std::int64_t>(wall_ms_, clock_.wall_now().time_since_epoch().count());
+        // Time stands still while the clock catches up after a small step back. It follows a large step, or else
+        // one wrong date would spoil the time index until that date.
+        const std::int64_t shown = clock_.wall_now().time_since_epoch().count();
+        if (shown > wall_ms_ || shown + kClockStepMs < wall_ms_) wall_ms_ = shown;
         wall_read_at_ = now;
     }
     return wall_ms_;
@@ -300,6 +306,18 @@ AttributeOutcome Container::set_attribute(std::string_view name, AttributeId id,
     return {Status::kOk, done(lsn), value};
 }
 
+AttributeOutcome Container::set_policy(std::string_view name, const ScalePolicy& policy) {
+    const AttributeId id{policy_attribute().bytes};
+    return set_attribute(name, id, policy.packed(), attribute(name, id).value);
+}
+
+AttributeOutcome Container::offset_at(std::string_view name, std::int64_t time_ms) const {
+    const InfoOutcome found = info(name);
+    if (found.status != Status::kOk) return {found.status, found.depends_on};
+    const std::int64_t offset = table_.find(name)->times.offset_at(time_ms, clock_.wall_now().time_since_epoch().count());
+    return {Status::kOk, found.depends_on, std::max(offset, found.start_offset)};
+}
+
 void Container::release(WriterHandle& handle) {
     if (!handle) return;
     const auto record = handle.segment_->attributes.find(handle.writer_);
@@ -367,6 +385,7 @@ void Container::on_committed(Lsn lsn, std::optional<LogPosition> end) {
         PendingOperation& operation = pending_.front();
         table_.apply(operation, operation.lsn);
         if (operation.type == OperationType::kAppend) count_append(operation, now);
+        meter_.note(operation, operation.event_count);
         bytes += operation.bytes;
         if (operation.segment && !operation.segment->waiting_readers.empty())
             readable.push_back(std::move(operation.segment));

@@ -36,6 +36,7 @@
 #include "segmentstore/container/container_metrics.h"
 #include "segmentstore/container/container_mutations.h"
 #include "segmentstore/container/data_cache.h"
+#include "segmentstore/container/load_meter.h"
 #include "segmentstore/container/log_writer.h"
 #include "segmentstore/container/outcomes.h"
 #include "segmentstore/container/reader.h"
@@ -118,6 +119,12 @@ public:
     AttributeOutcome attribute(std::string_view name, AttributeId id) const;
     // Sets the attribute if its value is `expected`; kConditionFailed otherwise.
     AttributeOutcome set_attribute(std::string_view name, AttributeId id, std::int64_t value, std::int64_t expected);
+    // Changes the scale type and the target rate.
+    AttributeOutcome set_policy(std::string_view name, const ScalePolicy& policy);
+    // The value is the offset behind which all bytes lie that were stored at or after this time.
+    AttributeOutcome offset_at(std::string_view name, std::int64_t time_ms) const;
+    // See LoadMeter::take().
+    bool take_load(bool roll_call, const LoadVisitor& visit) { return !stopped_ && meter_.take(roll_call, visit); }
     // The connection of this handle is gone.
     void release(WriterHandle& handle);
 
@@ -237,6 +244,7 @@ private:
     Gate gate_;
 
     SegmentTable table_;
+    LoadMeter meter_{table_};
     Settlement settlement_;
     Reader reader_;
     tiering::Mover mover_;

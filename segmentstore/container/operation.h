@@ -44,11 +44,18 @@ using AttributeId = WriterId;
 // The value of an attribute that was never set.
 inline constexpr std::int64_t kNoAttributeValue = kNoEventNumber;
 
-// The scaling policy that the creator of the segment asked for. The store keeps and returns it, and does nothing with it.
+// The scaling policy of the segment's stream. The store reports a segment with a scale type even while it is idle.
 struct ScalePolicy {
     std::int32_t target_rate = 0;
     std::int8_t scale_type = 0;
     std::int64_t rollover_size_bytes = 0;
+
+    // The type and the rate, as the value of policy_attribute().
+    std::int64_t packed() const { return (std::int64_t{scale_type} << 32) | static_cast<std::uint32_t>(target_rate); }
+    void unpack(std::int64_t value) {
+        target_rate = static_cast<std::int32_t>(value);
+        scale_type = static_cast<std::int8_t>(value >> 32);
+    }
     bool operator==(const ScalePolicy&) const = default;
 };
 
@@ -120,7 +127,7 @@ struct WindowTiered {
 struct Operation {
     using What = std::variant<CreateSegment, Append, SealSegment, DeleteSegment, TruncateSegment, SetAttribute, ObjectPlanned,
                               WindowTiered>;
-    std::int64_t wall_ms = 0;  // ms since 1970, never falling within a container
+    std::int64_t wall_ms = 0;  // ms since 1970, see Container::wall_ms()
     What what;
     bool operator==(const Operation&) const = default;
 };

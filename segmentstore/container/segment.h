@@ -13,7 +13,9 @@
 #include "segmentstore/container/data_cache.h"
 #include "segmentstore/container/extent_map.h"
 #include "segmentstore/container/operation.h"
+#include "segmentstore/container/segment_load.h"
 #include "segmentstore/container/tiered_map.h"
+#include "segmentstore/container/time_index.h"
 #include "segmentstore/container/waiting_reader.h"
 
 namespace millrace::container {
@@ -56,6 +58,8 @@ struct Segment {
     ExtentMap extents;   // the committed bytes in the log, from where those end
     bool untiered = false;  // on SegmentTable's list of segments with bytes in the log only
     SegmentCache cache;  // the newest of them
+    TimeIndex times;     // when the committed bytes were stored
+    SegmentLoad load;    // see LoadMeter
 
     // The next bytes lie here in the log. Bytes that were truncated before they were tiered leave a gap.
     void locate(const Extent& place) {

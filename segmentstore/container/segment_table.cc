@@ -5,8 +5,13 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/model/store_attributes.h"
 
 namespace millrace::container {
+
+bool TableChange::sets_policy() const {
+    return type == OperationType::kSetAttribute && attribute.bytes == policy_attribute().bytes;
+}
 
 std::shared_ptr<Segment> SegmentTable::find(std::string_view name) const {
     const auto found = by_name_.find(name);
@@ -59,6 +64,7 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
             break;
         case OperationType::kSetAttribute:
             segment.attributes[change.attribute].committed = change.value;
+            if (change.sets_policy()) segment.policy.unpack(change.value);
             break;
         case OperationType::kDeleteSegment:
             apply_deleted(segment, lsn);
@@ -93,6 +99,7 @@ void SegmentTable::apply_append(TableChange& change) {
         offset += static_cast<std::int64_t>(piece.size());
     }
     segment.committed.length += static_cast<std::int64_t>(change.data_bytes);
+    segment.times.note(change.wall_ms, segment.committed.length);
     // After a truncation beyond the last extent, the place of the segment's end is unknown until the next bytes.
     MR_CHECK(change.data_bytes == 0 || segment.extents.end() == segment.committed.length);
 }
@@ -160,6 +167,26 @@ std::vector<std::shared_ptr<const Segment>> SegmentTable::sorted_by_key() const 
     for (const auto& [key, segment] : by_key_) all.push_back(segment);
     std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) { return a->key < b->key; });
     return all;
+}
+
+void SegmentTable::trim_time_indexes(std::int64_t now_ms) {
+    std::size_t total = 0;
+    for (const auto& [key, segment] : by_key_) {
+        segment->times.drop_before(segment->committed.start_offset);
+        total += segment->times.bytes();
+    }
+    // However many segments there are, each may keep some marks.
+    const std::size_t limit = std::max(kTimeIndexBytes, 256 * by_key_.size());
+    if (total <= limit) return;
+    // The first pass tries more detail than last time. The last one leaves room, so that thinning is rare.
+    for (std::int64_t detail = 2 * time_detail_; total > limit / 4 * 3 && detail > 0; detail /= 2) {
+        total = 0;
+        for (const auto& [key, segment] : by_key_) {
+            segment->times.thin(now_ms, detail);
+            total += segment->times.bytes();
+        }
+        time_detail_ = detail;
+    }
 }
 
 void SegmentTable::wake_readers() {

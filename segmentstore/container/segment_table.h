@@ -35,6 +35,8 @@ struct TableChange {
     AttributeId attribute;          // set by an append or directly
     std::int64_t value = 0;
     std::unique_ptr<Operation> of_storage;  // ObjectPlanned and WindowTiered
+
+    bool sets_policy() const;
 };
 
 class SegmentTable {
@@ -87,6 +89,15 @@ public:
     // Committed segments.
     std::size_t size() const { return by_key_.size(); }
     std::vector<std::shared_ptr<const Segment>> sorted_by_key() const;
+    template <class Visit>
+    void for_each(Visit visit) const {
+        for (const auto& [key, segment] : by_key_) visit(segment);
+    }
+
+    // Every snapshot holds the time indexes of all segments, so their size has a limit.
+    static constexpr std::size_t kTimeIndexBytes = 4 * 1024 * 1024;
+    // Drops the marks of truncated bytes. Beyond the limit it also thins the indexes, old marks most.
+    void trim_time_indexes(std::int64_t now_ms);
 
     // Readers that wait at the end of any segment look again.
     void wake_readers();
@@ -116,6 +127,7 @@ private:
     std::int64_t wall_ms_ = 0;
     std::uint64_t bytes_ = 0;
     std::uint64_t released_ = 0;
+    std::int64_t time_detail_ = 1 << 19;  // of the last thinning; see TimeIndex::thin()
 };
 
 }  // namespace millrace::container

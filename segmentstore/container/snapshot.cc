@@ -8,6 +8,8 @@ namespace millrace::container {
 namespace {
 
 constexpr std::uint8_t kAnchorVersion = 1;
+constexpr std::uint32_t kSnapshotEndVersion = 1;
+constexpr std::uint32_t kVersionWithoutTimes = 1;
 constexpr std::string_view kSnapshotEndMagic{"mr-snpnd", 8};
 constexpr std::size_t kAttributeBytes = 24;
 constexpr std::size_t kSnapshotExtentBytes = 40;
@@ -67,7 +69,7 @@ Result<Anchor> decode_anchor(ByteView bytes) {
 
 void encode_snapshot_head(const SnapshotHead& head, ByteBuffer& bytes) {
     LittleEndianWriter out{bytes};
-    out.u32(kSnapshotVersion);
+    out.u32(head.version);
     out.u64(head.lsn.number());
     out.u64(head.cursor.index.number());
     out.u64(head.cursor.lsn.number());
@@ -76,7 +78,7 @@ void encode_snapshot_head(const SnapshotHead& head, ByteBuffer& bytes) {
     out.u64(head.objects);
 }
 
-void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes) {
+void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes, std::uint32_t version) {
     LittleEndianWriter out{bytes};
     out.u64(segment.key.number());
     out.u16(static_cast<std::uint16_t>(segment.name.size()));
@@ -103,6 +105,10 @@ void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes) 
         out.u32(extent.length);
         out.u32(extent.crc);
     }
+    if (version == kVersionWithoutTimes) return;
+    const std::string times = segment.times.encode();
+    out.u32(static_cast<std::uint32_t>(times.size()));
+    out.bytes(as_bytes(times));
 }
 
 void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& bytes) {
@@ -118,7 +124,7 @@ ByteBuffer encode_snapshot_end(std::uint64_t body_bytes, std::uint32_t body_crc)
     ByteBuffer bytes;
     LittleEndianWriter out{bytes};
     out.bytes(as_bytes(kSnapshotEndMagic));
-    out.u32(kSnapshotVersion);
+    out.u32(kSnapshotEndVersion);
     out.u32(body_crc);
     out.u64(body_bytes);
     return bytes;
@@ -130,7 +136,7 @@ Result<std::pair<std::uint64_t, std::uint32_t>> decode_snapshot_end(ByteView byt
     const std::uint32_t version = in.u32();
     const std::uint32_t crc = in.u32();
     const std::uint64_t body_bytes = in.u64();
-    if (in.failed() || as_text(magic) != kSnapshotEndMagic || version != kSnapshotVersion) {
+    if (in.failed() || as_text(magic) != kSnapshotEndMagic || version != kSnapshotEndVersion) {
         return snapshot_corrupt("the snapshot does not end as one");
     }
     return std::pair{body_bytes, crc};
@@ -144,6 +150,7 @@ Result<Snapshot> decode_snapshot(ByteView body) {
                                                   ", this program reads version " + std::to_string(kSnapshotVersion)};
     }
     Snapshot snapshot;
+    snapshot.head.version = version;
     snapshot.head.lsn = Lsn{in.u64()};
     snapshot.head.cursor.index = log::Index{in.u64()};
     snapshot.head.cursor.lsn = Lsn{in.u64()};
@@ -151,7 +158,7 @@ Result<Snapshot> decode_snapshot(ByteView body) {
     snapshot.head.segments = in.u64();
     snapshot.head.objects = in.u64();
     // Counts are believed only as far as the bytes go.
-    if (in.failed() || version != kSnapshotVersion || snapshot.head.segments > in.remaining() / kMinSegmentBytes ||
+    if (in.failed() || version == 0 || snapshot.head.segments > in.remaining() / kMinSegmentBytes ||
         snapshot.head.objects > in.remaining() / kObjectBytes) {
         return snapshot_corrupt("the head of the snapshot does not fit its size");
     }
@@ -197,6 +204,13 @@ Result<Snapshot> decode_snapshot(ByteView body) {
                 return snapshot_corrupt("the extents of segment '" + segment.name + "' in the snapshot have a gap");
             }
         }
+        if (version == kVersionWithoutTimes) {
+            segment.times.note(segment.last_modified_ms, segment.length);
+            continue;
+        }
+        std::optional<TimeIndex> times = TimeIndex::decode(as_text(in.bytes(in.u32())), segment.length);
+        if (!times) return snapshot_corrupt("the time index of segment '" + segment.name + "' in the snapshot is damaged");
+        segment.times = std::move(*times);
     }
     for (std::uint64_t i = 0; i < snapshot.head.objects; ++i) {
         ObjectTable::Object& object = snapshot.objects.emplace_back();

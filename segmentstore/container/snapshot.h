@@ -14,10 +14,11 @@
 #include "segmentstore/container/object_table.h"
 #include "segmentstore/container/operation.h"
 #include "segmentstore/container/tiered_map.h"
+#include "segmentstore/container/time_index.h"
 
 namespace millrace::container {
 
-inline constexpr std::uint32_t kSnapshotVersion = 1;
+inline constexpr std::uint32_t kSnapshotVersion = 2;
 inline constexpr std::size_t kSnapshotEndBytes = 24;
 
 // Names the newest snapshot. The log stores it in the same step in which it is truncated.
@@ -43,6 +44,7 @@ struct SnapshotSegment {
     std::int64_t tiered_end = 0;
     std::vector<std::pair<AttributeId, std::int64_t>> attributes;
     std::vector<TieredExtent> extents;
+    TimeIndex times{};
     bool operator==(const SnapshotSegment&) const = default;
 };
 
@@ -52,12 +54,13 @@ struct SnapshotHead {
     std::int64_t wall_ms = 0;
     std::uint64_t segments = 0;
     std::uint64_t objects = 0;
+    std::uint32_t version = kSnapshotVersion;
     bool operator==(const SnapshotHead&) const = default;
 };
 
 // The body: a head, then the segments and the objects that it counts.
 void encode_snapshot_head(const SnapshotHead& head, ByteBuffer& out);
-void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& out);
+void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& out, std::uint32_t version = kSnapshotVersion);
 void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& out);
 ByteBuffer encode_snapshot_end(std::uint64_t body_bytes, std::uint32_t body_crc);
 

@@ -117,6 +117,8 @@ Snapshot example_snapshot() {
     first.tiered_end = 30;
     first.attributes.emplace_back(AttributeId{}, -1);
     first.extents = {extent_of(0, 10), extent_of(10, 20)};
+    first.times.note(5000, 10);
+    first.times.note(7000, 30);
     SnapshotSegment second;
     second.key = SegmentKey{2};
     second.name = "s/t/1.#epoch.0";
@@ -128,7 +130,7 @@ Snapshot example_snapshot() {
 ByteBuffer encoded(const Snapshot& snapshot) {
     ByteBuffer body;
     encode_snapshot_head(snapshot.head, body);
-    for (const SnapshotSegment& segment : snapshot.segments) encode_snapshot_segment(segment, body);
+    for (const SnapshotSegment& segment : snapshot.segments) encode_snapshot_segment(segment, body, snapshot.head.version);
     for (const ObjectTable::Object& object : snapshot.objects) encode_snapshot_object(object, body);
     return body;
 }
@@ -142,11 +144,20 @@ TEST(Snapshot, ComesBackAsItWas) {
     EXPECT_EQ(decoded->objects, snapshot.objects);
 }
 
+TEST(Snapshot, InVersion1AllBytesHaveTheTimeOfTheLastChange) {
+    Snapshot old = example_snapshot();
+    old.head.version = 1;
+    old.segments[0].last_modified_ms = 7000;
+    const TimeIndex times = decode_snapshot(encoded(old).view()).value().segments[0].times;
+    EXPECT_EQ(times.offset_at(7000, 9000), 0);
+    EXPECT_EQ(times.offset_at(8000, 9000), 30);
+}
+
 TEST(Snapshot, BytesAreThoseOfTheFormat) {
     // docs/formats/snapshot.md has these examples.
     ByteBuffer head;
     encode_snapshot_head({Lsn{40}, {log::Index{7}, Lsn{38}}, 1234, 2, 1}, head);
-    EXPECT_EQ(to_hex(head.view()), "01000000" "2800000000000000" "0700000000000000" "2600000000000000"
+    EXPECT_EQ(to_hex(head.view()), "02000000" "2800000000000000" "0700000000000000" "2600000000000000"
                                    "d204000000000000" "0200000000000000" "0100000000000000");
     ByteBuffer object;
     encode_snapshot_object({object_of(1), false, true, 2, Lsn{}}, object);
@@ -196,7 +207,7 @@ TEST(Snapshot, OneFormOfEachIsAccepted) {
 
 TEST(Snapshot, NewerVersionsAreToldFromDamage) {
     ByteBuffer body = encoded(example_snapshot());
-    body[0] = std::byte{2};
+    body[0] = std::byte{3};
     EXPECT_EQ(decode_snapshot(body.view()).error().code(), ErrorCode::kUnsupported);
     ByteBuffer anchor;
     anchor.append(encode_anchor({object_of(9), Lsn{40}, 300, 1}).view());

@@ -286,6 +286,14 @@ void SegmentStoreImpl::disconnect_clients() {
     for (const auto& session : sessions_) session->end_after_drain();
 }
 
+std::vector<ContainerId> SegmentStoreImpl::take_load(bool roll_call, const container::LoadVisitor& visit) {
+    std::vector<ContainerId> measured;
+    containers_.for_each([&](container::Container& one) {
+        if (one.take_load(roll_call, visit)) measured.push_back(one.id());
+    });
+    return measured;
+}
+
 SegmentStore::Health SegmentStoreImpl::health() const {
     if (failure_) return Health::kFailed;
     bool full = false;

@@ -10,10 +10,12 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "common/base/result.h"
 #include "common/model/ids.h"
 #include "common/runtime/runtime.h"
+#include "segmentstore/container/segment_load.h"
 #include "segmentstore/log/logs.h"
 #include "segmentstore/server/container_status.h"
 #include "segmentstore/storage/object_storage.h"
@@ -93,6 +95,9 @@ public:
     virtual ContainerStatus status(ContainerId container) const = 0;
     // Ends every connection, so that clients ask a controller for the address again.
     virtual void disconnect_clients() = 0;
+    // Visits the segments that have changed since the last call; with `roll_call`, also the idle ones that can scale.
+    // Returns the containers that have served here for all of that time.
+    virtual std::vector<ContainerId> take_load(bool roll_call, const container::LoadVisitor& visit) = 0;
 
     // kShort: appends wait, because the journal has had no room for some seconds or too few servers of the logs answer;
     // journal_trouble() says why. kFull: they are refused.

@@ -50,6 +50,7 @@ public:
     void shorten_log(ContainerId container) override;
     ContainerStatus status(ContainerId container) const override;
     void disconnect_clients() override;
+    std::vector<ContainerId> take_load(bool roll_call, const container::LoadVisitor& visit) override;
     Health health() const override;
     std::string storage_trouble() const override;
     std::string journal_trouble() const override;

@@ -118,6 +118,7 @@ private:
     Next on(wire::SealSegment message);
     Next on(wire::DeleteSegment message);
     Next on(wire::TruncateSegment message);
+    Next on(wire::UpdateSegmentPolicy message);
     Next on(wire::GetSegmentAttribute message);
     Next on(wire::UpdateSegmentAttribute message);
     template <class Reply>

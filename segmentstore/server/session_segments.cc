@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/model/store_attributes.h"
 #include "segmentstore/server/answers.h"
 #include "segmentstore/server/session.h"
 
@@ -73,10 +74,24 @@ Session::Next Session::on(wire::TruncateSegment message) {
                   {message.request_id, message.segment, message.truncation_offset});
 }
 
+Session::Next Session::on(wire::UpdateSegmentPolicy message) {
+    if (refuse_name(message.segment, message.request_id)) return ok();
+    const ContainerHandle& container = container_for(message.segment);
+    container::AttributeOutcome outcome{container::Status::kFull, {}};
+    if (shared_.throttle.may_free()) {
+        outcome = container->set_policy(message.segment, {message.target_rate, message.scale_type});
+    }
+    return answer(container, outcome, reply_to<wire::SegmentPolicyUpdated>(message),
+                  {message.request_id, message.segment});
+}
+
 Session::Next Session::on(wire::GetSegmentAttribute message) {
     if (refuse_name(message.segment, message.request_id)) return ok();
     const ContainerHandle& container = container_for(message.segment);
-    const container::AttributeOutcome outcome = container->attribute(message.segment, key_of(message.attribute_id));
+    const std::optional<std::int64_t> time_ms = time_of_attribute(message.attribute_id);
+    const container::AttributeOutcome outcome =
+        time_ms ? container->offset_at(message.segment, *time_ms)
+                : container->attribute(message.segment, key_of(message.attribute_id));
     wire::SegmentAttribute attribute;
     attribute.request_id = message.request_id;
     attribute.value = outcome.value;

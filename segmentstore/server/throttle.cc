@@ -7,10 +7,11 @@ namespace millrace::segmentstore {
 
 namespace {
 
-// And the last step of a stream that was begun while there was space.
+// Creating a segment or setting its policy counts too: the stream cannot be truncated before that step has ended.
 bool frees_space(wire::FrameType type) {
     return type == wire::FrameType::kTruncateSegment || type == wire::FrameType::kSealSegment ||
-           type == wire::FrameType::kDeleteSegment || type == wire::FrameType::kCreateSegment;
+           type == wire::FrameType::kDeleteSegment || type == wire::FrameType::kCreateSegment ||
+           type == wire::FrameType::kUpdateSegmentPolicy;
 }
 
 }  // namespace
@@ -22,6 +23,7 @@ bool adds_to_log(wire::FrameType type) {
         case wire::FrameType::kConditionalBlockEnd:
         case wire::FrameType::kTruncateSegment:
         case wire::FrameType::kUpdateSegmentAttribute:
+        case wire::FrameType::kUpdateSegmentPolicy:
         case wire::FrameType::kCreateSegment:
         case wire::FrameType::kSealSegment:
         case wire::FrameType::kDeleteSegment:

@@ -55,6 +55,7 @@ ByteBuffer Snapshots::encode_state(SnapshotHead& head) const {
         }
         std::sort(row.attributes.begin(), row.attributes.end());
         row.extents.assign(segment->tiered.extents().begin(), segment->tiered.extents().end());
+        row.times = segment->times;
         encode_snapshot_segment(row, body);
     }
     for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, body);
@@ -63,6 +64,7 @@ ByteBuffer Snapshots::encode_state(SnapshotHead& head) const {
 
 Task<Result<void>> Snapshots::take(const container::LogPosition& newest_end) {
     if (!unanchored_) {
+        table_.trim_time_indexes(clock_.wall_now().time_since_epoch().count());
         MR_CO_TRY(unanchored_, co_await store(newest_end));
     }
     const Unanchored snapshot = *unanchored_;
@@ -195,6 +197,7 @@ Result<void> Snapshots::restore(const container::Snapshot& snapshot) {
         for (const auto& [id, value] : row.attributes) segment->attributes[id] = {value, value, 0};
         for (const container::TieredExtent& extent : row.extents) segment->tiered.add(extent);
         segment->tiered.set_end(row.tiered_end);
+        segment->times = row.times;
         segment->extents.restart_at(row.tiered_end);
         if (!table_.restore(segment)) return log_without_state("it lists segment '" + row.name + "' twice");
     }

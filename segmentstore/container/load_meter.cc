@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/container/load_meter.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace millrace::container {
+
+void LoadMeter::note(const TableChange& change, std::int32_t events) {
+    if (!counting_ || !change.segment) return;
+    using enum OperationType;
+    SegmentLoad& load = change.segment->load;
+    const bool was_empty = load.empty();
+    if (change.data_bytes > 0) {
+        load.events += static_cast<std::uint64_t>(std::max(events, 0));
+        load.bytes += change.data_bytes;
+    } else if (change.type == kCreateSegment || change.type == kSealSegment || change.type == kDeleteSegment ||
+               change.sets_policy()) {
+        load.reshaped = true;
+        follow_policy(change.segment);
+    }
+    if (was_empty && !load.empty()) changed_.push_back(change.segment);
+}
+
+void LoadMeter::follow_policy(const std::shared_ptr<const Segment>& segment) {
+    if (segment->policy.scale_type != 0 && !segment->committed.sealed && !segment->committed.deleted) {
+        scalable_.insert(segment);
+    } else {
+        scalable_.erase(segment);
+    }
+}
+
+bool LoadMeter::take(bool roll_call, const LoadVisitor& visit) {
+    if (!std::exchange(counting_, true)) {
+        table_.for_each([this](const std::shared_ptr<Segment>& segment) { follow_policy(segment); });
+        return false;
+    }
+    if (roll_call) {
+        for (const auto& segment : scalable_) {
+            if (segment->load.empty()) visit(segment->name, {});
+        }
+    }
+    for (const auto& segment : changed_) visit(segment->name, std::exchange(segment->load, {}));
+    changed_.clear();
+    return true;
+}
+
+void LoadMeter::clear() {
+    changed_.clear();
+    scalable_.clear();
+}
+
+}  // namespace millrace::container

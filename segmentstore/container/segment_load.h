@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What happened to a segment since the store last reported on it. Values.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string_view>
+
+namespace millrace::container {
+
+struct SegmentLoad {
+    std::uint64_t events = 0;
+    std::uint64_t bytes = 0;
+    bool reshaped = false;  // created, sealed, deleted, or given another policy
+
+    bool empty() const { return bytes == 0 && !reshaped; }
+};
+
+using LoadVisitor = std::function<void(std::string_view segment, const SegmentLoad& load)>;
+
+}  // namespace millrace::container

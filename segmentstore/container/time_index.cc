@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/container/time_index.h"
+
+#include <algorithm>
+#include <bit>
+#include <cstdlib>
+#include <utility>
+
+namespace millrace::container {
+
+namespace {
+
+using TimeMark = TimeIndex::Mark;
+
+constexpr std::int64_t kLastSecond = std::int64_t{1} << 40;
+// The clock of a container's previous owner may be ahead of ours by this many seconds.
+constexpr std::int64_t kClockSkew = 60;
+
+std::int64_t second_of(std::int64_t time_ms) { return std::clamp<std::int64_t>(time_ms / 1000, 0, kLastSecond); }
+
+void put_varint(std::int64_t value, std::string& out) {
+    for (; value >= 0x80; value >>= 7) out.push_back(static_cast<char>((value & 0x7f) | 0x80));
+    out.push_back(static_cast<char>(value));
+}
+
+// -1: the bytes end early, or are not the shortest form of a 63-bit number.
+std::int64_t take_varint(std::string_view& in) {
+    std::int64_t value = 0;
+    for (int shift = 0; shift < 63 && !in.empty(); shift += 7) {
+        const auto byte = static_cast<std::uint8_t>(in.front());
+        in.remove_prefix(1);
+        value |= std::int64_t{byte & 0x7f} << shift;
+        if (byte < 0x80) return byte == 0 && shift > 0 ? -1 : value;
+    }
+    return -1;
+}
+
+void put_mark(TimeMark before, TimeMark mark, std::string& out) {
+    const std::int64_t step = mark.second - before.second;
+    put_varint(step >= 0 ? 2 * step : -2 * step - 1, out);
+    put_varint(mark.end - before.end, out);
+}
+
+// Moves `mark` on to the next one. False: there is no valid one.
+bool take_mark(std::string_view& in, TimeMark& mark, std::int64_t length) {
+    const std::int64_t step = take_varint(in);
+    const std::int64_t growth = take_varint(in);
+    if (step < 0 || growth <= 0 || growth > length - mark.end) return false;
+    mark.second += step % 2 == 0 ? step / 2 : -(step / 2) - 1;
+    mark.end += growth;
+    return mark.second >= 0 && mark.second <= kLastSecond;
+}
+
+}  // namespace
+
+template <class Visit>
+void TimeIndex::for_each(Visit visit) const {
+    Mark mark;
+    for (std::string_view rest = packed_; take_mark(rest, mark, newest_.end);) {
+        if (!visit(mark)) return;
+    }
+    if (newest_.end > 0) visit(newest_);
+}
+
+void TimeIndex::add(Mark mark) {
+    if (newest_.end > 0) put_mark(std::exchange(last_packed_, newest_), newest_, packed_);
+    newest_ = mark;
+}
+
+void TimeIndex::note(std::int64_t time_ms, std::int64_t length) {
+    if (length <= newest_.end) return;
+    const std::int64_t second = second_of(time_ms);
+    if (second == newest_.second) {
+        newest_.end = length;
+    } else {
+        add({second, length});
+    }
+}
+
+std::int64_t TimeIndex::offset_at(std::int64_t time_ms, std::int64_t now_ms) const {
+    if (time_ms > now_ms) return newest_.end;
+    const std::int64_t wanted = second_of(time_ms);
+    const std::int64_t future = second_of(now_ms) + kClockSkew;
+    Mark found;
+    for_each([&](Mark mark) {
+        // A wrong clock made this mark. Its bytes count as stored with those of the next plausible one.
+        if (mark.second > future || mark.second < found.second) return true;
+        if (mark.second < wanted) found = mark;
+        return mark.second < wanted;
+    });
+    return found.end;
+}
+
+void TimeIndex::drop_before(std::int64_t offset) {
+    TimeIndex kept;
+    bool dropped = false;
+    for_each([&](Mark mark) {
+        dropped = dropped || mark.end < offset;
+        if (mark.end >= offset) kept.add(mark);
+        return dropped;
+    });
+    if (dropped) *this = std::move(kept);
+}
+
+void TimeIndex::thin(std::int64_t now_ms, std::int64_t detail) {
+    const std::int64_t now = second_of(now_ms);
+    TimeIndex kept;
+    for_each([&](Mark mark) {
+        // Slots of 2^n seconds nest, so repeated thinning adds no error.
+        const auto allowed =
+            static_cast<std::uint64_t>(std::max<std::int64_t>(1, std::abs(now - mark.second) / detail));
+        const auto slot = static_cast<std::int64_t>(std::bit_floor(allowed));
+        if (mark.second / slot == kept.newest_.second / slot) {
+            kept.newest_ = {std::max(mark.second, kept.newest_.second), mark.end};
+        } else {
+            kept.add(mark);
+        }
+        return true;
+    });
+    *this = std::move(kept);
+}
+
+std::string TimeIndex::encode() const {
+    std::string bytes = packed_;
+    if (newest_.end > 0) put_mark(last_packed_, newest_, bytes);
+    return bytes;
+}
+
+std::optional<TimeIndex> TimeIndex::decode(std::string_view bytes, std::int64_t length) {
+    TimeIndex index;
+    for (Mark mark; !bytes.empty(); index.add(mark)) {
+        if (!take_mark(bytes, mark, length)) return std::nullopt;
+    }
+    return index;
+}
+
+}  // namespace millrace::container

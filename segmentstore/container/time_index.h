@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A sparse index from wall time to the offsets of one segment. It has one mark for each second in which the segment
+// grew. Replay rebuilds it from the times of the operations, and snapshots hold it (docs/formats/snapshot.md).
+// Dropping a mark is always safe: a lookup then returns an earlier offset, never a later one. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace millrace::container {
+
+class TimeIndex {
+public:
+    // The bytes between the previous mark and `end` were stored in this second, or earlier.
+    struct Mark {
+        std::int64_t second = 0;
+        std::int64_t end = 0;
+        bool operator==(const Mark&) const = default;
+    };
+
+    // The segment has grown to `length`.
+    void note(std::int64_t time_ms, std::int64_t length);
+    // Every byte stored at or after `time_ms` lies behind the result.
+    std::int64_t offset_at(std::int64_t time_ms, std::int64_t now_ms) const;
+
+    // Forgets the marks of truncated bytes.
+    void drop_before(std::int64_t offset);
+    // Drops marks, so that the error of a lookup is at most its age divided by `detail`.
+    void thin(std::int64_t now_ms, std::int64_t detail);
+    std::size_t bytes() const { return packed_.size(); }
+
+    std::string encode() const;
+    // Empty: these are not the marks of a segment of this length.
+    static std::optional<TimeIndex> decode(std::string_view bytes, std::int64_t length);
+    bool operator==(const TimeIndex&) const = default;
+
+private:
+    void add(Mark mark);
+    // Visits the marks in order until `visit` returns false.
+    template <class Visit>
+    void for_each(Visit visit) const;
+
+    std::string packed_;  // all marks but the newest, each as its difference to the one before
+    Mark last_packed_;
+    Mark newest_;  // end 0: there are no marks
+};
+
+}  // namespace millrace::container
