@@ -41,6 +41,7 @@ public:
     Task<Result<void>> start(ClusterStoreOptions options);
     // See Assignments::follow(). A container that opens or closes wakes the view's waiters.
     cluster::ContainerReport follow_map(bool leaving);
+    SegmentStore& store() { return *store_; }
     const SegmentStore& store() const { return *store_; }
     std::string storage_trouble() const { return storage_error_.empty() ? store_->storage_trouble() : storage_error_; }
 

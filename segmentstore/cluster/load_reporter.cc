@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/cluster/load_reporter.h"
+
+#include <utility>
+
+namespace millrace::segmentstore {
+
+LoadReporter::LoadReporter(Runtime runtime, SegmentStore& store, Sink sink)
+    : clock_{runtime.clock}, store_{store}, sink_{std::move(sink)} {
+    gate_.spawn(runtime.executor, [this] { return run(); });
+}
+
+Task<void> LoadReporter::run() {
+    MonotonicTime last = clock_.now();
+    for (std::uint64_t round = 0; !gate_.closed(); ++round) {
+        const MonotonicTime now = clock_.now();
+        cluster::LoadReport report = collect(round % kRollCallEvery == 1);
+        report.interval = std::chrono::round<std::chrono::milliseconds>(now - std::exchange(last, now));
+        // While appends wait for the log, the rates say nothing about the load, and a scale could not finish.
+        const bool is_healthy = store_.health() == SegmentStore::Health::kServing;
+        if (is_healthy && !report.containers.empty()) sink_(std::move(report));
+        co_await closing_.wait_until(clock_, now + kEvery);
+    }
+}
+
+cluster::LoadReport LoadReporter::collect(bool roll_call) {
+    cluster::LoadReport report;
+    report.containers =
+        store_.take_load(roll_call, [&report](std::string_view name, const container::SegmentLoad& load) {
+            const Result<ParsedSegmentName> parsed = parse_segment_name(name);
+            if (!parsed) return;
+            // Internal streams, such as the state of a reader group, never scale.
+            if (!check_user_name("scope", parsed->stream.scope) || !check_user_name("stream", parsed->stream.stream))
+                return;
+            // A stream that never scaled has nothing to merge.
+            if (load.empty() && parsed->segment.epoch().number() == 0) return;
+            cluster::LoadReport::Stream& stream = report.streams[parsed->stream];
+            stream.reshaped = stream.reshaped || load.reshaped;
+            if (load.bytes > 0) stream.segments.push_back({parsed->segment, load.events, load.bytes});
+        });
+    return report;
+}
+
+Task<void> LoadReporter::close() {
+    gate_.shut();
+    closing_.notify_all();
+    co_await gate_.close();
+}
+
+}  // namespace millrace::segmentstore
