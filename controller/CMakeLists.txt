@@ -5,17 +5,20 @@ millrace_library(controller
   SOURCES
     stream/companions.cc stream/cut.cc stream/epoch.cc stream/retention.cc stream/scale.cc stream/state.cc
     store/cuts.cc store/paths.cc store/reader_groups.cc store/records.cc store/retention.cc store/stream_store.cc
-    store/subscribers.cc
-    segments/wire_segments.cc
+    store/subscribers.cc store/writers.cc
+    segments/requests.cc segments/wire_segments.cc
     workflow/engine.cc workflow/for_all.cc workflow/steps.cc
     retention/age_clock.cc retention/keeper.cc retention/retention.cc retention/tail.cc
     service/cuts.cc service/handlers.cc service/marks.cc service/protocol.cc service/reader_groups.cc service/scale.cc
-    service/scopes.cc service/segments.cc service/streams.cc service/subscribers.cc service/uuid.cc
+    service/scopes.cc service/segments.cc service/streams.cc service/subscribers.cc service/uuid.cc service/writers.cc
+    scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc scaling/rate_record.cc
+    scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc
+    time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc
     cluster/cluster_topology.cc cluster/leader.cc cluster/node_timers.cc cluster/placement.cc cluster/store_links.cc
     server/controller.cc
   USES cluster proto rpc metadata transport wire model telemetry runtime base)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_test.cc
-    stream/stream_rules_test.cc USES controller)
+    stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc time/watermark_test.cc USES controller)
 millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim LABELS sim)
 millrace_test(controller_workflow SOURCES testing/audit.cc workflow/crash_walk_test.cc workflow/slow_controller_test.cc
     workflow/workflow_test.cc
@@ -24,7 +27,7 @@ millrace_test(controller_retention SOURCES testing/audit.cc retention/age_clock_
     retention/subscribers_test.cc
   USES controller metadata_testing sim LABELS sim)
 millrace_test(controller_service SOURCES service/config_test.cc service/conversations_test.cc service/cuts_test.cc service/hostile_metadata_test.cc
-    service/marks_test.cc service/reader_groups_test.cc service/service_test.cc
+    service/marks_test.cc service/reader_groups_test.cc service/service_test.cc service/writers_test.cc
   USES controller metadata_testing sim LABELS sim)
 millrace_test(controller_segments SOURCES segments/wire_segments_test.cc USES controller sim LABELS sim)
 millrace_test(controller_server SOURCES server/controller_test.cc

@@ -85,6 +85,14 @@ Task<Result<std::int64_t>> StoreLinks::length(std::string segment, Deadline dead
     return route<std::int64_t>(segment, deadline, [=](Segments& store) { return store.length(segment, deadline); });
 }
 
+Task<Result<wire::Message>> StoreLinks::ask(std::string segment, wire::Message request, Deadline deadline) {
+    // An append is valid only on the connection that has set its writer up.
+    const bool is_append = std::holds_alternative<wire::ConditionalAppend>(request);
+    return route<wire::Message>(
+        segment, deadline, [=](Segments& store) { return store.ask(segment, request, deadline); },
+        is_append ? Attempts::kOne : Attempts::kUntilDeadline);
+}
+
 Task<bool> StoreLinks::answers(cluster::NodeId node) {
     const Result<Gate::Pass> pass = gate_.enter();
     const std::shared_ptr<Link> link = pass ? link_to(node) : nullptr;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A controller's connections to the segment stores of a cluster. Each call goes to the store that serves the segment's
-// container, and follows the container when it moves. Only create() makes a single attempt.
+// container, and follows the container when it moves. Only create() and appends make a single attempt.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction; the view outlives it.
 #pragma once
 
@@ -28,6 +28,7 @@ public:
     Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) override;
     Task<Result<void>> remove(std::string segment, Deadline deadline) override;
     Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) override;
+    Task<Result<wire::Message>> ask(std::string segment, wire::Message request, Deadline deadline) override;
     Task<void> close() override;
 
     // Whether the store answers a probe that is sent after this call. Concurrent calls share their probes.

@@ -11,6 +11,7 @@
 #include "common/base/result.h"
 #include "common/runtime/deadline.h"
 #include "common/runtime/task.h"
+#include "common/wire/messages.h"
 
 namespace millrace::controller::segments {
 
@@ -35,6 +36,10 @@ public:
 
     // Bytes that were ever written to it, truncated ones too.
     virtual Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) = 0;
+
+    // Sends any other request for the segment, with a fresh request id, and returns the reply. requests.h has the
+    // calls that build on this.
+    virtual Task<Result<wire::Message>> ask(std::string segment, wire::Message request, Deadline deadline) = 0;
 
     // Ends outstanding calls, and refuses later ones.
     virtual Task<void> close() { co_return; }

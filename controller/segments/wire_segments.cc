@@ -2,9 +2,9 @@
 #include "controller/segments/wire_segments.h"
 
 #include <chrono>
-#include <type_traits>
 
 #include "common/transport/hello.h"
+#include "controller/segments/requests.h"
 
 namespace millrace::controller::segments {
 
@@ -28,28 +28,6 @@ std::optional<wire::RequestId> request_id_of(const wire::Message& message) {
             else return std::nullopt;
         },
         message);
-}
-
-// A reply that none of the calls takes for success.
-Error refusal(const std::string& what, const wire::Message& reply) {
-    return std::visit(
-        [&](const auto& m) -> Error {
-            using Kind = std::decay_t<decltype(m)>;
-            if constexpr (std::is_same_v<Kind, wire::WrongHost>) {
-                return {ErrorCode::kWrongHost, what + ": another store owns the segment, " + m.correct_host};
-            } else if constexpr (std::is_same_v<Kind, wire::NoSuchSegment>) {
-                return {ErrorCode::kNotFound, what + ": the store does not have the segment"};
-            } else if constexpr (std::is_same_v<Kind, wire::AuthTokenCheckFailed>) {
-                return {ErrorCode::kUnauthenticated, what + ": the store refused our token"};
-            } else if constexpr (std::is_same_v<Kind, wire::OperationUnsupported>) {
-                return {ErrorCode::kUnsupported, what + ": the store does not support it"};
-            } else if constexpr (std::is_same_v<Kind, wire::ErrorMessage>) {
-                return {ErrorCode::kInternal, what + ": the store says: " + m.message, Fate::kUnknown};
-            } else {
-                return {ErrorCode::kInternal, what + ": the store sent a reply that does not belong to it", Fate::kUnknown};
-            }
-        },
-        reply);
 }
 
 }  // namespace
@@ -110,15 +88,8 @@ Task<Result<void>> WireSegments::remove(std::string segment, Deadline deadline) 
 }
 
 Task<Result<std::int64_t>> WireSegments::length(std::string segment, Deadline deadline) {
-    wire::GetStreamSegmentInfo request;
-    request.segment = segment;
-    MR_CO_TRY(const wire::Message reply, co_await ask(std::move(request), deadline));
-    const auto* const info = std::get_if<wire::StreamSegmentInfo>(&reply);
-    if (info == nullptr) co_return refusal("looking at segment " + segment, reply);
-    if (!info->exists || info->is_deleted) {
-        co_return Error{ErrorCode::kNotFound, "the store does not have the segment " + segment};
-    }
-    co_return info->write_offset;
+    MR_CO_TRY(const wire::StreamSegmentInfo found, co_await info(*this, std::move(segment), deadline));
+    co_return found.write_offset;
 }
 
 Task<Result<void>> WireSegments::ping(Deadline deadline) {
@@ -126,18 +97,27 @@ Task<Result<void>> WireSegments::ping(Deadline deadline) {
     co_return ok();
 }
 
-template <class Message>
-Task<Result<wire::Message>> WireSegments::ask(Message message, Deadline deadline) {
+Task<Result<wire::Message>> WireSegments::ask(std::string segment, wire::Message request, Deadline deadline) {
+    MR_CO_TRY(wire::Message reply, co_await ask(std::move(request), deadline));
+    if (std::holds_alternative<wire::WrongHost>(reply)) co_return refusal("segment " + segment, reply);
+    co_return reply;
+}
+
+Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline deadline) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     MR_CO_TRY(const std::shared_ptr<Link> to, co_await link(deadline));
     if (closed_) co_return no_longer(store_);
 
     wire::RequestId id = kPingId;
-    if constexpr (requires { message.request_id; }) id = message.request_id = ++last_request_id_;
+    std::visit(
+        [&](auto& request) {
+            if constexpr (requires { request.request_id; }) id = request.request_id = ++last_request_id_;
+        },
+        message);
     auto reply = std::make_shared<Reply>();
     to->waiting.emplace(id, reply);
     ByteBuffer frame;
-    wire::encode(wire::Message{message}, frame);
+    wire::encode(message, frame);
     to->connection.send(std::move(frame));
 
     std::optional<Result<wire::Message>> result = co_await reply->wait_until(runtime_.clock, deadline.when());

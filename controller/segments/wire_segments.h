@@ -30,6 +30,7 @@ public:
     Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) override;
     Task<Result<void>> remove(std::string segment, Deadline deadline) override;
     Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) override;
+    Task<Result<wire::Message>> ask(std::string segment, wire::Message request, Deadline deadline) override;
 
     // One round trip that needs no container. REQUIRES: one call at a time.
     Task<Result<void>> ping(Deadline deadline);
@@ -42,8 +43,7 @@ private:
     struct Link;
 
     // Sends `message` with a fresh request id and waits for the reply to it.
-    template <class Message>
-    Task<Result<wire::Message>> ask(Message message, Deadline deadline);
+    Task<Result<wire::Message>> ask(wire::Message message, Deadline deadline);
     Task<Result<std::shared_ptr<Link>>> link(Deadline deadline);
     Task<void> read_replies(std::shared_ptr<Link> link);
 

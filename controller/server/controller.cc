@@ -7,12 +7,16 @@
 #include "controller/cluster/cluster_topology.h"
 #include "controller/cluster/leader.h"
 #include "controller/retention/retention.h"
+#include "controller/scaling/scaler.h"
 #include "controller/segments/wire_segments.h"
 #include "controller/service/handlers.h"
+#include "controller/time/watermarks.h"
 
 namespace millrace::controller {
 
 namespace {
+
+constexpr std::chrono::seconds kForwardTime{3};
 
 struct Stores {
     std::unique_ptr<segments::Segments> segments;
@@ -40,6 +44,9 @@ public:
           stores_{reach_stores(runtime, options_, metadata.session())},
           engine_{runtime, store_, *stores_.segments},
           retention_{runtime, store_, *stores_.segments, engine_},
+          scaler_{runtime, store_, engine_, options_.scaling, options_.containers},
+          watermarks_{runtime, store_,
+                      [this] { return reach_stores(runtime_, options_, metadata_.session()).segments; }},
           service_{runtime, store_, *stores_.segments, engine_, *stores_.topology} {}
 
     Task<Result<void>> start(rpc::Rpc& rpc) {
@@ -48,6 +55,10 @@ public:
         if (!opened) co_return std::move(opened).error().while_doing("starting the controller");
         std::map<std::string, rpc::Handler> handlers = service::handlers(service_);
         handlers.emplace(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
+        handlers.emplace(cluster::kReportLoadMethod,
+                         [this](rpc::Request call) { return take_report(std::move(call.body)); });
+        handlers.emplace(cluster::kHeatmapMethod,
+                         [this, &rpc](rpc::Request call) { return heatmap(rpc, std::move(call.body)); });
         // Calls can come in from here on: the place that discovery answers is filled in before any
         // of them runs, because they too run on this executor.
         Result<std::unique_ptr<rpc::Server>> server =
@@ -64,6 +75,7 @@ public:
     }
 
     Endpoint local() const override { return server_->local(); }
+    void report_load(const cluster::LoadReport& report) override { scaler_.report(report); }
 
     Task<void> close(Deadline deadline) override {
         // Calls that wait for a workflow get until the deadline; the workflows go on at the next start.
@@ -74,6 +86,7 @@ public:
             engine_.stop();
         });
         retention_.stop();
+        scaler_.stop();
         stores_.topology->stop();
         if (server_) co_await server_->close(deadline);
         calls_ended_ = true;
@@ -81,6 +94,8 @@ public:
         engine_.stop();
         co_await stores_.segments->close();
         if (leader_) co_await leader_->close();
+        co_await watermarks_.close();
+        co_await scaler_.close();
         co_await retention_.close();
         co_await engine_.close();
         co_await gate_.close();
@@ -89,17 +104,45 @@ public:
 private:
     // The work that one controller does for all.
     void start_duties() {
-        const auto start_retention = [this] { retention_.start(options_.retention_period); };
-        if (!options_.cluster) return start_retention();
+        const auto start_rounds = [this] {
+            retention_.start(options_.retention_period);
+            watermarks_.start(options_.watermark_period);
+        };
+        if (!options_.cluster) return start_rounds();
         const ClusterRole& role = *options_.cluster;
         leader_.emplace(
             runtime_, *role.view, metadata_, role.node, role.times,
-            Leader::Duties{.elected = start_retention, .adopt_workflows = [this] { return engine_.resume(); }});
+            Leader::Duties{.elected = start_rounds, .adopt_workflows = [this] { return engine_.resume(); }});
     }
 
     Task<Result<std::string>> status() {
         MR_CO_TRY(const cluster::Status status, co_await stores_.topology->status());
         co_return encode(status);
+    }
+
+    Task<Result<std::string>> take_report(std::string body) {
+        MR_CO_TRY(const cluster::LoadReport report, cluster::decode_load_report(body));
+        report_load(report);
+        co_return std::string{};
+    }
+
+    // Only the controller that gets a stream's load reports has its heatmap.
+    Task<Result<std::string>> heatmap(rpc::Rpc& rpc, std::string body) {
+        MR_CO_TRY(const cluster::HeatmapRequest request, cluster::decode_heatmap_request(body));
+        const cluster::Member* const holder =
+            options_.cluster && !request.forwarded
+                ? holder_of(options_.cluster->view->state(), cluster::name_group_of(request.stream))
+                : nullptr;
+        if (holder == nullptr || holder->id == options_.cluster->node) {
+            MR_CO_TRY(const cluster::Heatmap own, co_await scaler_.heatmap(request.stream));
+            co_return encode(own);
+        }
+        const std::unique_ptr<rpc::Channel> channel = rpc.channel(controller_inside(*holder));
+        Result<std::string> reply = co_await channel->call(std::string{cluster::kHeatmapMethod},
+                                                           encode(cluster::HeatmapRequest{request.stream, true}),
+                                                           Deadline::after(runtime_.clock, kForwardTime));
+        co_await channel->close();
+        co_return reply;
     }
 
     Runtime runtime_;
@@ -109,6 +152,8 @@ private:
     const Stores stores_;
     workflow::Engine engine_;
     retention::Retention retention_;
+    scaling::Scaler scaler_;
+    time::Watermarks watermarks_;
     service::Service service_;
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;

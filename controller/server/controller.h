@@ -9,11 +9,13 @@
 #include <string>
 
 #include "common/base/result.h"
+#include "common/cluster/load_report.h"
 #include "common/cluster/view.h"
 #include "common/metadata/metadata_store.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/runtime.h"
 #include "controller/cluster/node_timers.h"
+#include "controller/scaling/options.h"
 
 namespace millrace::controller {
 
@@ -31,6 +33,8 @@ struct ControllerOptions {
     Endpoint segment_store_internal{};  // its address for this process; host empty: segment_store
     std::uint32_t containers = 16;
     std::chrono::nanoseconds retention_period = std::chrono::minutes{1};
+    std::chrono::nanoseconds watermark_period = std::chrono::seconds{10};
+    scaling::Options scaling{};
     std::optional<ClusterRole> cluster{};
 };
 
@@ -44,6 +48,8 @@ public:
     virtual ~Controller() = default;
 
     virtual Endpoint local() const = 0;
+    // For a segment store in the same process. Others call cluster::kReportLoadMethod.
+    virtual void report_load(const cluster::LoadReport& report) = 0;
     virtual Task<void> close(Deadline deadline) = 0;
 };
 

@@ -62,6 +62,8 @@ std::map<std::string, rpc::Handler> handlers(Service& service) {
     add("deleteReaderGroup", &Service::delete_reader_group);
     add("listSubscribers", &Service::list_subscribers);
     add("updateSubscriberStreamCut", &Service::update_subscriber_stream_cut);
+    add("noteTimestampFromWriter", &Service::note_timestamp);
+    add("removeWriter", &Service::remove_writer);
     add("getStreamConfiguration", &Service::get_stream_configuration);
     add("getCurrentSegments", &Service::get_current_segments);
     add("getEpochSegments", &Service::get_epoch_segments);

@@ -85,7 +85,8 @@ Result<records::ConfigRecord> to_config(const pb::StreamConfig& config) {
     }
     if (scaling.scaletype() != pb::ScalingPolicy::FIXED_NUM_SEGMENTS &&
         (scaling.targetrate() < 1 || scaling.scalefactor() < 1)) {
-        return bad_config("scaling by rate needs a targetRate and a scaleFactor of at least 1");
+        return bad_config("scaling by rate needs a targetRate and a scaleFactor of at least 1, not " +
+                          std::to_string(scaling.targetrate()) + " and " + std::to_string(scaling.scalefactor()));
     }
     record.set_scale_type(static_cast<std::uint32_t>(scaling.scaletype()));
     record.set_target_rate(scaling.targetrate());

@@ -7,6 +7,7 @@
 
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
+#include "controller/time/seek.h"
 
 namespace millrace::controller::service {
 
@@ -49,13 +50,13 @@ Task<Result<pb::SegmentRanges>> Service::get_epoch_segments(pb::GetEpochSegments
     co_return reply;
 }
 
-// The head of the stream, whatever the time stamp says.
 Task<Result<pb::SegmentsAtTime>> Service::get_segments(pb::GetSegmentsRequest request) {
     MR_CO_TRY(const StreamName name, to_name(request.streaminfo()));
     MR_CO_TRY(const std::shared_ptr<const store::StoredStream> stream, co_await visible(name));
-    MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, stream, stream->record.head()));
+    MR_CO_TRY(const stream::Cut cut,
+              co_await time::cut_at(store_, segments_, name, stream, request.timestamp(), workflow_deadline()));
     pb::SegmentsAtTime reply;
-    for (const stream::CutEntry& entry : head.entries()) {
+    for (const stream::CutEntry& entry : cut.entries()) {
         auto& location = *reply.add_segments();
         *location.mutable_segmentid() = to_id(name, entry.segment.id);
         location.set_offset(entry.offset);

@@ -52,6 +52,9 @@ public:
     Task<Result<pb::SubscribersResponse>> list_subscribers(pb::StreamInfo request);
     Task<Result<pb::UpdateSubscriberStatus>> update_subscriber_stream_cut(pb::SubscriberStreamCut request);
 
+    Task<Result<pb::TimestampResponse>> note_timestamp(pb::TimestampFromWriter request);
+    Task<Result<pb::RemoveWriterResponse>> remove_writer(pb::RemoveWriterRequest request);
+
     Task<Result<pb::SegmentRanges>> get_current_segments(pb::StreamInfo request);
     Task<Result<pb::SegmentRanges>> get_epoch_segments(pb::GetEpochSegmentsRequest request);
     Task<Result<pb::SegmentsAtTime>> get_segments(pb::GetSegmentsRequest request);

@@ -602,7 +602,7 @@ TEST(SegmentCalls, TellWhichSegmentsAreValid) {
     EXPECT_FALSE(valid(id(1, 1)));
 }
 
-TEST(SegmentCalls, GetSegmentsIsTheHeadWhateverTheTime) {
+TEST(SegmentCalls, GetSegmentsWithoutATimeIsTheHead) {
     Cluster cluster;
     cluster.make_scope("s");
     cluster.create(kName, 2);
@@ -610,7 +610,7 @@ TEST(SegmentCalls, GetSegmentsIsTheHeadWhateverTheTime) {
     ASSERT_TRUE(cluster.settle());
     pb::GetSegmentsRequest request;
     *request.mutable_streaminfo() = Cluster::info(kName);
-    for (const std::int64_t time : {std::int64_t{0}, INT64_MAX, INT64_MIN}) {
+    for (const std::int64_t time : {std::int64_t{0}, INT64_MIN}) {
         request.set_timestamp(time);
         const auto reply = cluster.ask(&Service::get_segments, request);
         ASSERT_EQ(reply.segments_size(), 2);

@@ -9,15 +9,6 @@
 
 namespace millrace::controller::service {
 
-namespace {
-
-void tell_of_scaling(const StreamName& name, const records::ConfigRecord& config) {
-    if (config.scale_type() == 0) return;  // a fixed number of segments
-    MR_LOG_INFO("scaling by rate is kept and not acted upon yet: scale the stream by hand", {"stream", name.to_string()});
-}
-
-}  // namespace
-
 // ---- Create ----
 
 StreamRecord Service::new_stream(records::ConfigRecord config) {
@@ -53,7 +44,6 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
         if (created) {
             MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
             MR_LOG_INFO("stream created", {"stream", name.to_string()}, {"segments", segments});
-            tell_of_scaling(name, config);
             co_return answer(pb::CreateStreamStatus::SUCCESS);
         }
         if (created.error().is(ErrorCode::kNotFound)) co_return answer(pb::CreateStreamStatus::SCOPE_NOT_FOUND);
@@ -117,11 +107,10 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
             co_return answer(pb::UpdateStreamStatus::FAILURE);  // the scale that it takes has no place in the history
         }
         now.set_state(StreamRecord::UPDATING);
-        now.mutable_update();
+        now.mutable_update()->set_new_policy(!store::same_scaling(record.config(), config));
         MR_CO_TRY(const bool done, co_await carry_out(name, std::move(*stream), std::move(now), deadline, last));
         if (!done) continue;
         MR_LOG_INFO("stream updated", {"stream", name.to_string()});
-        tell_of_scaling(name, config);
         co_return answer(pb::UpdateStreamStatus::SUCCESS);
     }
     co_return gave_up(name, last);

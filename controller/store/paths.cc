@@ -55,6 +55,13 @@ BucketedPath subscriber_path(const stream::ReaderGroupName& group) {
     return bucketed(kSubscribers, joined({group.scope, group.group}));
 }
 
+BucketedPath writers_path(const StreamName& stream) { return bucketed(kWriters, joined(stream)); }
+
+// A writer's id can be any text, so its hash names the node.
+std::string writer_path(const StreamName& stream, std::string_view writer) {
+    return writers_path(stream).node + "/" + bucket_of(writer, 16);
+}
+
 std::vector<std::string> buckets_of(const DeepPath& path) { return {path.outer, path.bucket}; }
 DeepPath retired_path(const StreamName& stream) { return deep(kRetired, joined(stream)); }
 DeepPath retention_path(const StreamName& stream) { return deep(kRetention, joined(stream)); }

@@ -21,6 +21,7 @@ inline constexpr std::string_view kIntents = "/controller/intents";
 inline constexpr std::string_view kRetired = "/controller/retired";
 inline constexpr std::string_view kRetention = "/controller/retention";
 inline constexpr std::string_view kSubscribers = "/controller/subscribers";
+inline constexpr std::string_view kWriters = "/controller/writers";
 
 // Epochs of one chunk: the first is stored in full, the others as differences.
 inline constexpr std::int32_t kEpochsPerChunk = 64;
@@ -37,6 +38,9 @@ BucketedPath stream_path(const StreamName& stream);
 BucketedPath reader_group_path(const stream::ReaderGroupName& group);
 BucketedPath intent_path(const StreamName& stream);
 BucketedPath subscriber_path(const stream::ReaderGroupName& group);
+// The parent of the records of a stream's writers, and the record of one.
+BucketedPath writers_path(const StreamName& stream);
+std::string writer_path(const StreamName& stream, std::string_view writer);
 // In lists of streams of all scopes, of which there may be very many: the bucket lies in another bucket, `outer`.
 struct DeepPath {
     std::string outer;

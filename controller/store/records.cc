@@ -197,6 +197,11 @@ void begin_truncation(records::StreamRecord& record, records::StreamCutRecord cu
     *record.mutable_head() = std::move(cut);
 }
 
+bool same_scaling(const records::ConfigRecord& a, const records::ConfigRecord& b) {
+    return a.scale_type() == b.scale_type() && a.target_rate() == b.target_rate() &&
+           a.scale_factor() == b.scale_factor() && a.min_segments() == b.min_segments();
+}
+
 bool fits_config(const records::StreamRecord& record) {
     const std::int64_t count = record.current().segments_size();
     // Of the protocol's numbers for policies, 0 is a fixed number of segments.

@@ -59,6 +59,8 @@ bool is_subscriber(const records::ReaderGroupRecord& group);
 // The stream begins to move its head to `cut`. REQUIRES: it carries out nothing.
 void begin_truncation(records::StreamRecord& record, records::StreamCutRecord cut);
 
+// Whether two configurations have the same scaling policy.
+bool same_scaling(const records::ConfigRecord& a, const records::ConfigRecord& b);
 // Whether the current epoch has as many segments as the configuration asks for.
 bool fits_config(const records::StreamRecord& record);
 

@@ -451,11 +451,13 @@ Task<Result<void>> StreamStore::remove(StreamName name, StoredStream stream) {
     co_return co_await change(std::move(operations), Purpose::kMakesRoom);
 }
 
-Task<Result<std::vector<StreamName>>> StreamStore::unfinished() {
+Task<Result<std::vector<StreamName>>> StreamStore::unfinished() { return listed_streams(std::string{kIntents}); }
+
+Task<Result<std::vector<StreamName>>> StreamStore::listed_streams(std::string list) {
     std::vector<StreamName> streams;
-    MR_CO_TRY(const std::vector<std::string> buckets, co_await metadata_.children(std::string{kIntents}, Freshness::kLatest));
+    MR_CO_TRY(const std::vector<std::string> buckets, co_await metadata_.children(list, Freshness::kLatest));
     for (const std::string& bucket : buckets) {
-        MR_CO_TRY(const std::vector<std::string> nodes, co_await metadata_.children(std::string{kIntents} + "/" + bucket));
+        MR_CO_TRY(const std::vector<std::string> nodes, co_await metadata_.children(list + "/" + bucket));
         for (const std::string& node : nodes) {
             if (std::optional<StreamName> stream = listed_stream(node)) streams.push_back(std::move(*stream));
         }

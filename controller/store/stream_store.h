@@ -47,6 +47,12 @@ struct StoredRetention {
     metadata::Version version;
 };
 
+struct StoredWriter {
+    std::string path;
+    records::WriterMarkRecord record;
+    std::optional<metadata::Version> version;  // empty: the writer has no record
+};
+
 // Part of a list, and where the next part begins.
 struct Page {
     std::vector<std::string> names;
@@ -139,6 +145,18 @@ public:
     // Of all streams, with a time up to `until_ms`. Empty: there is none.
     Task<Result<records::RetentionCutRecord>> latest_retention_cut(std::int64_t until_ms);
 
+    // ---- Writers that note their time ----
+
+    Task<Result<std::vector<StreamName>>> streams_with_writers();
+    Task<Result<std::vector<StoredWriter>>> writers(StreamName name);
+    Task<Result<StoredWriter>> writer(StreamName name, std::string id);
+    // Stores `writer.record`. False: the record has changed since it was read. kFailedPrecondition: too many writers.
+    Task<Result<bool>> put_writer(StreamName name, StoredWriter writer);
+    // False: the record has changed since it was read.
+    Task<Result<bool>> remove_writer(StoredWriter writer);
+    // Takes the stream out of streams_with_writers(), unless it has a writer.
+    Task<Result<void>> unlist_without_writers(StreamName name);
+
     // Streams with an intent.
     Task<Result<std::vector<StreamName>>> unfinished();
 
@@ -154,6 +172,9 @@ private:
     Task<Result<void>> create_together(StreamName name, records::StreamRecord record, std::size_t segments,
                                        std::vector<metadata::Operation> together, std::vector<std::string> scope_buckets);
     Task<Result<Page>> list(std::string parent, std::string token);
+    // All entries of a list of streams with one level of buckets.
+    Task<Result<std::vector<StreamName>>> listed_streams(std::string list);
+    Task<Result<StoredWriter>> writer_at(std::string path, metadata::Freshness freshness);
     // Makes the list of streams with retention from all streams there are. May be repeated.
     Task<Result<void>> list_retention();
     Task<Result<void>> list_retention(StreamName name);

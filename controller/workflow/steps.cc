@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "common/telemetry/log.h"
+#include "controller/segments/requests.h"
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
 #include "controller/stream/companions.h"
@@ -52,6 +53,11 @@ Result<Progress> moved_on(const Result<void>& update, Progress progress) {
     if (update) return progress;
     if (update.error().is(ErrorCode::kVersionMismatch)) return Progress::more();
     return update.error();
+}
+
+segments::CreateOptions options_of(const records::ConfigRecord& config) {
+    // Both protocols number the scale types alike.
+    return {static_cast<std::int8_t>(config.scale_type()), config.target_rate(), config.rollover_bytes()};
 }
 
 void change_state(StreamRecord& record, StreamRecord::State to) {
@@ -136,6 +142,9 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
     now.clear_intent();
     change_state(now, StreamRecord::ACTIVE);
     if (store::fits_config(now)) {
+        if (stream.record.update().new_policy()) {
+            MR_CO_TRY_VOID(co_await set_policies(name, ids_of(now.current().segments()), now.config()));
+        }
         const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kEnds);
         co_return moved_on(updated, Progress::all());
     }
@@ -232,15 +241,17 @@ Task<Result<bool>> Steps::remove_companion(StreamName name, StreamName owner, me
 }
 
 Task<Result<void>> Steps::create_segments(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config) {
-    segments::CreateOptions options;
-    // The numbers of the two policies are the same on both protocols.
-    options.scale_type = static_cast<std::int8_t>(config.scale_type());
-    options.target_rate = config.target_rate();
-    options.rollover_bytes = config.rollover_bytes();
-    SegmentCall call = [this, options](std::string segment, Deadline deadline) {
+    SegmentCall call = [this, options = options_of(config)](std::string segment, Deadline deadline) {
         return segments_.create(std::move(segment), options, deadline);
     };
     co_return co_await call_all(name, std::move(ids), std::move(call));
+}
+
+Task<Result<void>> Steps::set_policies(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config) {
+    SegmentCall call = [this, options = options_of(config)](std::string segment, Deadline deadline) {
+        return segments::set_policy(segments_, std::move(segment), options, deadline);
+    };
+    co_return co_await call_all(std::move(name), std::move(ids), std::move(call));
 }
 
 Task<Result<void>> Steps::seal_segments(StreamName name, std::vector<SegmentId> ids) {

@@ -7,7 +7,7 @@
 //   create   segments made                    -> ACTIVE
 //   scale    new segments made                -> published: clients are told of the successors
 //            old segments sealed              -> the new epoch is current, ACTIVE
-//   update   nothing, or                      -> ACTIVE
+//   update   stores have the new policy, or   -> ACTIVE
 //            the segments do not fit          -> a scale of all of them
 //   truncate segments before the head deleted,
 //            those at the head cut off there  -> ACTIVE
@@ -72,6 +72,7 @@ private:
                                      std::vector<stream::Segment> segments);
 
     Task<Result<void>> create_segments(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config);
+    Task<Result<void>> set_policies(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config);
     Task<Result<void>> seal_segments(StreamName name, std::vector<SegmentId> ids);
     Task<Result<void>> truncate_segments(StreamName name, stream::Cut head);
     Task<Result<void>> delete_segments(StreamName name, std::vector<SegmentId> ids);

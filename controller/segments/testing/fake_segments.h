@@ -81,6 +81,21 @@ public:
         co_return found->second.length;
     }
 
+    // Knows only the request that workflows send. Tests of the others use a real store.
+    Task<Result<wire::Message>> ask(std::string segment, wire::Message request, Deadline) override {
+        const auto* const policy = std::get_if<wire::UpdateSegmentPolicy>(&request);
+        if (policy == nullptr) co_return Error{ErrorCode::kUnsupported, "the fake store does not know this request"};
+        const Result<void> done = co_await act("policy " + segment, [this, segment, policy]() -> Result<void> {
+            const auto found = segments.find(segment);
+            if (found == segments.end()) return Error{ErrorCode::kNotFound, "no segment " + segment};
+            found->second.options.scale_type = policy->scale_type;
+            found->second.options.target_rate = policy->target_rate;
+            return ok();
+        });
+        if (!done) co_return done.error();
+        co_return wire::Message{wire::SegmentPolicyUpdated{}};
+    }
+
 private:
     Task<Result<void>> act(std::string what, std::function<Result<void>()> change) {
         co_await yield();

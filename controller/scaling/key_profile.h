@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// An estimate of how a stream's load spreads over its keys. Routing keys are not on the wire, so the only evidence is
+// the rates of segments. The profile keeps that evidence when the segments merge again. Pure.
+#pragma once
+
+#include <cstddef>
+#include <map>
+#include <vector>
+
+#include "common/model/key_range.h"
+
+namespace millrace::controller::scaling {
+
+class KeyProfile {
+public:
+    // The range has this load now. What the profile knows about the inside of the range keeps its proportions.
+    void learn(KeyRange range, double load);
+    // Divides the range into `parts` with about the same load. Their bounds are bit-identical with their neighbours'.
+    std::vector<KeyRange> divide(KeyRange range, std::size_t parts) const;
+    // Forgets detail until at most this many pieces are left. REQUIRES: at least 1.
+    void shrink_to(std::size_t pieces);
+
+private:
+    struct Piece {
+        KeyRange keys;
+        double share = 0;
+    };
+    // The known pieces of the range. Their shares add up to 1.
+    std::vector<Piece> pieces_of(KeyRange range) const;
+
+    // The load per key from each bound to the next; always above 0.
+    std::map<double, double> density_{{0.0, 1.0}};
+};
+
+}  // namespace millrace::controller::scaling

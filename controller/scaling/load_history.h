@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The recent load of one stream, for its heatmap. The history has a bounded size: old columns merge into wider ones.
+// Times are milliseconds on a monotonic clock, so a jump of the wall clock cannot tear it. Pure.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "common/cluster/heatmap.h"
+
+namespace millrace::controller::scaling {
+
+using Bands = std::vector<cluster::Heatmap::Band>;
+
+// Adds `weight` times the rates of `from` to the bands of `onto` that have the same keys. Both cover all keys.
+void spread_rates(const Bands& from, float weight, Bands& onto);
+
+class LoadHistory {
+public:
+    static constexpr std::int64_t kKeepMs = 24 * 3600 * 1000;
+
+    // Adds a column up to `now_ms`. `segments` has a band for each segment. REQUIRES: columns_max >= 1.
+    void add(std::int64_t now_ms, const Bands& segments, std::size_t columns_max);
+    // Shows `now_ms` as `wall_ms`.
+    cluster::Heatmap heatmap(std::int64_t now_ms, std::int64_t wall_ms) const;
+
+private:
+    void append(cluster::Heatmap::Column column);
+    void merge_two(std::int64_t now_ms);
+
+    std::vector<cluster::Heatmap::Column> columns_;
+};
+
+}  // namespace millrace::controller::scaling

@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/scaling/scaler.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/telemetry/log.h"
+#include "controller/service/decisions.h"
+#include "controller/store/records.h"
+#include "controller/workflow/for_all.h"
+
+namespace millrace::controller::scaling {
+
+namespace {
+
+// A round starts when every store has reported, so that it has one report of each. It waits this long for a missing
+// one.
+constexpr std::chrono::milliseconds kRoundPatience{1500};
+// The report that tells of a changed policy may get lost.
+constexpr std::chrono::minutes kReadRecordEvery{1};
+constexpr std::chrono::seconds kRetryStreamAfter{5};
+// After this time without a report on a group, another controller has it.
+constexpr std::chrono::minutes kForgetGroupAfter{1};
+// Bands in the histories of all streams, about 16 MiB.
+constexpr std::size_t kHistoryBands = 512 * 1024;
+
+}  // namespace
+
+Scaler::Scaler(Runtime runtime, store::StreamStore& store, workflow::Engine& engine, Options options,
+               std::uint32_t containers)
+    : runtime_{runtime},
+      store_{store},
+      engine_{engine},
+      options_{options},
+      containers_{containers},
+      groups_(cluster::kNameGroups, {std::vector<double>(containers), {}}) {
+    gate_.spawn(runtime_.executor, [this] { return run(); });
+}
+
+void Scaler::report(const cluster::LoadReport& report) {
+    const MonotonicTime now = runtime_.clock.now();
+    const double seconds = std::chrono::duration<double>{report.interval}.count();
+    for (std::uint32_t group = 0; group < cluster::kNameGroups; ++group) {
+        if ((report.groups >> group & 1) == 0) continue;
+        groups_[group].reported_at = now;
+        for (const ContainerId container : report.containers) {
+            if (container.number() < containers_) groups_[group].measured[container.number()] += seconds;
+        }
+    }
+    for (const auto& [name, load] : report.streams) {
+        if (streams_.size() >= kStreamsMax && !streams_.contains(name)) continue;
+        Watched& watched = streams_[name];
+        watched.group = cluster::name_group_of(name);
+        watched.reported_at = now;
+        watched.load.add(load);
+    }
+    reported_.notify_all();
+}
+
+Task<void> Scaler::run() {
+    MonotonicTime next = runtime_.clock.now();
+    while (!gate_.closed()) {
+        co_await reported_.wait();
+        if (runtime_.clock.now() < next && !all_have_reported()) continue;
+        next = runtime_.clock.now() + kRoundPatience;
+        forget_old();
+        co_await for_streams(stale_streams(), &Scaler::read_record);
+        co_await for_streams(end_round(), &Scaler::start_scale);
+        update_metrics();
+    }
+}
+
+bool Scaler::all_have_reported() const {
+    return std::ranges::any_of(groups_, [](const Group& group) { return std::ranges::min(group.measured) > 0; });
+}
+
+void Scaler::forget_old() {
+    const MonotonicTime now = runtime_.clock.now();
+    const bool crowded = streams_.size() > kStreamsMax / 2;
+    std::erase_if(streams_, [&](const auto& entry) {
+        const Watched& watched = entry.second;
+        if (now - groups_[watched.group].reported_at > kForgetGroupAfter) return true;
+        const bool is_old = now - watched.reported_at > std::chrono::milliseconds{LoadHistory::kKeepMs};
+        return is_old || (crowded && watched.load.is_dormant());
+    });
+}
+
+std::vector<std::string> Scaler::stale_streams() const {
+    const MonotonicTime now = runtime_.clock.now();
+    std::vector<std::string> names;
+    for (const auto& [name, watched] : streams_) {
+        const bool is_due = !watched.load.is_dormant() && watched.reported_at - watched.read_at > kReadRecordEvery;
+        if ((watched.load.is_stale() || is_due) && now >= watched.retry_at) names.push_back(name.to_string());
+    }
+    return names;
+}
+
+std::vector<std::string> Scaler::end_round() {
+    std::size_t bands = 1;
+    // A column itself costs as much as two bands.
+    for (const auto& [name, watched] : streams_)
+        bands += 2 + std::min(watched.load.rates().size(), cluster::Heatmap::kBandsMax);
+    const std::size_t columns = std::clamp<std::size_t>(kHistoryBands / bands, 4, cluster::Heatmap::kColumnsMax);
+
+    const MonotonicTime now = runtime_.clock.now();
+    const std::int64_t ms = now_ms();
+    std::vector<std::string> planned;
+    for (auto& [name, watched] : streams_) {
+        if (watched.load.is_dormant()) continue;
+        const std::size_t hot_keys = watched.load.hot_keys();
+        watched.plan = watched.load.end_round(groups_[watched.group].measured, ms, columns);
+        if (watched.plan && now >= watched.retry_at) planned.push_back(name.to_string());
+        if (watched.load.hot_keys() > hot_keys) {
+            MR_LOG_INFO("a segment stays above its target, because one routing key has nearly all of its load",
+                        {"stream", name.to_string()});
+        }
+    }
+    for (Group& group : groups_) std::ranges::fill(group.measured, 0);
+    return planned;
+}
+
+void Scaler::update_metrics() {
+    std::size_t shown = 0;
+    std::size_t hot_keys = 0;
+    for (auto& [name, watched] : streams_) {
+        const StreamLoad& load = watched.load;
+        hot_keys += load.hot_keys();
+        if (!load.has_policy() || load.is_dormant() || ++shown > StreamMetrics::kStreamsMax) {
+            watched.metrics.reset();
+            continue;
+        }
+        if (!watched.metrics) watched.metrics = std::make_unique<StreamMetrics>(name.to_string());
+        watched.metrics->show(load.rates(), load.highest_load());
+    }
+    metrics_.hot_keys.set(static_cast<double>(hot_keys));
+}
+
+// A failure ends the step for this round, because it usually means that the metadata store is away. The stream that
+// failed sits out some rounds, so a damaged record cannot stop the others.
+Task<void> Scaler::for_streams(std::vector<std::string> names, Step step) {
+    if (names.empty()) co_return;
+    const Result<void> done =
+        co_await workflow::for_all(std::move(names), [this, step](std::string text) -> Task<Result<void>> {
+            if (gate_.closed()) co_return ok();
+            MR_CO_TRY(const StreamName name, StreamName::parse(text));
+            Result<void> result = co_await (this->*step)(name);
+            if (result) co_return result;
+            if (result.error().is(ErrorCode::kNotFound)) {
+                streams_.erase(name);
+                co_return ok();
+            }
+            metrics_.failures.add();
+            streams_.at(name).retry_at = runtime_.clock.now() + kRetryStreamAfter;
+            co_return std::move(result).error().while_doing("stream " + text);
+        });
+    if (done || gate_.closed() || runtime_.clock.now() < quiet_until_) co_return;
+    quiet_until_ = runtime_.clock.now() + std::chrono::minutes{1};
+    MR_LOG_WARN("automatic scaling is held up", {"reason", done.error().to_string()});
+}
+
+Task<Result<void>> Scaler::read_record(StreamName name) {
+    MR_CO_TRY(const store::StoredStream stream, co_await store_.load(name));
+    Watched& watched = streams_.at(name);
+    watched.read_at = runtime_.clock.now();
+    watched.load.follow(name, stream.record, options_, containers_, now_ms());
+    co_return ok();
+}
+
+Task<Result<void>> Scaler::start_scale(StreamName name) {
+    MR_CO_TRY(store::StoredStream stream, co_await store_.load(name));
+    Watched& watched = streams_.at(name);
+    watched.load.mark_stale();
+    records::StreamRecord now = stream.record;
+    if (service::busy(now) || now.state() != records::StreamRecord::ACTIVE || !watched.load.matches(now))
+        co_return ok();
+
+    const auto outcome = stream::plan_scale(store::to_epoch(now.current()), watched.plan->request,
+                                            static_cast<std::size_t>(now.config().min_segments()), now.next_number(),
+                                            runtime_.clock.wall_now().time_since_epoch().count());
+    if (const auto* refused = std::get_if<stream::ScaleRefused>(&outcome))
+        co_return Error{ErrorCode::kFailedPrecondition, refused->why};
+    const auto& scale = std::get<stream::ScalePlan>(outcome);
+    store::begin_scale(now, scale);
+    const Result<void> stored =
+        co_await store_.update(name, std::move(stream), std::move(now), service::Intent::kBegins);
+    // Also after a failure: the write may have taken effect.
+    engine_.kick(name);
+    if (!stored) co_return service::decide_again(stored.error()) ? ok() : stored;
+    metrics_.splits.add(watched.plan->splits);
+    metrics_.merges.add(watched.plan->merges);
+    MR_LOG_INFO("stream scales to follow its load", {"stream", name.to_string()}, {"splits", watched.plan->splits},
+                {"merges", watched.plan->merges}, {"segments", scale.next.segments.size()});
+    if (scale.next.epoch.number() == Planner::kLastEpoch) {
+        MR_LOG_WARN("the stream has nearly used up its epochs, and no longer scales automatically",
+                    {"stream", name.to_string()});
+    }
+    co_return ok();
+}
+
+Task<Result<cluster::Heatmap>> Scaler::heatmap(StreamName name) {
+    MR_CO_TRY(const store::StoredStream stream, co_await store_.load(name));
+    const auto found = streams_.find(name);
+    if (found == streams_.end() || found->second.load.nonce() != stream.record.nonce()) co_return cluster::Heatmap{};
+    co_return found->second.load.history().heatmap(now_ms(), runtime_.clock.wall_now().time_since_epoch().count());
+}
+
+std::int64_t Scaler::now_ms() const {
+    return std::chrono::duration_cast<std::chrono::milliseconds>(runtime_.clock.now().time_since_epoch()).count();
+}
+
+void Scaler::stop() {
+    gate_.shut();
+    reported_.notify_all();
+}
+
+Task<void> Scaler::close() {
+    stop();
+    co_await gate_.close();
+}
+
+}  // namespace millrace::controller::scaling

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Automatic scaling: takes the stores' load reports, and starts the scales that the planners ask for. The stores decide
+// which streams a controller hears of. If two controllers hear of the same one, the compare-and-set of its record lets
+// only one scale begin. Thread rule: one executor. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "controller/scaling/scaling_metrics.h"
+#include "controller/scaling/stream_load.h"
+#include "controller/workflow/engine.h"
+
+namespace millrace::controller::scaling {
+
+class Scaler {
+public:
+    static constexpr std::size_t kStreamsMax = 100'000;
+
+    Scaler(Runtime runtime, store::StreamStore& store, workflow::Engine& engine, Options options,
+           std::uint32_t containers);
+
+    void report(const cluster::LoadReport& report);
+    // kNotFound.
+    Task<Result<cluster::Heatmap>> heatmap(StreamName name);
+
+    // Starts no more scales. Does not wait.
+    void stop();
+    Task<void> close();
+
+private:
+    struct Watched {
+        StreamLoad load;
+        std::uint32_t group = 0;
+        MonotonicTime reported_at;
+        MonotonicTime read_at;  // its record
+        MonotonicTime retry_at;
+        std::optional<Plan> plan;
+        std::unique_ptr<StreamMetrics> metrics;
+    };
+    struct Group {
+        std::vector<double> measured;  // seconds by container, since the last round
+        MonotonicTime reported_at;
+    };
+    using Step = Task<Result<void>> (Scaler::*)(StreamName);
+
+    Task<void> run();
+    bool all_have_reported() const;
+    void forget_old();
+    std::vector<std::string> stale_streams() const;
+    // Returns the streams that have a plan.
+    std::vector<std::string> end_round();
+    void update_metrics();
+    Task<void> for_streams(std::vector<std::string> names, Step step);
+    Task<Result<void>> read_record(StreamName name);
+    Task<Result<void>> start_scale(StreamName name);
+    std::int64_t now_ms() const;
+
+    const Runtime runtime_;
+    store::StreamStore& store_;
+    workflow::Engine& engine_;
+    const Options options_;
+    const std::uint32_t containers_;
+    ScalingMetrics metrics_;
+    std::map<StreamName, Watched> streams_;  // only run() removes entries
+    std::vector<Group> groups_;
+    MonotonicTime quiet_until_;  // no warning before
+    Signal reported_;
+    Gate gate_;
+};
+
+}  // namespace millrace::controller::scaling

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/scaling/stream_load.h"
+
+#include <algorithm>
+
+#include "controller/service/decisions.h"
+#include "controller/store/records.h"
+
+namespace millrace::controller::scaling {
+
+namespace {
+
+// A report can be late or lost. The last rate stands in for so long.
+constexpr int kUnmeasuredRoundsMax = 2;
+// Longer than the longest period that a planner looks at, so that it has seen the rest.
+constexpr int kIdleRoundsOfPlanner = 3600;
+
+}  // namespace
+
+void StreamLoad::add(const cluster::LoadReport::Stream& report) {
+    stale_ = stale_ || report.reshaped;
+    if (report.reshaped || !report.segments.empty()) idle_rounds_ = 0;
+    for (const cluster::LoadReport::Segment& segment : report.segments) {
+        if (amounts_.size() > 2 * stream::kMaxSegments) break;
+        stale_ = stale_ || static_cast<std::uint32_t>(segment.id.epoch().number()) > epoch_;
+        Amount& amount = amounts_[segment.id];
+        amount.events += static_cast<double>(segment.events);
+        amount.bytes += static_cast<double>(segment.bytes);
+    }
+}
+
+bool StreamLoad::matches(const records::StreamRecord& record) const {
+    return record.nonce() == nonce_ && record.current().epoch() == epoch_ &&
+           store::same_scaling(record.config(), config_);
+}
+
+void StreamLoad::follow(const StreamName& name, const records::StreamRecord& record, const Options& options,
+                        std::uint32_t containers, std::int64_t now_ms) {
+    stale_ = service::busy(record);
+    const bool scales = record.config().scale_type() != service::pb::ScalingPolicy::FIXED_NUM_SEGMENTS &&
+                        record.config().target_rate() > 0 && record.state() != records::StreamRecord::SEALED;
+    if (!places_.empty() && matches(record) && scales == has_policy()) return;
+
+    if (record.nonce() != nonce_) history_ = {};
+    if (record.nonce() != nonce_ || !scales || !store::same_scaling(record.config(), config_)) planner_.reset();
+    nonce_ = record.nonce();
+    epoch_ = record.current().epoch();
+    config_ = record.config();
+    if (scales && !planner_) {
+        planner_.emplace(options, Bounds{static_cast<std::size_t>(config_.min_segments()), service::max_segments(name),
+                                         static_cast<std::size_t>(config_.scale_factor())});
+    }
+    const stream::Epoch epoch = store::to_epoch(record.current());
+    if (planner_) planner_->follow(epoch, static_cast<double>(now_ms) / 1000);
+    places_.clear();
+    const Bands before = std::exchange(rates_, {});
+    for (const stream::Segment& segment : epoch.segments) {
+        places_.push_back({segment.id, container_of(segment_name(name, segment.id), containers)});
+        rates_.push_back({segment.range});
+    }
+    spread_rates(before, 1, rates_);
+}
+
+bool StreamLoad::is_dormant() const {
+    if (!planner_) return idle_rounds_ > kUnmeasuredRoundsMax + 1;
+    return idle_rounds_ > kIdleRoundsOfPlanner && std::ssize(places_) <= config_.min_segments();
+}
+
+double StreamLoad::load_of(const cluster::Heatmap::Band& rates) const {
+    const bool by_events = config_.scale_type() == service::pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC;
+    return double{by_events ? rates.events_per_second : rates.bytes_per_second / 1024} / config_.target_rate();
+}
+
+double StreamLoad::highest_load() const {
+    double highest = 0;
+    for (const cluster::Heatmap::Band& rates : rates_) highest = std::max(highest, load_of(rates));
+    return highest;
+}
+
+std::optional<Plan> StreamLoad::end_round(std::span<const double> measured, std::int64_t now_ms,
+                                          std::size_t columns_max) {
+    ++idle_rounds_;
+    for (std::size_t i = 0; i < places_.size(); ++i) {
+        Place& place = places_[i];
+        const double seconds = measured[place.container.number()];
+        if (seconds == 0) {
+            if (++place.unmeasured_rounds > kUnmeasuredRoundsMax) rates_[i] = {rates_[i].keys};
+            continue;
+        }
+        place.unmeasured_rounds = 0;
+        const auto found = amounts_.extract(place.id);
+        const Amount amount = found ? found.mapped() : Amount{};
+        rates_[i].events_per_second = static_cast<float>(amount.events / seconds);
+        rates_[i].bytes_per_second = static_cast<float>(amount.bytes / seconds);
+        if (planner_) planner_->measure(i, seconds, load_of(rates_[i]));
+    }
+    // The rest belongs to sealed segments, or to a new stream of this name.
+    stale_ = stale_ || !amounts_.empty();
+    amounts_.clear();
+    history_.add(now_ms, rates_, columns_max);
+    return planner_ ? planner_->decide(static_cast<double>(now_ms) / 1000) : std::nullopt;
+}
+
+}  // namespace millrace::controller::scaling

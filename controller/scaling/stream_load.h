@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What a controller knows about the load of one stream. It turns the stores' reports into rates, and passes them to the
+// planner and the history. All of it is memory: another controller starts afresh. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <unordered_map>
+#include <vector>
+
+#include "common/cluster/load_report.h"
+#include "controller/scaling/load_history.h"
+#include "controller/scaling/planner.h"
+#include "proto/records/controller.pb.h"
+
+namespace millrace::controller::scaling {
+
+class StreamLoad {
+public:
+    void add(const cluster::LoadReport::Stream& report);
+    // Whether follow() needs the stream's record again before the next round.
+    bool is_stale() const { return stale_; }
+    void follow(const StreamName& name, const records::StreamRecord& record, const Options& options,
+                std::uint32_t containers, std::int64_t now_ms);
+    // Whether a plan still applies to the stream with this record.
+    bool matches(const records::StreamRecord& record) const;
+    void mark_stale() { stale_ = true; }
+
+    // Nobody has written for a while, and nothing can merge. Such a stream needs no rounds.
+    bool is_dormant() const;
+    // Ends a round of measurements. `measured` says for how many seconds stores have reported on each container.
+    std::optional<Plan> end_round(std::span<const double> measured, std::int64_t now_ms, std::size_t columns_max);
+
+    std::uint64_t nonce() const { return nonce_; }
+    bool has_policy() const { return planner_.has_value(); }
+    std::size_t hot_keys() const { return planner_ ? planner_->hot_keys() : 0; }
+    const Bands& rates() const { return rates_; }
+    double highest_load() const;
+    const LoadHistory& history() const { return history_; }
+
+private:
+    struct Amount {
+        double events = 0;
+        double bytes = 0;
+    };
+    struct Place {
+        SegmentId id;
+        ContainerId container;
+        int unmeasured_rounds = 0;
+    };
+
+    double load_of(const cluster::Heatmap::Band& rates) const;
+
+    bool stale_ = true;
+    std::uint64_t nonce_ = 0;
+    std::uint32_t epoch_ = 0;
+    records::ConfigRecord config_;
+    std::vector<Place> places_;                      // in the order of keys
+    Bands rates_;                                    // in the same order
+    std::unordered_map<SegmentId, Amount> amounts_;  // since the last round
+    int idle_rounds_ = 0;
+    std::optional<Planner> planner_;
+    LoadHistory history_;
+};
+
+}  // namespace millrace::controller::scaling

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The calls by which writers report their event time. controller/time turns their notes into watermarks.
+#include <algorithm>
+
+#include "controller/service/decisions.h"
+#include "controller/service/service.h"
+#include "controller/store/cuts.h"
+
+namespace millrace::controller::service {
+
+namespace {
+
+// Java's writer reports -1 for a segment on which it has had no acknowledgement yet. That is no step back.
+bool goes_back(const records::StreamCutRecord& before, const pb::StreamCut& now) {
+    for (int i = 0; i < before.segments_size(); ++i) {
+        const auto found = now.cut().find(before.segments(i));
+        if (found != now.cut().end() && found->second >= 0 && found->second < before.offsets(i)) return true;
+    }
+    return false;
+}
+
+// A position is no cut: it may have gaps and overlaps. But one in a future epoch would stop the watermarks.
+bool is_possible(const records::StreamCutRecord& position, const StreamRecord& record) {
+    const auto exists = [&record](std::int64_t id) {
+        return id >= 0 && SegmentId{id}.epoch().number() <= store::newest_told_epoch(record);
+    };
+    return std::cmp_less_equal(position.segments_size(), stream::kMaxCutSegments) &&
+           std::ranges::all_of(position.segments(), exists);
+}
+
+}  // namespace
+
+Task<Result<pb::TimestampResponse>> Service::note_timestamp(pb::TimestampFromWriter request) {
+    const auto answer = [](pb::TimestampResponse::Status status) {
+        pb::TimestampResponse reply;
+        reply.set_result(status);
+        return reply;
+    };
+    MR_CO_TRY(const StreamName name, to_name(request.position().streaminfo()));
+    const std::optional<StreamName> marks = stream::marks_of(name);
+    if (!marks)
+        co_return Error{ErrorCode::kInvalidArgument, "stream '" + name.to_string() + "' cannot have watermarks"};
+    MR_CO_TRY(const store::SharedStream stream, co_await visible(name));
+    records::WriterMarkRecord note;
+    note.set_stream(stream->record.nonce());
+    note.set_time(request.timestamp());
+    *note.mutable_position() = to_cut(request.position().cut());
+    if (!is_possible(note.position(), stream->record)) co_return answer(pb::TimestampResponse::INVALID_POSITION);
+
+    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
+        MR_CO_TRY(store::StoredWriter writer, co_await store_.writer(name, request.writer()));
+        if (!writer.version || writer.record.stream() != note.stream()) {
+            MR_CO_TRY_VOID(co_await existing(*marks));
+        } else if (note.time() < writer.record.time()) {
+            co_return answer(pb::TimestampResponse::INVALID_TIME);
+        } else if (goes_back(writer.record.position(), request.position())) {
+            co_return answer(pb::TimestampResponse::INVALID_POSITION);
+        }
+        writer.record = note;
+        MR_CO_TRY(const bool stored, co_await store_.put_writer(name, std::move(writer)));
+        if (stored) co_return answer(pb::TimestampResponse::SUCCESS);
+    }
+    co_return gave_up(name, std::nullopt);
+}
+
+// The record stays until a watermark has included the writer's last time.
+Task<Result<pb::RemoveWriterResponse>> Service::remove_writer(pb::RemoveWriterRequest request) {
+    const auto answer = [](pb::RemoveWriterResponse::Status status) {
+        pb::RemoveWriterResponse reply;
+        reply.set_result(status);
+        return reply;
+    };
+    MR_CO_TRY(const StreamName name, to_name(request.stream()));
+    const Result<store::StoredStream> stream = co_await store_.load(name);
+    if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream.error();
+    if (!stream) co_return answer(pb::RemoveWriterResponse::STREAM_DOES_NOT_EXIST);
+    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
+        MR_CO_TRY(store::StoredWriter writer, co_await store_.writer(name, request.writer()));
+        if (!writer.version || writer.record.stream() != stream->record.nonce())
+            co_return answer(pb::RemoveWriterResponse::UNKNOWN_WRITER);
+        writer.record.set_removed(true);
+        MR_CO_TRY(const bool stored, co_await store_.put_writer(name, std::move(writer)));
+        if (stored) co_return answer(pb::RemoveWriterResponse::SUCCESS);
+    }
+    co_return gave_up(name, std::nullopt);
+}
+
+}  // namespace millrace::controller::service

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/time/seek.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "common/model/store_attributes.h"
+#include "controller/segments/requests.h"
+#include "controller/store/records.h"
+#include "controller/workflow/for_all.h"
+
+namespace millrace::controller::time {
+
+namespace {
+
+// The binary search stops this close to its goal. The walk from there trusts no clock but through the stores' indexes.
+constexpr std::int32_t kWalkedEpochs = 32;
+
+struct Seek {
+    store::StreamStore& store;
+    segments::Segments& segments;
+    const StreamName name;
+    const store::SharedStream stream;
+    const stream::Cut head;
+    const std::int64_t time_ms;
+    const Deadline deadline;
+
+    Task<Result<stream::Cut>> run() {
+        const auto current = static_cast<std::int32_t>(stream->record.current().epoch());
+        MR_CO_TRY(const std::int32_t first, co_await search(head.first_epoch().number(), current));
+        MR_CO_TRY(stream::Epoch epoch, co_await store.epoch(name, stream, std::min(first, current)));
+        while (epoch.epoch.number() < current) {
+            MR_CO_TRY(const auto next, co_await store.epoch_record(name, stream, epoch.epoch.number() + 1));
+            MR_CO_TRY(const bool passed, co_await have_only_older_events(store::to_ids(next->sealed())));
+            if (!passed) break;
+            MR_CO_TRY(epoch, store::follow(epoch, *next));
+        }
+        co_return co_await cut_in(std::move(epoch));
+    }
+
+    // Returns an epoch that had begun before the time. The times in the epochs' records are no help: for a manual
+    // scale, the client chooses them.
+    Task<Result<std::int32_t>> search(std::int32_t low, std::int32_t high) {
+        while (high - low > kWalkedEpochs) {
+            const std::int32_t middle = low + (high - low) / 2;
+            // Scales run one after the other. So if the next one had sealed a segment, this one had ended.
+            MR_CO_TRY(const auto next, co_await store.epoch_record(name, stream, middle + 1));
+            if (next->sealed().empty()) break;
+            const auto sealed =
+                co_await segments::info(segments, segment_name(name, SegmentId{next->sealed(0)}), deadline);
+            if (!sealed && !sealed.error().is(ErrorCode::kNotFound)) co_return sealed.error();
+            (sealed && sealed->last_modified_ms / 1000 < time_ms / 1000 ? low : high) = middle;
+        }
+        co_return low;
+    }
+
+    Task<Result<std::int64_t>> offset_in(std::string segment) {
+        MR_CO_TRY(const std::int64_t offset,
+                  co_await segments::attribute(segments, std::move(segment), offset_at_attribute(time_ms), deadline));
+        // A store of an older version has no index, and answers that the attribute has no value.
+        co_return std::max<std::int64_t>(offset, 0);
+    }
+
+    Task<Result<bool>> have_only_older_events(std::vector<SegmentId> sealed) {
+        std::vector<std::string> names;
+        for (const SegmentId id : sealed) names.push_back(segment_name(name, id));
+        bool older = true;
+        const auto check = [&](std::string segment) -> Task<Result<void>> {
+            const Result<std::int64_t> length = co_await segments.length(segment, deadline);
+            if (!length) co_return length.error().is(ErrorCode::kNotFound) ? ok() : Result<void>{length.error()};
+            MR_CO_TRY(const std::int64_t offset, co_await offset_in(segment));
+            older = older && offset >= *length;
+            co_return ok();
+        };
+        MR_CO_TRY_VOID(co_await workflow::for_all(std::move(names), check));
+        co_return older;
+    }
+
+    // For keys that were truncated beyond this epoch, the head stands in.
+    Task<Result<stream::Cut>> cut_in(stream::Epoch epoch) {
+        std::map<std::string, stream::CutEntry> by_name;
+        std::vector<std::string> names;
+        for (const stream::Segment& segment : epoch.segments) {
+            if (head.reading(segment) == stream::Reading::kDone) continue;
+            names.push_back(segment_name(name, segment.id));
+            by_name[names.back()] = {segment, 0};
+        }
+        for (const stream::CutEntry& entry : head.entries()) {
+            const std::string segment = segment_name(name, entry.segment.id);
+            if (entry.segment.id.epoch() > epoch.epoch || by_name.contains(segment)) by_name[segment] = entry;
+        }
+        const auto look_up = [&](std::string segment) -> Task<Result<void>> {
+            MR_CO_TRY(const std::int64_t offset, co_await offset_in(segment));
+            by_name[segment].offset = std::max(by_name[segment].offset, offset);
+            co_return ok();
+        };
+        MR_CO_TRY_VOID(co_await workflow::for_all(std::move(names), look_up));
+        std::vector<stream::CutEntry> entries;
+        for (const auto& [segment, entry] : by_name) entries.push_back(entry);
+        co_return stream::Cut::of(std::move(entries));
+    }
+};
+
+}  // namespace
+
+Task<Result<stream::Cut>> cut_at(store::StreamStore& store, segments::Segments& segments, StreamName name,
+                                 store::SharedStream stream, std::int64_t time_ms, Deadline deadline) {
+    MR_CO_TRY(stream::Cut head, co_await store::accepted_cut(store, name, stream, stream->record.head()));
+    // Clients ask for the head with the time 0.
+    if (time_ms <= 0) co_return head;
+    Seek seek{store, segments, name, std::move(stream), std::move(head), time_ms, deadline};
+    Result<stream::Cut> cut = co_await seek.run();
+    if (cut || !(cut.error().is(ErrorCode::kNotFound) || cut.error().is(ErrorCode::kWrongHost))) co_return cut;
+    // A truncation has just deleted a segment, or a container moves. Clients repeat the call after this error.
+    co_return Error{ErrorCode::kUnavailable, "cannot seek in '" + name.to_string() + "' now: " + cut.error().detail()};
+}
+
+}  // namespace millrace::controller::time

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A watermark, its bytes as Java's readers expect them, and the rule that makes the next one (docs/use/time.md). Pure.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "common/base/bytes.h"
+#include "controller/stream/cut.h"
+
+namespace millrace::controller::time {
+
+// A reader that has passed the cut has seen all events up to the time `lower`.
+struct Watermark {
+    std::int64_t lower = 0;  // the time of the slowest writer
+    std::int64_t upper = 0;  // and of the fastest
+    std::vector<stream::CutEntry> cut;
+    bool operator==(const Watermark&) const = default;
+};
+
+ByteBuffer encode(const Watermark& watermark);
+// kCorrupt.
+Result<Watermark> decode_watermark(ByteView bytes);
+
+// Gathers the writers' notes for the next watermark.
+class WatermarkBuilder {
+public:
+    explicit WatermarkBuilder(const std::optional<Watermark>& last);
+
+    // Whether a writer with this time has moved on since the last watermark.
+    bool is_ahead(std::int64_t time) const { return !last_lower_ || time > *last_lower_; }
+    // REQUIRES: is_ahead(time).
+    void add_time(std::int64_t time);
+    void add_position(SegmentId segment, std::int64_t offset);
+
+    bool empty() const { return !next_; }
+    // The newest epoch that a writer, or the last watermark, has reached.
+    std::int32_t epoch() const { return offsets_.empty() ? 0 : offsets_.rbegin()->first.epoch().number(); }
+    // REQUIRES: not empty(); `epoch` is epoch().
+    Watermark build(const stream::Epoch& epoch) const;
+
+private:
+    std::optional<std::int64_t> last_lower_;
+    std::optional<Watermark> next_;
+    std::map<SegmentId, std::int64_t> offsets_;
+};
+
+}  // namespace millrace::controller::time

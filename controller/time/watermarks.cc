@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/time/watermarks.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/telemetry/log.h"
+#include "controller/store/records.h"
+#include "controller/time/mark_log.h"
+#include "controller/workflow/for_all.h"
+
+namespace millrace::controller::time {
+
+namespace {
+
+constexpr std::chrono::seconds kMarkCallTime{10};
+// Each stream sets a writer up, and a store limits the writers of a connection.
+constexpr std::size_t kStreamsPerConnection = 1000;
+
+}  // namespace
+
+void Watermarks::start(std::chrono::nanoseconds period) {
+    gate_.spawn(runtime_.executor, [this, period]() -> Task<void> {
+        MonotonicTime quiet_until = runtime_.clock.now();
+        while (!gate_.closed()) {
+            // The wait comes first: after an outage, writers need time to note again before they count as silent.
+            co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + period);
+            if (gate_.closed()) co_return;
+            const Result<void> done = co_await round();
+            if (done || gate_.closed() || runtime_.clock.now() < quiet_until) continue;
+            quiet_until = runtime_.clock.now() + std::chrono::minutes{1};
+            MR_LOG_WARN("watermarks are held up", {"reason", done.error().to_string()});
+        }
+    });
+}
+
+Task<Result<void>> Watermarks::round() {
+    const MonotonicTime began = runtime_.clock.now();
+    MR_CO_TRY(std::vector<StreamName> streams, co_await store_.streams_with_writers());
+    Result<void> result = ok();
+    while (!streams.empty() && !gate_.closed()) {
+        const auto some = streams.end() - static_cast<std::ptrdiff_t>(std::min(streams.size(), kStreamsPerConnection));
+        const Result<void> advanced = co_await advance_all(std::vector<StreamName>(some, streams.end()));
+        streams.erase(some, streams.end());
+        if (result) result = advanced;
+    }
+    std::erase_if(laggards_, [began](const auto& one) { return one.second.seen < began; });
+    co_return result;
+}
+
+// A stream that fails does not stop the others.
+Task<Result<void>> Watermarks::advance_all(std::vector<StreamName> streams) {
+    std::map<std::string, StreamName> by_text;
+    std::vector<std::string> texts;
+    for (const StreamName& name : streams) by_text.emplace(texts.emplace_back(name.to_string()), name);
+    Result<void> result = ok();
+    segments_ = connect_();
+    (void)co_await workflow::for_all(std::move(texts), [&](std::string text) -> Task<Result<void>> {
+        if (gate_.closed()) co_return ok();
+        Result<void> advanced = co_await advance(by_text.at(text));
+        if (advanced) co_return ok();
+        metrics_.failures.add();
+        result = std::move(advanced).error().while_doing("stream " + text);
+        co_return ok();
+    });
+    if (const auto used = std::exchange(segments_, nullptr)) co_await used->close();
+    co_return result;
+}
+
+Task<Result<void>> Watermarks::advance(StreamName name) {
+    // In this order, the stream's record knows every segment that the writers name.
+    MR_CO_TRY(std::vector<store::StoredWriter> writers, co_await store_.writers(name));
+    Result<store::StoredStream> stream = co_await store_.load(name);
+    if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream.error();
+    std::vector<store::StoredWriter> current;
+    for (store::StoredWriter& writer : writers) {
+        if (stream && !stream->record.has_remove() && writer.record.stream() == stream->record.nonce()) {
+            current.push_back(std::move(writer));
+        } else {
+            MR_CO_TRY_VOID(co_await store_.remove_writer(std::move(writer)));
+        }
+    }
+    if (current.empty()) co_return co_await store_.unlist_without_writers(name);
+    co_return co_await write_next(name, std::make_shared<const store::StoredStream>(std::move(*stream)),
+                                  std::move(current));
+}
+
+Task<Result<void>> Watermarks::write_next(StreamName name, store::SharedStream stream,
+                                          std::vector<store::StoredWriter> writers) {
+    const std::optional<StreamName> marks_name = stream::marks_of(name);
+    if (!marks_name) co_return ok();
+    MR_CO_TRY(const store::StoredStream marks, co_await store_.load(*marks_name));
+    // A slow controller must not write the marks of a deleted stream into those of a new one.
+    MR_CO_TRY(const store::StoredStream again, co_await store_.load(name));
+    if (again.created != stream->created) co_return ok();
+    MarkLog log{*segments_, segment_name(*marks_name, store::to_segment(marks.record.current().segments(0)).id)};
+    MR_CO_TRY(const std::optional<Watermark> last,
+              co_await log.read_last(Deadline::after(runtime_.clock, kMarkCallTime)));
+
+    WatermarkBuilder builder{last};
+    bool held_back = false;
+    for (const store::StoredWriter& writer : writers) {
+        const records::WriterMarkRecord& note = writer.record;
+        if (builder.is_ahead(note.time())) {
+            builder.add_time(note.time());
+        } else if (!note.removed() && waits_for(writer, stream->record.config().timestamp_aggregation_timeout_ms())) {
+            held_back = true;
+        } else {
+            // If the writer has just noted again, the next round sees its new time.
+            MR_CO_TRY(const bool removed, co_await store_.remove_writer(writer));
+            held_back = held_back || !removed;
+            if (removed && !note.removed()) metrics_.timeouts.add();
+        }
+        for (int i = 0; i < note.position().segments_size(); ++i) {
+            builder.add_position(SegmentId{note.position().segments(i)}, note.position().offsets(i));
+        }
+    }
+    // A writer may have reached the successors of a scale that still runs.
+    if (held_back || builder.empty() || std::cmp_greater(builder.epoch(), stream->record.current().epoch()))
+        co_return ok();
+    MR_CO_TRY(const stream::Epoch epoch, co_await store_.epoch(name, stream, builder.epoch()));
+    MR_CO_TRY(const bool written,
+              co_await log.append(builder.build(epoch), Deadline::after(runtime_.clock, kMarkCallTime)));
+    if (written) metrics_.written.add();
+    co_return ok();
+}
+
+bool Watermarks::waits_for(const store::StoredWriter& writer, std::int64_t timeout_ms) {
+    const MonotonicTime now = runtime_.clock.now();
+    Laggard& laggard = laggards_.try_emplace(writer.path, now, now).first->second;
+    laggard.seen = now;
+    return std::chrono::duration_cast<std::chrono::milliseconds>(now - laggard.since).count() < timeout_ms;
+}
+
+Task<void> Watermarks::close() {
+    gate_.shut();
+    closing_.notify_all();
+    if (const auto used = segments_) co_await used->close();
+    co_await gate_.close();
+}
+
+}  // namespace millrace::controller::time

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Writes a watermark for each stream whose writers note their time, once in a period (docs/use/time.md).
+// Thread rule: one executor. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "common/runtime/gate.h"
+#include "common/runtime/runtime.h"
+#include "controller/segments/segments.h"
+#include "controller/store/cuts.h"
+#include "controller/time/watermark.h"
+#include "controller/time/watermark_metrics.h"
+
+namespace millrace::controller::time {
+
+class Watermarks {
+public:
+    // A store holds appends back when its disk is full. So watermarks use connections of their own, and cannot delay a
+    // truncation.
+    using Connect = std::function<std::unique_ptr<segments::Segments>()>;
+
+    Watermarks(Runtime runtime, store::StreamStore& store, Connect connect)
+        : runtime_{runtime}, store_{store}, connect_{std::move(connect)} {}
+
+    void start(std::chrono::nanoseconds period);
+    Task<void> close();
+
+private:
+    Task<Result<void>> round();
+    Task<Result<void>> advance_all(std::vector<StreamName> streams);
+    Task<Result<void>> advance(StreamName name);
+    Task<Result<void>> write_next(StreamName name, store::SharedStream stream,
+                                  std::vector<store::StoredWriter> writers);
+    // Whether a writer whose time has not moved on still holds the watermark back.
+    bool waits_for(const store::StoredWriter& writer, std::int64_t timeout_ms);
+
+    struct Laggard {
+        MonotonicTime since;
+        MonotonicTime seen;
+    };
+
+    const Runtime runtime_;
+    store::StreamStore& store_;
+    const Connect connect_;
+    std::shared_ptr<segments::Segments> segments_;  // during a round
+    WatermarkMetrics metrics_;
+    std::map<std::string, Laggard> laggards_;  // by the path of the writer's record
+    Signal closing_;
+    Gate gate_;
+};
+
+}  // namespace millrace::controller::time
