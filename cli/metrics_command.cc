@@ -17,6 +17,8 @@
 #include "common/telemetry/metrics.h"
 #include "common/telemetry/process_metrics.h"
 #include "controller/retention/retention_metrics.h"
+#include "controller/scaling/scaling_metrics.h"
+#include "controller/time/watermark_metrics.h"
 #include "segmentstore/container/container_metrics.h"
 #include "segmentstore/log/journal/journal_metrics.h"
 #include "segmentstore/server/server_metrics.h"
@@ -31,6 +33,9 @@ std::vector<telemetry::MetricAbout> every_metric() {
     const container::ContainerMetrics container{ContainerId{0}};
     const log::JournalMetrics journal;
     const controller::retention::RetentionMetrics retention;
+    const controller::scaling::ScalingMetrics scaling;
+    const controller::scaling::StreamMetrics stream{"other"};
+    const controller::time::WatermarkMetrics watermarks;
     const NodeMetrics node;
     RpcMetrics calls{"other"};
     calls.errors.count(ErrorCode::kInternal);

@@ -130,7 +130,9 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
     if (settings_.is_controller) {
         const Result<void> started =
             co_await node_->start_controller({.listen = {*settings_.bind, port_of(settings_.controller_port)},
-                                              .retention_period = *settings_.retention_period});
+                                              .retention_period = *settings_.retention_period,
+                                              .watermark_period = *settings_.watermark_period,
+                                              .scaling = settings_.scaling_options()});
         if (!started) co_return port_error("controller", settings_.controller_port, started.error());
     }
     co_return ok();

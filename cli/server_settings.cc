@@ -76,6 +76,12 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     return options;
 }
 
+controller::scaling::Options ServerSettings::scaling_options() const {
+    using enum controller::scaling::Mode;
+    const std::string& mode = scaling->word;
+    return {mode == "fast" ? kFast : mode == "slow" ? kSlow : kOff, *scaling_window, *scaling_segments_max};
+}
+
 keyvalue::EngineOptions ServerSettings::engine() const {
     keyvalue::EngineOptions options;
     options.cache_bytes = keyvalue_cache->bytes;

@@ -7,6 +7,7 @@
 #include "common/keyvalue/keyvalue.h"
 #include "common/telemetry/http_server.h"
 #include "common/telemetry/log.h"
+#include "controller/scaling/options.h"
 #include "segmentstore/server/segment_store.h"
 
 namespace millrace::cli {
@@ -136,6 +137,30 @@ struct ServerSettings : config::SettingsSet {
         "Interval between retention checks; events may outlive their stream's retention policy by this long",
         {.min = kSecond, .max = 86'400 * kSecond}};
 
+    config::Section streams{*this, "Scaling and watermarks"};
+    config::Setting<config::Choice> scaling{
+        *this,
+        "scaling",
+        config::Choice{"fast"},
+        "How streams with a scaling policy follow their load: in seconds, in 10 to 20 minutes as in Pravega, or not at all",
+        {.words = {"fast", "slow", "off"}}};
+    Time scaling_window{*this,
+                        "scaling-window-seconds",
+                        3 * kSecond,
+                        "With fast scaling, how long a segment must exceed its target before it splits; merges wait "
+                        "four times as long",
+                        {.min = kSecond, .max = 300 * kSecond}};
+    Number scaling_segments_max{*this,
+                                "scaling-segments-max",
+                                1000,
+                                "Automatic scaling splits no stream into more segments than this",
+                                {.min = 1, .max = 10'000}};
+    Time watermark_period{*this,
+                          "watermark-period-seconds",
+                          10 * kSecond,
+                          "Interval between the watermarks of a stream whose writers note their time",
+                          {.min = kSecond, .max = 3600 * kSecond}};
+
     config::Section memory{*this, "Memory"};
     Bytes cache{*this,
                 "cache-bytes",
@@ -192,6 +217,7 @@ struct ServerSettings : config::SettingsSet {
     std::string advertised() const { return advertise->empty() ? *bind : *advertise; }
     log_line::Level level() const;
     segmentstore::SegmentStoreOptions segment_store() const;
+    controller::scaling::Options scaling_options() const;
     keyvalue::EngineOptions engine() const;
     // What takes memory up to a bound, with load; the rest is small.
     std::vector<const Bytes*> memory_bounds() const {

@@ -85,9 +85,13 @@ Task<Result<void>> StandaloneServer::start_controller() {
          .segment_store_internal = {.host = settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind,
                                     .port = store_->local().port},
          .containers = static_cast<std::uint32_t>(*settings_.containers),
-         .retention_period = *settings_.retention_period});
+         .retention_period = *settings_.retention_period,
+         .watermark_period = *settings_.watermark_period,
+         .scaling = settings_.scaling_options()});
     if (!controller) co_return port_error("controller", settings_.controller_port, std::move(controller).error());
     controller_ = std::move(controller).value();
+    load_reporter_.emplace(runtime_, *store_,
+                           [this](const cluster::LoadReport& report) { controller_->report_load(report); });
     co_return ok();
 }
 
@@ -99,6 +103,7 @@ Task<Result<void>> StandaloneServer::start_http() {
 
 Task<void> StandaloneServer::stop() {
     health_.stopping();
+    if (load_reporter_) co_await load_reporter_->close();
     if (controller_) co_await controller_->close(Deadline::after(runtime_.clock, *settings_.stop_grace));
     if (store_) co_await store_->close();
     if (metadata_) co_await metadata_->close();

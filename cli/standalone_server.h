@@ -21,6 +21,7 @@
 #include "common/telemetry/http_server.h"
 #include "common/telemetry/process_metrics.h"
 #include "controller/server/controller.h"
+#include "segmentstore/cluster/load_reporter.h"
 #include "segmentstore/server/segment_store.h"
 
 namespace millrace::cli {
@@ -67,6 +68,7 @@ private:
     std::unique_ptr<metadata::EmbeddedMetadataStore> metadata_;
     std::unique_ptr<segmentstore::SegmentStore> store_;
     std::unique_ptr<controller::Controller> controller_;
+    std::optional<segmentstore::LoadReporter> load_reporter_;
     Signal stopping_;
     Gate gate_;
 };

@@ -28,12 +28,15 @@ Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions op
     const std::uint16_t port = store_->store().local().port;
     registration_.data = Endpoint{options_.advertise, port};
     registration_.data_inside = {options_.advertise_inside, port};
+    load_reporter_.emplace(runtime_, store_->store(),
+                           [this](cluster::LoadReport report) { load_sender_.send(std::move(report)); });
     co_return ok();
 }
 
 Task<Result<void>> ClusterNode::start_controller(controller::ControllerOptions options) {
     controller_options_ = std::move(options);
     controller_options_.advertise = {options_.advertise, 0};
+    controller_options_.containers = options_.containers;
     controller_options_.cluster = {&view_, options_.id, options_.times};
     MR_CO_TRY_VOID(co_await open_controller());
     // A port that the system chose stays the same in later sessions.
@@ -140,6 +143,8 @@ Task<void> ClusterNode::close() {
     gate_.shut();
     view_.wake();
     co_await gate_.close();
+    if (load_reporter_) co_await load_reporter_->close();
+    co_await load_sender_.close();
     co_await close_controller();
     // A store on a hanging file system never closes. It must not stay the leader meanwhile.
     if (membership_) membership_->withdraw();

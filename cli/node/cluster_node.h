@@ -16,6 +16,8 @@
 #include "common/telemetry/health.h"
 #include "controller/server/controller.h"
 #include "segmentstore/cluster/cluster_store.h"
+#include "segmentstore/cluster/load_reporter.h"
+#include "segmentstore/cluster/load_sender.h"
 
 namespace millrace::cli {
 
@@ -74,6 +76,8 @@ private:
     cluster::Registration registration_;
     std::optional<cluster::Membership> membership_;
     std::optional<segmentstore::ClusterStore> store_;
+    segmentstore::LoadSender load_sender_{runtime_, rpc_, view_};
+    std::optional<segmentstore::LoadReporter> load_reporter_;
     controller::ControllerOptions controller_options_;
     std::shared_ptr<metadata::MetadataStore> controller_session_;
     std::unique_ptr<controller::Controller> controller_;
