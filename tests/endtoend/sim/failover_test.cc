@@ -5,11 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <thread>
-
-#include "client/streams/stream_admin.h"
-#include "client/writer/writer_core.h"
-#include "tests/endtoend/sim/sim_nodes.h"
+#include "tests/endtoend/sim/nodes_fixture.h"
 #include "tests/sim/probes.h"
 
 namespace millrace::testing {
@@ -19,7 +15,7 @@ using namespace std::chrono_literals;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 
-class Failover : public ::testing::Test {
+class Failover : public NodesFixture {
 protected:
     // Enough to lie in every container.
     static constexpr int kSegments = 32;
@@ -27,37 +23,9 @@ protected:
     static constexpr auto kFailoverTime = SimNodes::kSessionTimeout * 3 / 2 + 3s;
 
     void start(SimNodes::Options options = {}, std::uint32_t running = 3) {
-        nodes_.emplace(world_, std::move(options));
-        for (std::uint32_t node = 1; node <= running; ++node) {
-            nodes_->start(node);
-            world_.run_for(2s);
-        }
-        world_.run_for(10s);
-        ASSERT_TRUE(nodes_->at_rest()) << nodes_->describe();
-        // The client knows only the leader, and must find the others.
-        client_.emplace(runtime_, client::Home{runtime_.executor, std::this_thread::get_id()}, rpc_,
-                        std::vector{nodes_->controllers().front()}, client::Timeouts{.connect = 10s, .retry = 0s});
-        admin_.emplace(*client_);
-        ASSERT_TRUE(world_.run([this] { return admin_->create_scope(stream_.scope); }).ok());
-        ASSERT_TRUE(world_.run([this] { return admin_->create_stream(stream_, {.min_segments = kSegments}); }).ok());
-        open_writer();
+        start_with({.min_segments = kSegments}, std::move(options), running);
         ASSERT_TRUE(writes_within(1s));
         world_.run_for(1s);
-    }
-    void open_writer() {
-        if (writer_) world_.run([this] { return writer_->stop(); });
-        writer_ = world_.run([this] { return client::WriterCore::open(*client_, stream_, {}); }).value();
-    }
-    void TearDown() override {
-        world_.heal();
-        if (writer_) world_.run([this] { return writer_->stop(); });
-        if (client_) world_.run([this] { return client_->close(); });
-        nodes_->stop();
-    }
-
-    ::testing::AssertionResult within(std::chrono::nanoseconds limit, UniqueFunction<bool()> done) {
-        if (world_.run_until(std::move(done), limit)) return ::testing::AssertionSuccess();
-        return ::testing::AssertionFailure() << nodes_->describe();
     }
     // Writes an event to each segment, and waits for all events so far.
     ::testing::AssertionResult writes_within(std::chrono::nanoseconds limit) {
@@ -100,15 +68,6 @@ protected:
         });
     }
 
-    sim::World world_{7};
-    sim::Node& client_host_ = world_.add_node("client");
-    const Runtime runtime_ = client_host_.runtime();
-    sim::SimRpc rpc_{world_, client_host_};
-    const StreamName stream_{"s", "t"};
-    std::optional<SimNodes> nodes_;
-    std::optional<client::ClientCore> client_;
-    std::optional<client::StreamAdmin> admin_;
-    std::shared_ptr<client::WriterCore> writer_;
     int written_ = 0;
     int acknowledged_ = 0;
 };

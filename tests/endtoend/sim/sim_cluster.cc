@@ -2,6 +2,7 @@
 #include "tests/endtoend/sim/sim_cluster.h"
 
 #include "controller/server/controller.h"
+#include "segmentstore/cluster/load_reporter.h"
 #include "segmentstore/server/segment_store.h"
 #include "tests/endtoend/sim/embedded_metadata.h"
 
@@ -27,6 +28,7 @@ struct SimCluster::Process {
     std::unique_ptr<sim::SimRpc> rpc;
     std::unique_ptr<segmentstore::SegmentStore> store;
     std::unique_ptr<controller::Controller> controller;
+    std::optional<segmentstore::LoadReporter> reporter;
     bool starting = true;
     bool serving = false;
     bool dead = false;
@@ -118,12 +120,17 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         options.journal_keep_free_bytes = 0;
         options.received_bytes_max = 128 * 1024 * 1024;
         MR_CO_TRY(process->store, co_await segmentstore::SegmentStore::start(process->runtime, options));
+        process->reporter.emplace(process->runtime, *process->store, [this](const cluster::LoadReport& report) {
+            const std::shared_ptr<Process>& other = machines_.back()->process;
+            if (other && other->serving) other->controller->report_load(report);
+        });
     }
     if (machine.has_controller) {
         controller::ControllerOptions options;
         options.listen = {.host = host, .port = kControllerPort};
         options.advertise = {.host = host, .port = kControllerPort};
         options.segment_store = store();
+        options.containers = options_.containers;
         MR_CO_TRY(process->controller, co_await controller::Controller::start(process->runtime, *process->rpc,
                                                                               *process->metadata, options));
     }
@@ -203,6 +210,7 @@ void SimCluster::bury(std::shared_ptr<Process> process) {
     world_.spawn(
         [this, process = std::move(process)]() -> Task<void> {
             while (process->starting) co_await sleep_for(world_.clock(), 1ms);
+            if (process->reporter) co_await process->reporter->close();
             if (process->controller) co_await process->controller->close(Deadline{world_.now()});
             if (process->store) co_await process->store->close();
             process->controller.reset();

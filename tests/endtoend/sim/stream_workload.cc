@@ -230,8 +230,11 @@ std::string StreamWorkload::wait(UniqueFunction<bool()> done, std::chrono::nanos
 
 Task<Result<void>> StreamWorkload::make_stream() {
     const auto segments = static_cast<std::int32_t>(random_.between(1, 5));
+    StreamConfig config{.min_segments = segments};
+    // The servers then scale the stream too, in a race with this workload.
+    if (random_.one_in(2)) config.scaling = {ScalingPolicy::By::kEvents, 20 / stretch_, 2};
     MR_CO_TRY([[maybe_unused]] const bool scope, co_await admin_->create_scope(kStream.scope));
-    MR_CO_TRY([[maybe_unused]] const bool stream, co_await admin_->create_stream(kStream, {.min_segments = segments}));
+    MR_CO_TRY([[maybe_unused]] const bool stream, co_await admin_->create_stream(kStream, config));
     const auto writers = random_.between(1, 5);
     for (std::uint64_t i = 0; i < writers; ++i) {
         auto writer = std::make_shared<Writer>();

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Seeking by time, and watermarks, in a simulated cluster.
+#include "client/writer/time_notes.h"
+#include "controller/segments/wire_segments.h"
+#include "controller/time/mark_log.h"
+#include "tests/endtoend/sim/nodes_fixture.h"
+
+namespace millrace::testing {
+namespace {
+
+using namespace std::chrono_literals;
+
+class StreamTime : public NodesFixture {
+protected:
+    // Writes to every segment.
+    void write_some(std::size_t bytes = 100) {
+        world_.run([&]() -> Task<void> {
+            for (int i = 0; i < 8; ++i) EXPECT_TRUE(writer_->write((i + 0.5) / 8, std::string(bytes, 'x'), {}).ok());
+            EXPECT_TRUE((co_await writer_->flush(writer_->staging().begin_flush())).ok());
+        });
+    }
+    // Lets a second begin, and returns the time.
+    WallTime next_second() {
+        world_.run_for(1s);
+        return runtime_.clock.wall_now();
+    }
+    void replace_segment(std::size_t index) {
+        const auto segment = description().segments.at(index);
+        ASSERT_TRUE(world_.run([&] { return admin_->scale(stream_, {segment.id}, {segment.range}); }).ok());
+    }
+    void truncate(const Position& at) {
+        ASSERT_TRUE(world_.run([&] { return admin_->truncate(stream_, at); }).ok());
+    }
+    Position tail() {
+        return world_.run([this] { return admin_->tail(stream_); }).value();
+    }
+    std::string at(WallTime time) {
+        return world_.run([&] { return admin_->position_at(stream_, time); }).value().to_string();
+    }
+
+    void note(client::TimeNotes& writer, std::int64_t time) {
+        const Position position = tail();
+        ASSERT_TRUE(world_.run([&] { return writer.note(time, position.offsets); }).ok());
+    }
+    // Waits for one period, and returns the newest watermark as "lower..upper position".
+    std::string next_watermark() {
+        world_.run_for(10200ms);
+        const StreamName marks{"s", "_MARKt"};
+        const auto segments =
+            world_.run([&] { return client_->controller.current_segments(marks, client_->controller.normally()); });
+        const std::string segment = segment_name(marks, segments.value().at(0).id);
+        controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
+        controller::time::MarkLog log{store, segment};
+        const auto last = world_.run([&] { return log.read_last(Deadline::after(runtime_.clock, 5s)); }).value();
+        world_.run([&] { return store.close(); });
+        if (!last) return "none";
+        Position position{stream_, {}};
+        for (const auto& entry : last->cut) position.offsets[entry.segment.id] = entry.offset;
+        return std::to_string(last->lower) + ".." + std::to_string(last->upper) + " " + position.to_string();
+    }
+};
+
+TEST_F(StreamTime, SeekingSurvivesScalesTieringRestartsAndTruncation) {
+    start_with({.min_segments = 3}, {.tiering_window_bytes = 64 * 1024});
+    std::vector<std::pair<WallTime, Position>> moments;
+    for (std::size_t i = 0; i < 80; ++i) {
+        const WallTime time = next_second();
+        moments.emplace_back(time, tail());
+        write_some(4000);
+        replace_segment(i % 2);
+    }
+    restart_all();
+    for (const auto& [time, position] : moments) ASSERT_EQ(at(time), position.to_string());
+    EXPECT_EQ(at(moments[0].first - 24h), moments[0].second.to_string());
+    EXPECT_EQ(at(moments[0].first + 24h), tail().to_string());
+    truncate(moments[40].second);
+    for (std::size_t i = 0; i < moments.size(); i += 3) {
+        ASSERT_EQ(at(moments[i].first), moments[std::max<std::size_t>(i, 40)].second.to_string());
+    }
+}
+
+TEST_F(StreamTime, KeysThatWereTruncatedBeyondTheTimeStartAtTheHead) {
+    start_with({.min_segments = 2});
+    write_some();
+    const WallTime time = next_second();
+    write_some();
+    replace_segment(1);
+    replace_segment(0);
+    write_some();
+    truncate(Position::parse("s/t:0.1@0,2.3@108").value());
+    EXPECT_EQ(at(time), "s/t:0.1@432,2.3@108");
+}
+
+TEST_F(StreamTime, SeekingRecoversFromAWrongDate) {
+    start_with({});
+    for (const std::chrono::hours jump : {10'000h, -10'000h}) {
+        for (const std::uint32_t node : {1, 2, 3}) nodes_->machine(node).jump_wall_clock(jump);
+        next_second();
+        write_some();
+    }
+    const WallTime time = next_second();
+    const Position then = tail();
+    write_some();
+    EXPECT_EQ(at(time), then.to_string());
+}
+
+TEST_F(StreamTime, WatermarksFollowTheSlowestWriterThroughScalesAndRestarts) {
+    start_with({.min_segments = 2});
+    client::TimeNotes slow{client_->controller, runtime_.random, stream_};
+    client::TimeNotes fast{client_->controller, runtime_.random, stream_};
+    EXPECT_EQ(next_watermark(), "none");
+    write_some();
+    note(slow, 10);
+    note(fast, 50);
+    EXPECT_EQ(next_watermark(), "10..50 s/t:0.0@432,0.1@432");
+    note(slow, 20);
+    replace_segment(0);
+    write_some();
+    restart_all();
+    note(fast, 60);
+    EXPECT_EQ(next_watermark(), "20..60 s/t:0.1@864,1.2@432");
+    // The slow writer falls silent. The last time of the other one counts although it has signed off.
+    world_.run([&] { return fast.remove_writer(); });
+    EXPECT_EQ(next_watermark(), "60..60 s/t:0.1@864,1.2@432");
+    note(slow, 30);
+    EXPECT_EQ(next_watermark(), "60..60 s/t:0.1@864,1.2@432");
+}
+
+TEST_F(StreamTime, TheNotesOfADeletedStreamCountForNothing) {
+    start_with({});
+    client::TimeNotes writer{client_->controller, runtime_.random, stream_};
+    note(writer, 100);
+    make_stream_again({});
+    EXPECT_EQ(next_watermark(), "none");
+    for (const std::string& path : nodes_->metadata_paths()) {
+        EXPECT_FALSE(path.starts_with("/controller/writers") && path.find('+') != std::string::npos) << path;
+    }
+}
+
+}  // namespace
+}  // namespace millrace::testing
