@@ -10,6 +10,8 @@ namespace millrace::client::group {
 
 namespace {
 
+constexpr Millis kBatchingPerReader{10};
+
 Result<void> check_duration(const std::string& what, Millis value, Millis least) {
     if (value >= least && value <= kTakeoverMax) return ok();
     return Error{ErrorCode::kInvalidArgument, "the reader's " + what + " is " + std::to_string(value.count()) +
@@ -48,7 +50,10 @@ Member::Member(ClientCore& client, GroupName group, const GroupReaderOptions& op
       windows_{client} {}
 
 // A busy loop needs no wake-up: it plans again before it waits.
-void Member::wake() { replica_.interrupt(); }
+void Member::wake() {
+    replica_.interrupt();
+    changed_.notify_all();
+}
 
 Task<void> Member::run() {
     Clock& clock = client_.runtime.clock;
@@ -80,8 +85,7 @@ Task<Result<void>> Member::round() {
     MR_CO_TRY(Updates updates, lease_.holds(replica_.state()) ? plan_inside() : plan_outside());
     if (ended_) co_return ok();
     if (updates.empty()) {
-        const bool news = co_await replica_.wait(clock.now() + idle_for_);
-        stale_ = news || !inside_;
+        co_await idle();
         co_return ok();
     }
     MR_CO_TRY(const bool written, co_await replica_.try_write(std::move(updates)));
@@ -89,8 +93,10 @@ Task<Result<void>> Member::round() {
         stale_ = true;
         farewell_sent_ = false;
         // All readers react to the same record at once; random pauses spread their attempts.
-        const std::uint64_t spread = std::min<std::uint64_t>(++conflicts_, 4) * (replica_.state().assigned.size() + 1);
-        co_await sleep_for(clock, std::chrono::microseconds{client_.runtime.random.between(0, 500 * spread)});
+        const Millis attempt = uptime() - started + Millis{1};
+        const auto rivals = std::min(4 * ++conflicts_, std::ssize(replica_.state().assigned) + 1);
+        const std::chrono::microseconds spread = std::min(attempt * rivals, lease_.heartbeat_interval() / 2);
+        co_await sleep_for(clock, std::chrono::microseconds{client_.runtime.random.between(0, spread.count())});
         co_return ok();
     }
     conflicts_ = 0;
@@ -100,6 +106,17 @@ Task<Result<void>> Member::round() {
     detector_.log_works(uptime());
     changed_.notify_all();
     co_return ok();
+}
+
+Task<void> Member::idle() {
+    Clock& clock = client_.runtime.clock;
+    const MonotonicTime end = clock.now() + idle_for_;
+    // If each reader fetched each heartbeat separately, the load would grow with the square of the group's size.
+    const MonotonicTime batch_end =
+        std::min(end, clock.now() + std::ssize(replica_.state().assigned) * kBatchingPerReader);
+    const bool news = co_await replica_.wait(end);
+    if (news && !ended_) co_await changed_.wait_until(clock, batch_end);
+    stale_ = news || !inside_;
 }
 
 Result<Updates> Member::plan_outside() {

@@ -36,6 +36,7 @@ private:
     void wake();
     Task<void> run();
     Task<Result<void>> round();
+    Task<void> idle();
     Result<Updates> plan_outside();
     Result<Updates> plan_inside();
     // Whether the reader that has this one's name is dead. kAlreadyExists: it is alive.
@@ -62,7 +63,7 @@ private:
     bool farewell_sent_ = false;
     std::uint64_t commits_requested_ = 0;
     std::uint64_t commits_done_ = 0;
-    std::uint64_t conflicts_ = 0;  // in a row
+    std::ptrdiff_t conflicts_ = 0;  // in a row
     std::optional<Millis> heartbeat_at_;
     Millis settle_at_{};
     Millis idle_for_{};  // until the next round, if the last plan was empty
