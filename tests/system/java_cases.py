@@ -13,6 +13,9 @@ BUILD = os.environ.get("JAVA_CASES_BUILD", os.path.join(HERE, "..", "..", "build
 CHECK_HISTORY = os.environ.get(
     "CHECK_HISTORY", os.path.join(os.path.dirname(MILLRACE), "..", "tests", "history", "millrace_check_history")
 )
+FORMAT_PEER = os.environ.get(
+    "FORMAT_PEER", os.path.join(os.path.dirname(MILLRACE), "..", "tests", "system", "millrace_format_peer")
+)
 EVENTS = int(os.environ.get("JAVA_CASES_EVENTS", "5000"))
 CASE_S = 600
 
@@ -31,6 +34,8 @@ class JavaCases(SystemTest):
             [
                 "java",
                 "-Xmx1g",
+                "-XX:TieredStopAtLevel=1",  # the optimizing compiler costs short runs more than it saves
+                f"-Djava.io.tmpdir={self.directory}",
                 "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
                 "-cp",
                 self.classpath,
@@ -40,6 +45,7 @@ class JavaCases(SystemTest):
                 case,
                 str(events),
             ],
+            env=dict(os.environ, MILLRACE=MILLRACE, FORMAT_PEER=FORMAT_PEER),
             stderr=errors,
             text=True,
             **pipes,

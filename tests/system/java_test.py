@@ -36,7 +36,8 @@ class Behind(Server):
     def __init__(self, directory):
         with socket.create_server((self.OWN, 0)) as free:
             port = free.getsockname()[1]
-        super().__init__(directory, "--advertise", self.TOLD, "--retention-period-seconds", "1s", ports=(0, port, 0))
+        periods = ("--retention-period-seconds", "1s", "--watermark-period-seconds", "1s", "--scaling-window-seconds", "1s")
+        super().__init__(directory, "--advertise", self.TOLD, *periods, ports=(0, port, 0))
         self.proxy = FrameProxy((self.TOLD, port), (self.OWN, port))
 
     def start(self):
@@ -73,11 +74,14 @@ class JavaTest(JavaCases):
         others = re.findall(r'^millrace_rpc_calls_total{method="other"} (\S+)$', self.store.get("/metrics")[1], re.MULTILINE)
         self.assertEqual(others, ["0"])
 
-    def case(self, name):
+    def case(self, *names, histories=True):
+        """Runs the cases side by side, which saves time when they mostly wait."""
         self.store.start()
-        process = self.launch(name, stdin=subprocess.DEVNULL)
-        self.assert_done(process, name)
-        self.assert_history_is_right(name)
+        for name, process in [(name, self.launch(name, stdin=subprocess.DEVNULL)) for name in names]:
+            with self.subTest(case=name):
+                self.assert_done(process, name)
+                if histories:
+                    self.assert_history_is_right(name)
         self.assert_nothing_went_wrong_here()
         self.assertEqual(self.store.terminate(), 0)
 
@@ -97,13 +101,13 @@ class JavaTest(JavaCases):
         self.case("ends")
 
     def test_scaling(self):
-        self.case("scales")
+        self.case("scales", "automatic_scales")
 
     def test_truncation(self):
         self.case("truncations")
 
     def test_retention(self):
-        self.case("retentions")
+        self.case("retentions", "subscribers")
 
     def test_revisioned_streams(self):
         self.case("revisions")
@@ -113,6 +117,23 @@ class JavaTest(JavaCases):
 
     def test_batches(self):
         self.case("batches")
+
+    def test_groups_and_formats_shared_with_cpp(self):
+        self.case("mixed_groups", "formats", histories=False)  # they compare the events themselves
+
+    def test_watermarks_and_seeking_by_time(self):
+        self.store.start()
+        windows = self.launch("time_windows", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.addCleanup(windows.stdout.close)
+        self.assert_done(self.launch("times", stdin=subprocess.DEVNULL), "times")
+        with windows.stdin:
+            self.assert_says(windows, "crash")
+            self.assert_calls_are_offered()
+            self.store.kill()
+            self.store.start()
+        self.assert_done(windows, "time_windows")
+        self.assert_history_is_right("times", "time_windows")
+        self.assert_nothing_went_wrong_here()
 
     def survive(self, harm):
         """Two writers and a reader live through `harm`, and every event is there once."""

@@ -63,7 +63,7 @@ final class Batches implements Case {
                 ImmutableList.copyOf(batch.getSegments(stream, from, to).getIterator()));
     }
 
-    private static long readAll(BatchClientFactory batch, History history, Stream stream, String reader, StreamCut from, StreamCut to) {
+    static long readAll(BatchClientFactory batch, History history, Stream stream, String reader, StreamCut from, StreamCut to) {
         history.reader(reader, null);
         long read = 0;
         for (SegmentRange range : ranges(batch, stream, from, to)) {

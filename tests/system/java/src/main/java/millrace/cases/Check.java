@@ -2,9 +2,16 @@
 package millrace.cases;
 
 import java.util.Objects;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ExecutorCompletionService;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
 
-/** What must be so. */
+/** Assertions and waits. */
 final class Check {
+    private static final long PATIENCE_S = Long.getLong("millrace.patience", 180);
+
     private Check() {}
 
     static void that(boolean holds, String what, Object... values) {
@@ -17,6 +24,29 @@ final class Check {
 
     interface Action {
         void run() throws Exception;
+    }
+
+    /** Polls until the condition holds. */
+    static void eventually(String what, Callable<Boolean> condition) throws Exception {
+        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
+        while (!condition.call()) {
+            that(System.nanoTime() < deadline, "%s within %d s", what, PATIENCE_S);
+            Thread.sleep(100);
+        }
+    }
+
+    /** Runs each action on a thread of its own, and throws the first failure at once. */
+    static void together(Action... actions) throws Exception {
+        ExecutorService threads = Executors.newCachedThreadPool();
+        var results = new ExecutorCompletionService<Void>(threads);
+        for (Action action : actions) {
+            results.submit(() -> {
+                action.run();
+                return null;
+            });
+        }
+        threads.shutdown();
+        for (int i = 0; i < actions.length; ++i) results.take().get();
     }
 
     /** Returns what was thrown. */

@@ -11,7 +11,10 @@ import io.pravega.client.control.impl.ControllerImplConfig;
 import io.pravega.client.stream.ScalingPolicy;
 import io.pravega.client.stream.Stream;
 import io.pravega.client.stream.StreamConfiguration;
+import io.pravega.client.stream.StreamCut;
+import io.pravega.client.stream.impl.StreamCutImpl;
 import java.net.URI;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Executors;
@@ -44,6 +47,24 @@ final class Cluster implements AutoCloseable {
         return Stream.of(scope, name);
     }
 
+    /** Uses the Controller interface, because StreamManager.createStream drops timestampAggregationTimeout. */
+    Stream create(String name, StreamConfiguration.StreamConfigurationBuilder configuration) {
+        Check.that(controller().createStream(scope, name, configuration.build()).join(), "stream %s is new", name);
+        return Stream.of(scope, name);
+    }
+
+    StreamCut head(Stream stream) {
+        return cutAt(stream, 0);
+    }
+
+    StreamCut cutAt(Stream stream, long unixMillis) {
+        return new StreamCutImpl(stream, controller().getSegmentsAtTime(stream, unixMillis).join());
+    }
+
+    StreamCut tail(Stream stream) {
+        return streams.fetchStreamInfo(scope, stream.getStreamName()).join().getTailStreamCut();
+    }
+
     /** The name that a history has. */
     static String nameOf(Stream stream) {
         return stream.getScopedName();
@@ -64,6 +85,16 @@ final class Cluster implements AutoCloseable {
 
     void scale(Stream stream, List<Long> sealed, Map<Double, Double> ranges) {
         Check.that(controller().scaleStream(stream, sealed, ranges, executor).getFuture().join(), "%s was scaled", stream);
+    }
+
+    /** Replaces all segments with `count` of equal width. Unlike scaleStream, this does not poll for a whole second. */
+    void rescale(Stream stream, int count) throws Exception {
+        Map<Double, Double> ranges = new HashMap<>();
+        for (double i = 0; i < count; ++i) ranges.put(i / count, (i + 1) / count);
+        List<Long> sealed = segments(stream);
+        int epoch = (int) (sealed.get(sealed.size() - 1) >> 32);
+        Check.that(controller().startScale(stream, sealed, ranges).join(), "a scale of %s starts", stream);
+        Check.eventually("the scale ends", () -> controller().checkScaleStatus(stream, epoch).join());
     }
 
     @Override

@@ -8,6 +8,8 @@ import io.pravega.client.stream.Position;
 import io.pravega.client.stream.ReaderConfig;
 import io.pravega.client.stream.ReaderGroup;
 import io.pravega.client.stream.ReaderGroupConfig;
+import io.pravega.client.stream.Stream;
+import io.pravega.client.stream.TimeWindow;
 import io.pravega.client.stream.impl.ByteBufferSerializer;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -47,6 +49,11 @@ final class Group implements AutoCloseable {
         group = cluster.groups.getReaderGroup(name);
     }
 
+    /** For a group that follows scales quickly: Java readers look for successors only at checkpoints. */
+    static ReaderGroupConfig.ReaderGroupConfigBuilder quick(Stream stream) {
+        return ReaderGroupConfig.builder().stream(stream).groupRefreshTimeMillis(100).automaticCheckpointIntervalMillis(1500);
+    }
+
     long read() {
         return read.get();
     }
@@ -83,6 +90,10 @@ final class Group implements AutoCloseable {
             read.incrementAndGet();
             ++own;
             return next;
+        }
+
+        TimeWindow window(Stream stream) {
+            return reader.getCurrentTimeWindow(stream);
         }
 
         /** Events that this one has read. */

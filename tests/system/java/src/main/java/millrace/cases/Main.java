@@ -20,6 +20,13 @@ public final class Main {
             Map.entry("revisions", new Revisions()),
             Map.entry("byte_streams", new ByteStreams()),
             Map.entry("batches", new Batches()),
+            Map.entry("time_windows", new TimeWindows()),
+            Map.entry("times", new Times()),
+            Map.entry("automatic_scales", new AutomaticScales()),
+            Map.entry("subscribers", new Subscribers()),
+            Map.entry("mixed_groups", new MixedGroups()),
+            Map.entry("formats", new Formats()),
+            Map.entry("scale_pause", new ScalePause()),
             Map.entry("survivors", new Survivors()),
             Map.entry("inherits", new Heirs.Inherits()),
             Map.entry("dies", new Heirs.Dies()),
@@ -41,6 +48,7 @@ public final class Main {
             thrown.printStackTrace();
             code = 1;
         }
+        ProcessHandle.current().children().forEach(ProcessHandle::destroyForcibly);
         System.exit(code);  // threads of a client that failed would go on
     }
 }

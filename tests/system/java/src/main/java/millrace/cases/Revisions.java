@@ -33,7 +33,7 @@ final class Revisions implements Case {
     private static final int HEADER = 8;
 
     /** How often each client has counted. */
-    private record Counts(String scopedName, Revision revision, long sum) implements Revisioned, Serializable {
+    record Counts(String scopedName, Revision revision, long sum) implements Revisioned, Serializable {
         @Override
         public String getScopedStreamName() {
             return scopedName;
@@ -46,14 +46,14 @@ final class Revisions implements Case {
     }
 
     /** The first state, or what all before comes to. */
-    private record Start(long sum) implements InitialUpdate<Counts>, Serializable {
+    record Start(long sum) implements InitialUpdate<Counts>, Serializable {
         @Override
         public Counts create(String name, Revision revision) {
             return new Counts(name, revision, sum);
         }
     }
 
-    private record Add(long amount) implements Update<Counts>, Serializable {
+    record Add(long amount) implements Update<Counts>, Serializable {
         @Override
         public Counts applyTo(Counts before, Revision revision) {
             return new Counts(before.scopedName, revision, before.sum + amount);

@@ -37,6 +37,16 @@ final class Writer implements AutoCloseable {
         settle(event, writer.writeEvent(key, event.buffer()));
     }
 
+    /** Writes one event for each of so many keys, and flushes. */
+    void writeRound(int keys) {
+        for (int i = 0; i < keys; ++i) write("key-" + i, 100);
+        flush();
+    }
+
+    void noteTime(long time) {
+        writer.noteTime(time);
+    }
+
     /** All of them have one key, and are known by their order. */
     void writeBare(int size) {
         Event event = Event.bare(name, name, last.merge(name, 1L, Long::sum), size);
