@@ -16,10 +16,15 @@ if(NOT MILLRACE_SANITIZER)
   set(preloaded ";SLOW_DISK=$<TARGET_FILE:millrace_slow_disk>;SHIFTED_CLOCK=$<TARGET_FILE:millrace_shifted_clock>")
 endif()
 
+add_executable(millrace_format_peer format_peer.cc)
+target_link_libraries(millrace_format_peer PRIVATE millrace_flags millrace_client)
+millrace_made_in(release millrace_format_peer)
+
 function(millrace_system_test name)
   add_test(NAME system.${name} COMMAND ${Python3_EXECUTABLE} -B ${ARGN})
   set_tests_properties(system.${name} PROPERTIES LABELS system TIMEOUT 600
-    ENVIRONMENT "MILLRACE=$<TARGET_FILE:millrace>${preloaded}" WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
+    ENVIRONMENT "MILLRACE=$<TARGET_FILE:millrace>;FORMAT_PEER=$<TARGET_FILE:millrace_format_peer>${preloaded}"
+    WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
 endfunction()
 
 millrace_system_test(usage usage_test.py UsageTest)
@@ -35,6 +40,10 @@ millrace_system_test(stream stream_test.py)
 millrace_system_test(write_failure write_failure_test.py)
 millrace_system_test(data data_test.py)
 millrace_system_test(read read_test.py)
+millrace_system_test(seek seek_test.py)
+millrace_system_test(group group_test.py)
+millrace_system_test(heatmap heatmap_test.py)
+millrace_system_test(formats formats_test.py)
 millrace_system_test(tiering tiering_test.py)
 millrace_system_test(retention retention_test.py)
 millrace_system_test(admin admin_test.py)
@@ -74,7 +83,7 @@ set_tests_properties(system.compose PROPERTIES SKIP_REGULAR_EXPRESSION "compose_
 set_property(TEST system.bookies system.cluster_script system.cluster system.cluster_kill_loop APPEND PROPERTY ENVIRONMENT
   "REAL_BOOKIES=$<TARGET_FILE:millrace_real_bookies>" "BOOKIES_BUILD=${CMAKE_BINARY_DIR}/bookies")
 millrace_system_test(java java_test.py)
-set_tests_properties(system.cluster PROPERTIES TIMEOUT 1200)
+set_tests_properties(system.java system.cluster PROPERTIES TIMEOUT 1200)
 set_property(TEST system.java system.cluster APPEND PROPERTY ENVIRONMENT
   "CHECK_HISTORY=$<TARGET_FILE:millrace_check_history>" "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 # They keep all processors busy, and would disturb the others' waits.

@@ -59,8 +59,9 @@ final class Lives implements Case {
         Check.that(!cluster.streams.checkScopeExists("nowhere"), "another is not");
         Check.that(all(cluster.streams.listScopes()).contains(scope), "the scope is listed");
 
+        // Both policies keep the stream at three segments: the targets are out of reach, and three is the minimum.
         StreamConfiguration config = StreamConfiguration.builder()
-                .scalingPolicy(ScalingPolicy.byEventRate(100, 2, 3))
+                .scalingPolicy(ScalingPolicy.byEventRate(10_000_000, 2, 3))
                 .retentionPolicy(RetentionPolicy.byTime(Duration.ofHours(5)))
                 .tags(ImmutableSet.of("blue", "green"))
                 .build();
@@ -82,7 +83,7 @@ final class Lives implements Case {
         Check.equal(3, info.getHeadStreamCut().asImpl().getPositions().size(), "segments at its head");
 
         StreamConfiguration other = StreamConfiguration.builder()
-                .scalingPolicy(ScalingPolicy.byDataRate(1000, 3, 2))
+                .scalingPolicy(ScalingPolicy.byDataRate(1_000_000, 3, 3))
                 .retentionPolicy(RetentionPolicy.bySizeBytes(1 << 30))
                 .build();
         Check.that(cluster.streams.updateStream(scope, "one", other), "the stream gets another configuration");
