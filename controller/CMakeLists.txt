@@ -11,8 +11,8 @@ millrace_library(controller
     retention/age_clock.cc retention/keeper.cc retention/retention.cc retention/tail.cc
     service/cuts.cc service/handlers.cc service/marks.cc service/protocol.cc service/reader_groups.cc service/scale.cc
     service/scopes.cc service/segments.cc service/streams.cc service/subscribers.cc service/uuid.cc service/writers.cc
-    scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc scaling/rate_record.cc
-    scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc
+    scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc
+    scaling/rate_record.cc scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc
     time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc
     cluster/cluster_topology.cc cluster/leader.cc cluster/node_timers.cc cluster/placement.cc cluster/store_links.cc
     server/controller.cc

@@ -60,6 +60,20 @@ std::vector<KeyRange> KeyProfile::divide(KeyRange range, std::size_t parts) cons
     return ranges;
 }
 
+double KeyProfile::largest_share(const std::vector<KeyRange>& parts) const {
+    const std::vector<Piece> pieces = pieces_of({parts.front().low, parts.back().high});
+    double largest = 0;
+    for (const KeyRange& part : parts) {
+        double share = 0;
+        for (const auto& [keys, its_share] : pieces) {
+            const double common = std::min(part.high, keys.high) - std::max(part.low, keys.low);
+            if (common > 0) share += its_share * common / (keys.high - keys.low);
+        }
+        largest = std::max(largest, share);
+    }
+    return largest;
+}
+
 void KeyProfile::shrink_to(std::size_t pieces) {
     while (density_.size() > pieces) {
         for (auto left = density_.begin(); left != density_.end() && std::next(left) != density_.end();) {

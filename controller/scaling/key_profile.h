@@ -18,6 +18,8 @@ public:
     void learn(KeyRange range, double load);
     // Divides the range into `parts` with about the same load. Their bounds are bit-identical with their neighbours'.
     std::vector<KeyRange> divide(KeyRange range, std::size_t parts) const;
+    // The share of the load that the busiest of these neighbours has.
+    double largest_share(const std::vector<KeyRange>& parts) const;
     // Forgets detail until at most this many pieces are left. REQUIRES: at least 1.
     void shrink_to(std::size_t pieces);
 

@@ -7,6 +7,7 @@
 #include <span>
 #include <utility>
 
+#include "controller/scaling/border_grid.h"
 #include "controller/scaling/merges.h"
 
 namespace millrace::controller::scaling {
@@ -17,6 +18,9 @@ namespace {
 constexpr int kPeriods = 3;
 // Batching writers leave idle seconds, so the planner also looks at periods of this many windows.
 constexpr int kWindowsOfLongPeriod = 3;
+
+// A split makes more parts if the grid would leave one with more than this load.
+constexpr double kPartLoadMax = 0.9;
 
 // A split is futile when one part keeps this share of the load. So many futile splits in a row, or so much narrowing,
 // show a hot key.
@@ -60,6 +64,7 @@ void Planner::follow(const stream::Epoch& epoch, double now) {
             one.parent = old->segment;
             one.futile_splits = old->futile_splits;
             one.narrowed = old->narrowed;
+            one.batched = old->batched;
             regret = regret || (old->merged_at && now - *old->merged_at < kRegretWithinSeconds);
         }
     }
@@ -123,7 +128,7 @@ bool Planner::judge_split(std::size_t begin, std::size_t end) {
         part.narrowed = futile ? part.narrowed * width_of(*part.parent) / width_of(part.segment) : 1;
         part.parent.reset();
         if (part.futile_splits < kFutileSplitsMax && part.narrowed < kNarrowedMax) continue;
-        part.hot_key_load = 0;  // parts_for() fills it in
+        part.hot_key_load = 0;  // load_to_split() fills it in
     }
     return true;
 }
@@ -153,7 +158,7 @@ std::optional<double> Planner::overload(const Tracked& one) const {
     return std::nullopt;
 }
 
-std::size_t Planner::parts_for(Tracked& one) const {
+std::optional<double> Planner::load_to_split(Tracked& one) const {
     const std::optional<double> load = overload(one);
     if (one.hot_key_load) {
         if (load && *one.hot_key_load == 0) one.hot_key_load = load;
@@ -161,27 +166,43 @@ std::size_t Planner::parts_for(Tracked& one) const {
         // more split shows that.
         const bool changed = load ? *load < *one.hot_key_load / 2 || *load > *one.hot_key_load * 2
                                   : merge_load(one).value_or(1) < kMergeBelow;
-        if (!changed) return 1;
+        if (!changed) return std::nullopt;
         one.hot_key_load.reset();
     }
-    if (!load || one.measured == 0 || one.parent || width_of(one.segment) < kNarrowestRange) return 1;
-    std::size_t most = one.futile_splits > 0 ? kPartsAfterFutileSplit : kPartsMax;
+    if (!load || one.measured == 0 || one.parent || width_of(one.segment) < kNarrowestRange) return std::nullopt;
+    const auto recent = one.rates.spread(kPeriods, window() / kPeriods);
+    one.batched = recent && recent->lowest < kMergeBelow;
+    return load;
+}
+
+std::vector<KeyRange> Planner::parts_of(const Tracked& one, double load, std::size_t most) const {
+    most = std::min(most, one.futile_splits > 0 ? kPartsAfterFutileSplit : kPartsMax);
     if (options_.mode == Mode::kSlow) most = std::clamp<std::size_t>(bounds_.factor, 2, most);
-    const double needed = std::max(std::round(*load / kSplitTo), std::ceil(*load * 1.1));
-    return static_cast<std::size_t>(std::min(needed, static_cast<double>(most)));
+    const double needed = std::max(std::round(load / kSplitTo), std::ceil(load / kPartLoadMax));
+    const auto parts = static_cast<std::size_t>(std::min(needed, static_cast<double>(most)));
+    const std::vector<KeyRange> exact = profile_.divide(one.segment.range, parts);
+
+    const BorderGrid grid{bounds_.min_segments};
+    const auto snapped = grid.snap(exact);
+    if (!snapped) return segments_max() > BorderGrid::kRangesMax ? exact : std::vector<KeyRange>{};
+    for (std::size_t tried = parts; tried <= std::min(2 * parts, most); ++tried) {
+        const std::vector<KeyRange> ranges = *grid.snap(profile_.divide(one.segment.range, tried));
+        if (load * profile_.largest_share(ranges) <= kPartLoadMax) return ranges;
+    }
+    return *snapped;
 }
 
 void Planner::plan_splits(Plan& plan) {
-    std::vector<std::pair<std::size_t, const Tracked*>> wanted;
+    std::vector<std::pair<double, const Tracked*>> wanted;
     for (Tracked& one : segments_) {
-        if (const std::size_t parts = parts_for(one); parts > 1) wanted.emplace_back(parts, &one);
+        if (const std::optional<double> load = load_to_split(one)) wanted.emplace_back(*load, &one);
     }
     // Near the limit, the hottest segments go first.
     std::ranges::sort(wanted, std::greater{});
-    const std::size_t limit = std::min(bounds_.max_segments, options_.segments_max);
-    std::size_t room = std::min(limit - std::min(limit, segments_.size()), kChangedSegmentsMax);
-    for (const auto& [parts, one] : wanted) {
-        const std::vector<KeyRange> ranges = profile_.divide(one->segment.range, std::min(parts, room + 1));
+    std::size_t room = std::min(segments_max() - std::min(segments_max(), segments_.size()), kChangedSegmentsMax);
+    for (const auto& [load, one] : wanted) {
+        if (room == 0) break;
+        const std::vector<KeyRange> ranges = parts_of(*one, load, room + 1);
         if (ranges.size() < 2) continue;
         room -= ranges.size() - 1;
         plan.request.sealed.push_back(one->segment.id);
@@ -199,7 +220,8 @@ std::optional<double> Planner::merge_load(const Tracked& one) const {
         return std::ranges::max(one.rates.averages());
     }
     const auto spread = one.rates.spread(kPeriods, window());
-    return spread ? std::optional{spread->highest} : std::nullopt;
+    const auto longer = one.batched ? one.rates.spread(kPeriods, window() * kWindowsOfLongPeriod) : spread;
+    return spread && longer ? std::optional{std::max(spread->highest, longer->highest)} : std::nullopt;
 }
 
 double Planner::merge_patience(double now) {
@@ -220,8 +242,8 @@ void Planner::plan_merges(Plan& plan, double now) {
         const double measured = cold ? std::min(one.measured, segments_[i - 1].measured) : 0;
         one.mergeable_for = cold ? one.mergeable_for + measured : 0;
         due = due || (measured > 0 && one.mergeable_for >= patience);
-        // Borders that would be due within a window come along, so that one drop of the load costs one epoch.
-        candidates.push_back({load, width_of(one.segment), one.mergeable_for > patience - window()});
+        // Borders that would be due soon come along, so that one drop of the load costs one epoch.
+        candidates.push_back({load, width_of(one.segment), one.mergeable_for > (patience - window()) / 2});
     }
     const std::size_t count = segments_.size() - plan.splits + plan.request.ranges.size();
     if (!due || count <= bounds_.min_segments) return;

@@ -4,6 +4,7 @@
 // the stream's target rate. Pure: the caller supplies the measurements and the time.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <optional>
 #include <vector>
@@ -63,9 +64,11 @@ private:
         int futile_splits = 0;
         double narrowed = 1;
         std::optional<double> hot_key_load{};
+        bool batched = false;  // its load has idle seconds, so a short rest is no reason to merge
     };
 
     double window() const { return std::chrono::duration<double>{options_.window}.count(); }
+    std::size_t segments_max() const { return std::min(bounds_.max_segments, options_.segments_max); }
     void judge_splits();
     // Compares the parts [begin, end) of one split. False: it is too early for that.
     bool judge_split(std::size_t begin, std::size_t end);
@@ -74,7 +77,10 @@ private:
     std::optional<double> overload(const Tracked& one) const;
     // The load that counts for a merge. Empty: too little is known.
     std::optional<double> merge_load(const Tracked& one) const;
-    std::size_t parts_for(Tracked& one) const;
+    // The same, unless a split would be useless now. Also updates what the planner knows about the kind of load.
+    std::optional<double> load_to_split(Tracked& one) const;
+    // Fewer than two ranges: the segment cannot split.
+    std::vector<KeyRange> parts_of(const Tracked& one, double load, std::size_t most) const;
     double merge_patience(double now);
     void plan_splits(Plan& plan);
     void plan_merges(Plan& plan, double now);

@@ -7,6 +7,7 @@
 
 #include <cmath>
 #include <functional>
+#include <set>
 
 #include "common/runtime/random.h"
 
@@ -42,6 +43,7 @@ struct ModelStream {
             if (!plan) continue;
             epoch = std::get<stream::ScalePlan>(stream::plan_scale(epoch, plan->request, least, 0, 0)).next;
             planner.follow(epoch, now);
+            for (const stream::Segment& segment : epoch.segments) borders.insert(segment.range.high);
             ++scales;
         }
         return scales;
@@ -56,6 +58,7 @@ struct ModelStream {
     std::size_t least;
     Planner planner;
     stream::Epoch epoch;
+    std::set<double> borders;  // that the stream ever had
     double now = 0;
 };
 
@@ -93,6 +96,17 @@ TEST(PlannerTest, ASpikeSplitsNothingButRegularBatchesDo) {
     EXPECT_LE(stream.highest(even_load(4)), 1);
 }
 
+TEST(PlannerTest, TheRestBetweenBatchesMergesNothing) {
+    ModelStream stream;
+    const LoadModel batches = [&](KeyRange keys) { return std::fmod(stream.now, 13) == 0 ? even_load(150)(keys) : 0; };
+    EXPECT_EQ(stream.run(600, batches), 1);
+    EXPECT_EQ(stream.run(31, even_load(0)), 1);
+}
+
+TEST(PlannerTest, OneSplitSufficesUpToFortyTimesTheTarget) {
+    for (double load = 1.1; load < 40; load *= 1.1) EXPECT_EQ(ModelStream{}.run(30, even_load(load)), 1) << load;
+}
+
 TEST(PlannerTest, APulsingLoadStopsCausingScales) {
     ModelStream stream;
     const LoadModel pulse = [&](KeyRange keys) { return std::fmod(stream.now, 60) < 10 ? even_load(4)(keys) : 0; };
@@ -116,7 +130,7 @@ TEST(PlannerTest, AnOutageOfTheStoresIsNoRest) {
 }
 
 TEST(PlannerTest, TheSecondPeakSplitsByWhatTheFirstOneTaught) {
-    const LoadModel skewed = [](KeyRange keys) { return 8 * (std::pow(keys.high, 6) - std::pow(keys.low, 6)); };
+    const LoadModel skewed = [](KeyRange keys) { return 8 * (std::pow(keys.high, 3) - std::pow(keys.low, 3)); };
     ModelStream stream;
     EXPECT_GE(stream.run(10, skewed), 2);
     stream.run(60, even_load(0));
@@ -142,6 +156,16 @@ TEST(PlannerTest, TwoHotKeysGetASegmentEach) {
     stream.run(120, key_load(6, {0.41, 0.47}));
     EXPECT_EQ(stream.highest(key_load(6, {0.41, 0.47})), 3);
     EXPECT_EQ(stream.planner.hot_keys(), 2u);
+}
+
+TEST(PlannerTest, RepeatedPeaksReuseTheirBorders) {
+    SeededRandom random{1};
+    ModelStream stream{{.min_segments = 3}};
+    for (int peak = 0; peak < 20; ++peak) {
+        ASSERT_GE(stream.run(15, even_load(5 + 30 * random.unit())), 1);
+        stream.run(330, even_load(0));
+    }
+    EXPECT_LE(stream.borders.size(), 48u);
 }
 
 TEST(PlannerTest, AnAbsurdTargetStopsAtTheLimit) {
@@ -172,6 +196,7 @@ TEST(PlannerTest, AnyLoadGivesValidPlansAndEndsAtTheMinimum) {
             stream.run(static_cast<int>(random.between(1, 30)), key_load(std::pow(4 * random.unit(), 3), keys));
             ASSERT_LE(stream.size(), 40u) << seed;
         }
+        EXPECT_LE(stream.borders.size(), 64u) << "a Rust writer would panic; seed " << seed;
         stream.run(1600, even_load(0));
         EXPECT_EQ(stream.size(), stream.least) << seed;
     }

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The borders that splits prefer. Pravega's Rust writer, and the Python one on top of it, remembers every border that
+// it has ever seen, and panics at the 64th. So a stream reuses a small set for as long as its load allows. Pure.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <vector>
+
+#include "common/model/key_range.h"
+
+namespace millrace::controller::scaling {
+
+class BorderGrid {
+public:
+    // The most key ranges that those writers can tell apart.
+    static constexpr std::size_t kRangesMax = 64;
+
+    // The grid includes the borders of a new stream with this many segments.
+    explicit BorderGrid(std::size_t first_segments);
+
+    // Moves each border between the parts to the nearest one of the grid; parts can vanish by that. Empty: the grid has
+    // no border inside their keys. REQUIRES: the parts are neighbours in order, at least one.
+    std::optional<std::vector<KeyRange>> snap(const std::vector<KeyRange>& parts) const;
+
+private:
+    std::vector<double> borders_;  // ascending
+};
+
+}  // namespace millrace::controller::scaling
