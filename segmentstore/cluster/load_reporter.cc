@@ -32,8 +32,6 @@ cluster::LoadReport LoadReporter::collect(bool roll_call) {
             // Internal streams, such as the state of a reader group, never scale.
             if (!check_user_name("scope", parsed->stream.scope) || !check_user_name("stream", parsed->stream.stream))
                 return;
-            // A stream that never scaled has nothing to merge.
-            if (load.empty() && parsed->segment.epoch().number() == 0) return;
             cluster::LoadReport::Stream& stream = report.streams[parsed->stream];
             stream.reshaped = stream.reshaped || load.reshaped;
             if (load.bytes > 0) stream.segments.push_back({parsed->segment, load.events, load.bytes});

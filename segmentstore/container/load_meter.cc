@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/model/store_attributes.h"
+
 namespace millrace::container {
 
 void LoadMeter::note(const TableChange& change, std::int32_t events) {
@@ -23,7 +25,10 @@ void LoadMeter::note(const TableChange& change, std::int32_t events) {
 }
 
 void LoadMeter::follow_policy(const std::shared_ptr<const Segment>& segment) {
-    if (segment->policy.scale_type != 0 && !segment->committed.sealed && !segment->committed.deleted) {
+    // A stream with its first segments and its first policy has nothing to merge.
+    const bool as_created =
+        segment->name.ends_with("#epoch.0") && !segment->attributes.contains({policy_attribute().bytes});
+    if (segment->policy.scale_type != 0 && !as_created && !segment->committed.sealed && !segment->committed.deleted) {
         scalable_.insert(segment);
     } else {
         scalable_.erase(segment);
