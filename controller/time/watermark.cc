@@ -67,10 +67,9 @@ WatermarkBuilder::WatermarkBuilder(const std::optional<Watermark>& last) {
     for (const stream::CutEntry& entry : last->cut) add_position(entry.segment.id, entry.offset);
 }
 
-void WatermarkBuilder::add_time(std::int64_t time) {
-    if (!next_) next_ = Watermark{time, time, {}};
-    next_->lower = std::min(next_->lower, time);
-    next_->upper = std::max(next_->upper, time);
+void WatermarkBuilder::add_time(std::int64_t time, bool finished) {
+    if (!finished) lower_ = std::min(lower_.value_or(time), time);
+    upper_ = std::max(upper_.value_or(time), time);
 }
 
 void WatermarkBuilder::add_position(SegmentId segment, std::int64_t offset) {
@@ -79,7 +78,7 @@ void WatermarkBuilder::add_position(SegmentId segment, std::int64_t offset) {
 
 // A position in a segment that this epoch no longer has lies before the start of its successors.
 Watermark WatermarkBuilder::build(const stream::Epoch& epoch) const {
-    Watermark watermark = *next_;
+    Watermark watermark{lower_.value_or(*upper_), *upper_, {}};
     for (const stream::Segment& segment : epoch.segments) {
         const auto found = offsets_.find(segment.id);
         watermark.cut.push_back({segment, found == offsets_.end() ? 0 : found->second});

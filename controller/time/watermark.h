@@ -32,11 +32,11 @@ public:
 
     // Whether a writer with this time has moved on since the last watermark.
     bool is_ahead(std::int64_t time) const { return !last_lower_ || time > *last_lower_; }
-    // REQUIRES: is_ahead(time).
-    void add_time(std::int64_t time);
+    // A finished writer writes nothing more, so it holds nothing back. REQUIRES: is_ahead(time).
+    void add_time(std::int64_t time, bool finished = false);
     void add_position(SegmentId segment, std::int64_t offset);
 
-    bool empty() const { return !next_; }
+    bool empty() const { return !upper_; }
     // The newest epoch that a writer, or the last watermark, has reached.
     std::int32_t epoch() const { return offsets_.empty() ? 0 : offsets_.rbegin()->first.epoch().number(); }
     // REQUIRES: not empty(); `epoch` is epoch().
@@ -44,7 +44,8 @@ public:
 
 private:
     std::optional<std::int64_t> last_lower_;
-    std::optional<Watermark> next_;
+    std::optional<std::int64_t> lower_;
+    std::optional<std::int64_t> upper_;
     std::map<SegmentId, std::int64_t> offsets_;
 };
 

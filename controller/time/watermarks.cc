@@ -16,10 +16,13 @@ namespace {
 constexpr std::chrono::seconds kMarkCallTime{10};
 // Each stream sets a writer up, and a store limits the writers of a connection.
 constexpr std::size_t kStreamsPerConnection = 1000;
+// For a stream without a timeout. Pravega waits for no time at all, so a writer that a failover delays would lose.
+constexpr int kDefaultTimeoutPeriods = 3;
 
 }  // namespace
 
 void Watermarks::start(std::chrono::nanoseconds period) {
+    default_timeout_ = std::chrono::floor<std::chrono::milliseconds>(kDefaultTimeoutPeriods * period);
     gate_.spawn(runtime_.executor, [this, period]() -> Task<void> {
         MonotonicTime quiet_until = runtime_.clock.now();
         while (!gate_.closed()) {
@@ -44,7 +47,7 @@ Task<Result<void>> Watermarks::round() {
         streams.erase(some, streams.end());
         if (result) result = advanced;
     }
-    std::erase_if(laggards_, [began](const auto& one) { return one.second.seen < began; });
+    std::erase_if(progress_, [began](const auto& one) { return one.second.seen < began; });
     co_return result;
 }
 
@@ -97,13 +100,17 @@ Task<Result<void>> Watermarks::write_next(StreamName name, store::SharedStream s
     MR_CO_TRY(const std::optional<Watermark> last,
               co_await log.read_last(Deadline::after(runtime_.clock, kMarkCallTime)));
 
+    std::chrono::milliseconds timeout{stream->record.config().timestamp_aggregation_timeout_ms()};
+    if (timeout.count() == 0) timeout = default_timeout_;
     WatermarkBuilder builder{last};
     bool held_back = false;
     for (const store::StoredWriter& writer : writers) {
         const records::WriterMarkRecord& note = writer.record;
-        if (builder.is_ahead(note.time())) {
-            builder.add_time(note.time());
-        } else if (!note.removed() && waits_for(writer, stream->record.config().timestamp_aggregation_timeout_ms())) {
+        const bool is_ahead = builder.is_ahead(note.time());
+        const bool finished = note.removed() || silence_of(writer, is_ahead) >= timeout;
+        if (is_ahead) {
+            builder.add_time(note.time(), finished);
+        } else if (!finished) {
             held_back = true;
         } else {
             // If the writer has just noted again, the next round sees its new time.
@@ -125,11 +132,13 @@ Task<Result<void>> Watermarks::write_next(StreamName name, store::SharedStream s
     co_return ok();
 }
 
-bool Watermarks::waits_for(const store::StoredWriter& writer, std::int64_t timeout_ms) {
+std::chrono::milliseconds Watermarks::silence_of(const store::StoredWriter& writer, bool is_ahead) {
     const MonotonicTime now = runtime_.clock.now();
-    Laggard& laggard = laggards_.try_emplace(writer.path, now, now).first->second;
-    laggard.seen = now;
-    return std::chrono::duration_cast<std::chrono::milliseconds>(now - laggard.since).count() < timeout_ms;
+    const Progress fresh{writer.record.time(), now, now};
+    Progress& progress = progress_.try_emplace(writer.path, fresh).first->second;
+    if (is_ahead && progress.time != fresh.time) progress = fresh;
+    progress.seen = now;
+    return std::chrono::floor<std::chrono::milliseconds>(now - progress.since);
 }
 
 Task<void> Watermarks::close() {

@@ -37,10 +37,11 @@ private:
     Task<Result<void>> advance(StreamName name);
     Task<Result<void>> write_next(StreamName name, store::SharedStream stream,
                                   std::vector<store::StoredWriter> writers);
-    // Whether a writer whose time has not moved on still holds the watermark back.
-    bool waits_for(const store::StoredWriter& writer, std::int64_t timeout_ms);
+    // For how long the writer has noted no new time beyond the last watermark.
+    std::chrono::milliseconds silence_of(const store::StoredWriter& writer, bool is_ahead);
 
-    struct Laggard {
+    struct Progress {
+        std::int64_t time = 0;
         MonotonicTime since;
         MonotonicTime seen;
     };
@@ -50,7 +51,8 @@ private:
     const Connect connect_;
     std::shared_ptr<segments::Segments> segments_;  // during a round
     WatermarkMetrics metrics_;
-    std::map<std::string, Laggard> laggards_;  // by the path of the writer's record
+    std::chrono::milliseconds default_timeout_{};
+    std::map<std::string, Progress> progress_;  // by the path of the writer's record
     Signal closing_;
     Gate gate_;
 };

@@ -122,9 +122,23 @@ TEST_F(StreamTime, WatermarksFollowTheSlowestWriterThroughScalesAndRestarts) {
     EXPECT_EQ(next_watermark(), "20..60 s/t:0.1@864,1.2@432");
     // The slow writer falls silent. The last time of the other one counts although it has signed off.
     world_.run([&] { return fast.remove_writer(); });
+    EXPECT_EQ(next_watermark(), "20..60 s/t:0.1@864,1.2@432");
+    world_.run_for(10200ms);
     EXPECT_EQ(next_watermark(), "60..60 s/t:0.1@864,1.2@432");
     note(slow, 30);
     EXPECT_EQ(next_watermark(), "60..60 s/t:0.1@864,1.2@432");
+}
+
+TEST_F(StreamTime, ManyFinishedWritersHoldWatermarksBackNoLongerThanOne) {
+    start_with({});
+    for (std::int64_t time = 1; time <= 20; ++time) {
+        client::TimeNotes writer{client_->controller, runtime_.random, stream_};
+        note(writer, time);
+        if (time <= 10) world_.run([&] { return writer.remove_writer(); });
+    }
+    EXPECT_EQ(next_watermark(), "11..20 s/t:0.0@0");
+    world_.run_for(21s);
+    EXPECT_EQ(next_watermark(), "20..20 s/t:0.0@0");
 }
 
 TEST_F(StreamTime, TheNotesOfADeletedStreamCountForNothing) {
