@@ -17,6 +17,11 @@ using records::StreamRecord;
 
 std::int32_t current_epoch(const StreamRecord& record) { return static_cast<std::int32_t>(record.current().epoch()); }
 
+// Clients reach the segments of a running scale before its epoch is the current one, and then ask about them.
+bool is_published_only(const StreamRecord& record, std::int32_t epoch) {
+    return epoch > current_epoch(record) && epoch == store::newest_told_epoch(record);
+}
+
 }  // namespace
 
 Task<Result<std::shared_ptr<const store::StoredStream>>> Service::visible(StreamName name) {
@@ -44,7 +49,12 @@ Task<Result<pb::SegmentRanges>> Service::get_epoch_segments(pb::GetEpochSegments
         co_return Error{ErrorCode::kInvalidArgument, "epoch " + std::to_string(request.epoch()) + " is negative"};
     }
     MR_CO_TRY(const std::shared_ptr<const store::StoredStream> stream, co_await visible(name));
-    MR_CO_TRY(const stream::Epoch epoch, co_await store_.epoch(name, stream, request.epoch()));
+    stream::Epoch epoch;
+    if (is_published_only(stream->record, request.epoch())) {
+        epoch = store::epoch_of_scale(stream->record);
+    } else {
+        MR_CO_TRY(epoch, co_await store_.epoch(name, stream, request.epoch()));
+    }
     pb::SegmentRanges reply;
     for (const stream::Segment& segment : epoch.segments) *reply.add_segmentranges() = to_range(name, segment);
     co_return reply;
@@ -52,7 +62,12 @@ Task<Result<pb::SegmentRanges>> Service::get_epoch_segments(pb::GetEpochSegments
 
 Task<Result<pb::SegmentsAtTime>> Service::get_segments(pb::GetSegmentsRequest request) {
     MR_CO_TRY(const StreamName name, to_name(request.streaminfo()));
-    MR_CO_TRY(const std::shared_ptr<const store::StoredStream> stream, co_await visible(name));
+    MR_CO_TRY(store::SharedStream stream, co_await visible(name));
+    // The successors of a running scale may hold events from before the time already.
+    if (request.timestamp() > 0 && stream->record.has_scale()) {
+        MR_CO_TRY_VOID(co_await engine_.settled(name, workflow_deadline()));
+        MR_CO_TRY(stream, co_await visible(name));
+    }
     MR_CO_TRY(const stream::Cut cut,
               co_await time::cut_at(store_, segments_, name, stream, request.timestamp(), workflow_deadline()));
     pb::SegmentsAtTime reply;
@@ -70,6 +85,10 @@ Task<Result<std::optional<std::int32_t>>> Service::sealed_in(StreamName name,
     const std::int32_t current = current_epoch(stream->record);
     const Error unknown{ErrorCode::kNotFound, "stream '" + name.to_string() + "' never had a segment " +
                                                   std::to_string(segment.value)};
+    if (is_published_only(stream->record, segment.epoch().number()) &&
+        store::epoch_of_scale(stream->record).find(segment) != nullptr) {
+        co_return std::nullopt;
+    }
     if (segment.epoch().number() < 0 || segment.epoch().number() > current) co_return unknown;
     for (const auto& record : stream->record.current().segments()) {
         if (store::to_segment(record).id == segment) co_return std::nullopt;

@@ -602,6 +602,24 @@ TEST(SegmentCalls, TellWhichSegmentsAreValid) {
     EXPECT_FALSE(valid(id(1, 1)));
 }
 
+TEST(SegmentCalls, KnowTheSuccessorsThatARunningScaleHasPublished) {
+    Cluster cluster;
+    cluster.make_scope("s");
+    cluster.create(kName, 1);
+    cluster.segments.fate = [](const std::string& what) {
+        using enum segments::FakeSegments::Outcome;
+        return what.starts_with("seal") ? kLost : kNormal;
+    };
+    ASSERT_TRUE(cluster.scale(kName, {0}, {{0.0, 0.5}, {0.5, 1.0}}).ok());
+    ASSERT_TRUE(cluster.run_until([&] { return cluster.record(kName)->scale().published(); }));
+    pb::GetEpochSegmentsRequest request;
+    *request.mutable_streaminfo() = Cluster::info(kName);
+    request.set_epoch(1);
+    EXPECT_EQ(cluster.ask(&Service::get_epoch_segments, request).segmentranges_size(), 2);
+    EXPECT_EQ(cluster.successors(kName, id(1, 1)), "");
+    EXPECT_NE(cluster.successors(kName, id(3, 1)), "");
+}
+
 TEST(SegmentCalls, GetSegmentsWithoutATimeIsTheHead) {
     Cluster cluster;
     cluster.make_scope("s");
