@@ -1,0 +1,55 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Measures the longest pause of a key through the Java writer while a stream scales automatically.
+
+The load rises eightfold and falls again; each run takes 40 s. MILLRACE names the server. Needs Java and Maven.
+"""
+
+import argparse
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from contextlib import closing
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system"))
+import java_cases
+from figures import Figures
+
+import maven
+from harness import Server
+
+GOAL_MS = 250
+
+
+def measure(classpath, parent, rate):
+    """Returns the phases after the warm-up."""
+    with tempfile.TemporaryDirectory(dir=parent) as directory, closing(Server(f"{directory}/data")) as server:
+        server.start()
+        java = ["java", "-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", classpath]
+        case = ["millrace.cases.Main", f"tcp://{server.controller}", os.devnull, "scale_pause", str(rate)]
+        output = subprocess.check_output(java + case, timeout=java_cases.CASE_S)
+    return [json.loads(line) for line in output.splitlines()[1:]]
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("directory", help="where the server stores its data")
+    parser.add_argument("--rates", type=int, nargs="+", default=[250, 1000], help="low loads; 250 events/s per segment")
+    parser.add_argument("--json", metavar="FILE", help="append each figure to this file")
+    arguments = parser.parse_args()
+    classpath = maven.build(os.path.join(java_cases.HERE, "java"), java_cases.BUILD)
+    figures = Figures(arguments.json)
+    for rate in arguments.rates:
+        for phase in measure(classpath, arguments.directory, rate):
+            print("{phase}: from {before} to {after} segments".format_map(phase))
+            if phase["phase"] != "steady" and phase["before"] == phase["after"]:
+                raise SystemExit("the stream did not scale, so the run measured no pause")
+            what = f"longest pause, ms, Java client, {rate} e/s, {phase['phase']}"
+            figures.add("scaling", what, phase["longest_ms"], at_most=GOAL_MS)
+    figures.summary()
+
+
+if __name__ == "__main__":
+    main()
