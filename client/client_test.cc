@@ -359,6 +359,30 @@ TEST_F(ClientTest, DescribesAndScalesAStream) {
     EXPECT_TRUE(late.error().is(ErrorCode::kSealed));
 }
 
+TEST_F(ClientTest, TheTailIncludesEventsInTheSuccessorsOfAnUnfinishedScale) {
+    SegmentId old, fresh;
+    const auto swap_current = [&](FakeCluster& cluster) {
+        std::swap(cluster.segment(old).current, cluster.segment(fresh).current);
+    };
+    with_cluster([&](FakeCluster& cluster) {
+        old = cluster.current().front();
+        fresh = cluster.scale({old}, {cluster.segment(old).range}).front();
+        cluster.put(fresh, "event");
+        swap_current(cluster);
+    });
+    Position tail;
+    std::thread asking{[&] { tail = make_stream_manager(*core_)->tail(kStream).value(); }};
+    // The client looks for a store after it has received the old list of segments.
+    for (bool listed = false; !listed;) {
+        with_cluster([&](FakeCluster& cluster) {
+            listed = cluster.uri_calls > 0;
+            if (listed) swap_current(cluster);
+        });
+    }
+    asking.join();
+    EXPECT_EQ(tail.offsets[fresh], 13);
+}
+
 TEST_F(ClientTest, TruncatesWhereAReaderIsBetweenSegments) {
     auto streams = make_stream_manager(*core_);
     SegmentId a, b, c, d, e;

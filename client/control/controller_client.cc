@@ -48,6 +48,7 @@ void put_config(const StreamConfig& config, pb::StreamConfig& into) {
     }
     scaling.set_targetrate(config.scaling.target_rate);
     scaling.set_scalefactor(config.scaling.split_max);
+    if (config.writer_timeout) into.set_timestampaggregationtimeout(config.writer_timeout->count());
     into.clear_retentionpolicy();
     if (config.retention.by == RetentionPolicy::By::kNothing) return;
     pb::RetentionPolicy& retention = *into.mutable_retentionpolicy();
@@ -75,6 +76,7 @@ StreamConfig config_of(const pb::StreamConfig& from) {
         config.retention.least = retention.retentionparam();
         config.retention.most = retention.retentionmax();
     }
+    if (from.timestampaggregationtimeout() != 0) config.writer_timeout.emplace(from.timestampaggregationtimeout());
     return config;
 }
 

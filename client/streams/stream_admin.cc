@@ -46,6 +46,7 @@ Result<void> check_config(const StreamConfig& config) {
             return wrong("scaling.split_max is " + std::to_string(config.scaling.split_max) + "; by rate it is at least 1");
         }
     }
+    if (config.writer_timeout && config.writer_timeout->count() < 0) return wrong("writer_timeout is negative");
     if (config.retention.by != RetentionPolicy::By::kNothing) {
         if (config.retention.least < 0 || config.retention.most < 0) {
             return wrong("retention keeps less than nothing: least " + std::to_string(config.retention.least) + ", most " +
@@ -130,13 +131,16 @@ Task<Result<std::vector<wire::StreamSegmentInfo>>> StreamAdmin::segment_infos(St
     co_return infos;
 }
 
-Task<Result<StreamEpoch>> StreamAdmin::newest_epoch(StreamName stream) {
+Task<Result<std::vector<SegmentId>>> StreamAdmin::newest_segments(StreamName stream) {
     MR_CO_TRY(const auto current, co_await client_.controller.current_segments(stream, client_.controller.normally()));
+    if (current.empty()) co_return co_await last_segments(stream);
     std::vector<SegmentId> ids;
     for (const SegmentRange& segment : current) ids.push_back(segment.id);
-    if (ids.empty()) {
-        MR_CO_TRY(ids, co_await last_segments(stream));
-    }
+    co_return ids;
+}
+
+Task<Result<StreamEpoch>> StreamAdmin::newest_epoch(StreamName stream) {
+    MR_CO_TRY(const auto ids, co_await newest_segments(stream));
     // Every scale makes segments, so that the newest epoch made one of these.
     StreamEpoch newest;
     for (const SegmentId id : ids) newest = std::max(newest, id.epoch());
@@ -164,20 +168,27 @@ Task<Result<std::vector<EpochDescription>>> StreamAdmin::epochs(StreamName strea
 }
 
 Task<Result<std::vector<SegmentId>>> StreamAdmin::last_segments(StreamName stream) {
-    MR_CO_TRY(const auto head, co_await client_.controller.head(stream));
+    // A controller with a time index answers a future time with the tail, which saves the walk through all epochs.
+    constexpr std::int64_t kYear2200Ms = 7'258'118'400'000;
+    auto start = co_await client_.controller.segments_at(stream, kYear2200Ms);
+    if (!start) start = co_await client_.controller.head(stream);
+    if (!start) co_return start.error();
     std::vector<SegmentId> open;
-    for (const auto& [segment, offset] : head) open.push_back(segment);
+    for (const auto& [segment, offset] : *start) open.push_back(segment);
     std::set<SegmentId> seen{open.begin(), open.end()};
     std::vector<SegmentId> last;
     while (!open.empty()) {
-        const SegmentId segment = open.back();
-        open.pop_back();
-        MR_CO_TRY(const auto successors,
-                  co_await client_.controller.successors(stream, segment, client_.controller.normally()));
-        if (successors.empty()) last.push_back(segment);
-        for (const Successor& successor : successors) {
-            if (seen.insert(successor.segment.id).second) open.push_back(successor.segment.id);
-        }
+        const std::vector<SegmentId> level = std::exchange(open, {});
+        const auto follow = [&](std::size_t i) -> Task<Result<void>> {
+            MR_CO_TRY(const auto successors,
+                      co_await client_.controller.successors(stream, level[i], client_.controller.normally()));
+            if (successors.empty()) last.push_back(level[i]);
+            for (const Successor& successor : successors) {
+                if (seen.insert(successor.segment.id).second) open.push_back(successor.segment.id);
+            }
+            co_return ok();
+        };
+        MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, level.size(), follow));
     }
     std::sort(last.begin(), last.end());
     co_return last;
@@ -332,15 +343,29 @@ Task<Result<Position>> StreamAdmin::position_at(StreamName stream, std::chrono::
     co_return Position{std::move(stream), std::move(offsets)};
 }
 
+Task<Result<std::vector<SegmentId>>> StreamAdmin::segments_after_scale(StreamName stream, SegmentId replaced) {
+    const Deadline deadline = Deadline::after(client_.runtime.clock, client_.timeouts.connect);
+    for (Backoff backoff;;) {
+        MR_CO_TRY(auto ids, co_await newest_segments(stream));
+        // If the scale is stuck, the end of the old segments still is a valid position.
+        if (std::ranges::count(ids, replaced) == 0 || deadline.passed(client_.runtime.clock)) co_return ids;
+        co_await sleep_for(client_.runtime.clock, backoff.next());
+    }
+}
+
 Task<Result<Position>> StreamAdmin::tail(StreamName stream) {
     MR_CO_TRY_VOID(check_stream(stream));
-    MR_CO_TRY(const auto current, co_await client_.controller.current_segments(stream, client_.controller.normally()));
-    std::vector<SegmentId> ids;
-    for (const SegmentRange& segment : current) ids.push_back(segment.id);
-    if (ids.empty()) {
-        MR_CO_TRY(ids, co_await last_segments(stream));
+    MR_CO_TRY(auto ids, co_await newest_segments(stream));
+    MR_CO_TRY(auto infos, co_await segment_infos(stream, ids));
+    // During a scale, writers use the successors of a sealed segment before the controller lists them as current.
+    if (const auto sealed = std::ranges::find_if(infos, &wire::StreamSegmentInfo::is_sealed); sealed != infos.end()) {
+        const SegmentId id = ids[static_cast<std::size_t>(sealed - infos.begin())];
+        MR_CO_TRY(const auto successors, co_await client_.controller.successors(stream, id, client_.controller.normally()));
+        if (!successors.empty()) {
+            MR_CO_TRY(ids, co_await segments_after_scale(stream, id));
+            MR_CO_TRY(infos, co_await segment_infos(stream, ids));
+        }
     }
-    MR_CO_TRY(const auto infos, co_await segment_infos(stream, ids));
     Position position{std::move(stream), {}};
     for (std::size_t i = 0; i < ids.size(); ++i) position.offsets.emplace(ids[i], infos[i].write_offset);
     co_return position;

@@ -44,6 +44,10 @@ public:
 private:
     // In the order of `segments`; several at a time.
     Task<Result<std::vector<wire::StreamSegmentInfo>>> segment_infos(StreamName stream, std::vector<SegmentId> segments);
+    // The current segments, or the last ones of a sealed stream.
+    Task<Result<std::vector<SegmentId>>> newest_segments(StreamName stream);
+    // Waits up to the connect timeout until `replaced` is no longer among them.
+    Task<Result<std::vector<SegmentId>>> segments_after_scale(StreamName stream, SegmentId replaced);
     // The newest epoch that has segments.
     Task<Result<StreamEpoch>> newest_epoch(StreamName stream);
     // The key range of every segment of a position, from the epochs that made them.

@@ -17,9 +17,10 @@ bool overlapped_from(SegmentId first, const KeyRange& range, const Ranges& range
                        [&](const auto& named) { return named.second.overlaps(range); });
 }
 
-// Younger ones have begun with some of its keys: it has been read to its end.
+// The reader has finished a segment if it has started a younger one with some of the same keys. Segments of one epoch
+// never overlap, so the search skips them.
 bool has_ended(SegmentId segment, const KeyRange& range, const Ranges& ranges) {
-    return overlapped_from(SegmentId{segment.value + 1}, range, ranges);
+    return overlapped_from(SegmentId::of(0, StreamEpoch{segment.epoch().number() + 1}), range, ranges);
 }
 
 }  // namespace

@@ -3,7 +3,9 @@
 // A stream's scaling and retention policies. The server stores them with the stream, and every client can read them.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
+#include <optional>
 
 namespace millrace {
 
@@ -14,7 +16,7 @@ struct ScalingPolicy {
     // Target load per segment and second: 1 .. 2^31 - 1. Ignored with kHand (manual scaling).
     std::int32_t target_rate = 0;
     // Pravega's scale factor: 1 .. 2^31 - 1. Ignored with kHand. It limits the parts of one split only on a server that
-    // scales with Pravega's slow windows. By default, a segment splits into as many parts as its load needs.
+    // runs with --scaling slow. By default, a segment splits into as many parts as its load needs.
     std::int32_t split_max = 0;
     bool operator==(const ScalingPolicy&) const = default;
 };
@@ -36,6 +38,9 @@ struct StreamConfig {
     std::int32_t min_segments = 1;
     ScalingPolicy scaling{};
     RetentionPolicy retention{};
+    // How long watermarks wait for a writer whose noted time stands still (Pravega's timestampAggregationTimeout). If
+    // unset, a new stream does not wait, and an update keeps the stream's value.
+    std::optional<std::chrono::milliseconds> writer_timeout{};
     bool operator==(const StreamConfig&) const = default;
 };
 
