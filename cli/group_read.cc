@@ -183,7 +183,8 @@ private:
 
     // A short run ends before the first automatic checkpoint, so retention would keep its events.
     void release_to_retention() {
-        const auto taken = client_.groups().checkpoint(read_.group, "", std::chrono::seconds{2});
+        const auto taken = client_.groups().checkpoint(
+            read_.group, "", std::chrono::ceil<std::chrono::milliseconds>(*line_.client.timeout));
         if (!taken)
             remark(line_, "retention keeps these events until the group's next checkpoint: " + taken.error().detail());
     }

@@ -65,6 +65,12 @@ __attribute__((disable_sanitizer_instrumentation)) void keep_standard_streams(in
 
 bool standard_output_closed() { return !opened_for(kStandardOutput, O_WRONLY); }
 
+std::int64_t unix_now_ms() {
+    timespec t{};
+    ::clock_gettime(CLOCK_REALTIME, &t);
+    return t.tv_sec * 1000 + t.tv_nsec / 1'000'000;
+}
+
 std::int64_t now_ns() {
     timespec t{};
     ::clock_gettime(CLOCK_MONOTONIC, &t);

@@ -30,6 +30,8 @@ bool standard_output_closed();
 
 // Monotonic nanoseconds.
 std::int64_t now_ns();
+// Wall-clock milliseconds since 1970.
+std::int64_t unix_now_ms();
 // Returns at once when `when` has passed.
 void sleep_until_ns(std::int64_t when);
 

@@ -20,10 +20,12 @@ std::string cell(const std::string& text) {
     return escaped;
 }
 
-bool is_setting(const CLI::Option& option) {
+bool is_setting(const CLI::App& command, const CLI::Option& option) {
     const std::string name = option.get_lnames().front();
-    return ClientSettings{}.find(name) != nullptr || ServerSettings{}.find(name) != nullptr ||
-           NodeSettings{}.find(name) != nullptr;
+    if (ClientSettings{}.find(name) != nullptr) return true;
+    // A client command may have an option with the name of a server's setting, such as --scaling.
+    if (command.get_option_no_throw("--controller") != nullptr) return false;
+    return ServerSettings{}.find(name) != nullptr || NodeSettings{}.find(name) != nullptr;
 }
 
 std::string usage(const std::vector<std::string>& words, const CLI::App& command) {
@@ -49,7 +51,7 @@ std::string table_of(const CLI::App& command) {
     for (const CLI::Option* argument : positionals_of(command)) add(argument->get_name(true), *argument);
     for (const CLI::Option* option : flags_of(command)) {
         const std::string name = option->get_lnames().front();
-        if (name == "help" || is_setting(*option)) continue;
+        if (name == "help" || is_setting(command, *option)) continue;
         add("--" + name + (takes_value(*option) ? " " + type_of(*option) : ""), *option);
     }
     return rows.empty() ? "" : "| | |\n| --- | --- |\n" + rows + "\n";
@@ -59,7 +61,7 @@ std::string settings_of(const CLI::App& command) {
     constexpr std::size_t kNamed = 6;
     std::vector<std::string> names;
     for (const CLI::Option* option : flags_of(command)) {
-        if (is_setting(*option)) names.push_back("`--" + option->get_lnames().front() + "`");
+        if (is_setting(command, *option)) names.push_back("`--" + option->get_lnames().front() + "`");
     }
     if (names.empty()) return "";
     if (command.get_name() == "controller")

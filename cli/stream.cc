@@ -72,6 +72,7 @@ int list_streams(const CommandLine& line, const StreamArguments& arguments) {
 
 int print_description(const CommandLine& line, const StreamName& name, const StreamDescription& stream) {
     const std::string state = stream.sealed ? "sealed" : "active";
+    const std::int64_t writer_timeout_ms = stream.config.writer_timeout ? stream.config.writer_timeout->count() : 0;
     if (line.json()) {
         Json segments = Json::array();
         for (const SegmentDescription& segment : stream.segments) {
@@ -88,6 +89,7 @@ int print_description(const CommandLine& line, const StreamName& name, const Str
                         {"min_segments", stream.config.min_segments},
                         {"scaling", to_json(stream.config.scaling)},
                         {"retention", to_json(stream.config.retention)},
+                        {"writer_timeout_ms", writer_timeout_ms},
                         {"segments", std::move(segments)}};
         return print_line(line, json.dump(2)) ? kDone : kFailed;
     }
@@ -95,6 +97,7 @@ int print_description(const CommandLine& line, const StreamName& name, const Str
                        std::to_string(stream.segments.size()) + " segments, at least " +
                        std::to_string(stream.config.min_segments) + ", " + spelled(stream.config.scaling) + ", " +
                        spelled(stream.config.retention);
+    if (writer_timeout_ms != 0) text += ", writer timeout " + std::to_string(writer_timeout_ms) + " ms";
     if (!stream.segments.empty()) {
         std::vector<std::vector<std::string>> rows{{"ID", "EPOCH.NUMBER", "MIN_KEY", "MAX_KEY", "START", "LENGTH"}};
         for (const SegmentDescription& segment : stream.segments) {

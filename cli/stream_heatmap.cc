@@ -55,9 +55,16 @@ std::string heatmap_json(const StreamName& name, const HeatmapView& view) {
 
 Result<HeatmapView> fetch_heatmap(const CommandLine& line, const StreamName& name, StreamManager& streams) {
     MR_TRY(const StreamConfig config, streams.configuration(name));
-    MR_TRY(const std::string reply,
-           call_controller(line, cluster::kHeatmapMethod, encode(cluster::HeatmapRequest{.stream = name}), "heatmap"));
-    MR_TRY(cluster::Heatmap heatmap, cluster::decode_heatmap(reply));
+    const std::string request = encode(cluster::HeatmapRequest{.stream = name});
+    // The first writes take a moment to reach the controller, and `write && heatmap` should show them.
+    const std::int64_t give_up_ns = now_ns() + 3'000'000'000;
+    cluster::Heatmap heatmap;
+    while (true) {
+        MR_TRY(const std::string reply, call_controller(line, cluster::kHeatmapMethod, request, "heatmap"));
+        MR_TRY(heatmap, cluster::decode_heatmap(reply));
+        if (!heatmap.columns.empty() || now_ns() >= give_up_ns) break;
+        sleep_until_ns(now_ns() + 250'000'000);
+    }
     return HeatmapView{.title = name.to_string(), .columns = std::move(heatmap.columns), .policy = config.scaling};
 }
 

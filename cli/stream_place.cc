@@ -41,7 +41,7 @@ Result<Position> locate(const StreamPlace& place, const StreamName& stream, Stre
     if (place.position) return *place.position;
     if (!place.time) return place.tail ? streams.tail(stream) : streams.head(stream);
     // The position of a time can move until that time is a second old, and --until and --from must agree on it.
-    const std::chrono::nanoseconds age = std::chrono::system_clock::now() - *place.time;
+    const std::chrono::nanoseconds age = instant_now() - *place.time;
     constexpr std::chrono::seconds kSettled{1};
     if (age.count() >= 0 && age < kSettled) sleep_until_ns(now_ns() + (kSettled - age).count());
     return streams.position_at(stream, *place.time);

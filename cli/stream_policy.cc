@@ -47,13 +47,14 @@ CLI::Validator positive_count() {
 }  // namespace
 
 bool PolicyWords::empty() const {
-    return !min_segments && !scaling && !target_rate && !scale_factor && !retention && !keep_at_least && !keep_at_most;
+    return !min_segments && !scaling && !target_rate && !scale_factor && !retention && !keep_at_least && !keep_at_most &&
+           !writer_timeout;
 }
 
 void add_policy_options(CLI::App& command, PolicyWords& words) {
     command
         .add_option("--scaling", words.scaling,
-                    "Scale manually (fixed), or automatically by segment load (kib: KiB/s, events: events/s)")
+                    "Scale manually (fixed), or automatically by the KiB/s or events/s of each segment")
         ->check(CLI::IsMember({"fixed", "kib", "events"}).description(""))
         ->type_name("fixed|kib|events");
     command
@@ -80,11 +81,19 @@ void add_policy_options(CLI::App& command, PolicyWords& words) {
                     "With --retention: the maximum to keep. Without --keep-at-least, the server keeps this much; 0 "
                     "means no limit")
         ->type_name("AMOUNT");
+    command
+        .add_option("--writer-timeout", words.writer_timeout,
+                    "How long watermarks wait for a writer that has stopped noting its time; 0 for a new stream")
+        ->type_name("SECONDS");
 }
 
 Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config) {
     const auto wrong = [](std::string detail) { return Error{ErrorCode::kInvalidArgument, std::move(detail)}; };
     if (words.min_segments) config.min_segments = *words.min_segments;
+    if (words.writer_timeout) {
+        MR_TRY(const std::int64_t ms, parse_kept("--writer-timeout", *words.writer_timeout, Retention::kMilliseconds));
+        config.writer_timeout.emplace(ms);
+    }
     if (words.scaling) {
         const Scaling type = *words.scaling == "fixed" ? Scaling::kHand
                              : *words.scaling == "kib" ? Scaling::kKibibytes

@@ -26,11 +26,12 @@ struct PolicyWords {
     std::optional<std::string> retention;
     std::optional<std::string> keep_at_least;
     std::optional<std::string> keep_at_most;
+    std::optional<std::string> writer_timeout{};
 
     bool empty() const;
 };
 
-// --scaling, --target-rate, --scale-factor, --retention, --keep-at-least, --keep-at-most. `words` outlives the parse.
+// Adds the options for scaling, retention and watermarks. `words` outlives the parse.
 void add_policy_options(CLI::App& command, PolicyWords& words);
 
 // `config` changed as the words say. kInvalidArgument: an amount that is none, or one that does not go with the policy.

@@ -10,6 +10,8 @@
 #include <optional>
 #include <utility>
 
+#include "cli/machine.h"
+
 namespace millrace::cli {
 namespace {
 
@@ -126,7 +128,7 @@ Result<ParsedTime> resolve_parts(std::string_view text, const TimeParts& parts, 
 
 }  // namespace
 
-Instant instant_now() { return chrono::floor<chrono::milliseconds>(chrono::system_clock::now()); }
+Instant instant_now() { return Instant{chrono::milliseconds{unix_now_ms()}}; }
 
 Result<ParsedTime> parse_time(std::string_view text, Instant now) {
     constexpr std::string_view kBlanks = " \t\r\n";
