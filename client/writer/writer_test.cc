@@ -4,7 +4,7 @@
 // in order per key, whatever breaks, splits or merges.
 #include <gtest/gtest.h>
 
-#include "client/writer/writer_world.h"
+#include "client/writer/writer_fixture.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::client::testing {

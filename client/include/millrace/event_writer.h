@@ -72,6 +72,8 @@ public:
     // Declares that this writer has written all its events up to `time`. The controller combines the times of a
     // stream's writers into watermarks, so all writers must use the same unit. Flushes, then waits for the controller;
     // do not call it from a callback. Closing or destroying the writer removes it from the watermarks.
+    // Watermarks wait for a writer's next time only for StreamConfig::writer_timeout (30 s by default), and then pass
+    // its events. So note times more often than that; the same holds for WriterOptions::note_time_every.
     // Errors: those of flush(), and these, which do not make the writer fail:
     //   kInvalidArgument     `time` is before a time that this writer has noted
     //   kFailedPrecondition  WriterOptions::note_time_every is set
