@@ -129,6 +129,18 @@ Task<Result<Update>> first_state(ClientCore& client, Config config) {
     co_return Update{std::move(state)};
 }
 
+Task<Result<std::set<Segment>>> finished_before_start(ClientCore& client, Config config) {
+    std::set<Segment> finished;
+    for (const auto& [stream, cut] : config.from) {
+        if (cut.empty()) continue;
+        const auto start = co_await find_frontier(client, stream, cut, config.end_of(stream));
+        if (!start && may_pass(start.error())) co_return start.error();
+        if (!start) continue;  // reading reports a deleted stream
+        for (const SegmentId id : start->finished) finished.insert({id, stream});
+    }
+    co_return finished;
+}
+
 Task<Result<void>> publish_checkpoint(ClientCore& client, GroupName group, Config config, Offsets offsets) {
     const auto publish = [&](StreamName stream) -> Task<Result<void>> {
         MR_CO_TRY(const Frontier frontier,

@@ -24,6 +24,10 @@ inline GroupConfig::Subscription subscription_of(const Config& config) {
 // Returns a Start or a State.
 Task<Result<Update>> first_state(ClientCore& client, Config config);
 
+// If the group starts in the middle of a merge, no reader will complete these predecessors. A first state that Java
+// wrote does not record that.
+Task<Result<std::set<Segment>>> finished_before_start(ClientCore& client, Config config);
+
 // Releases the events before a checkpoint. It skips streams that were deleted or have released more.
 Task<Result<void>> publish_checkpoint(ClientCore& client, GroupName group, Config config, Offsets offsets);
 

@@ -47,8 +47,8 @@ Millis Duties::add_due(const std::string& reader, Updates& updates) {
     const Millis now = client_.runtime.clock.uptime();
     const bool published = must_publish() && published_ == std::pair{state.config.generation, state.checkpoints.last};
     if (published) updates.emplace_back(SetPublished{true});
-    const bool has_calls = state.resetting || (must_publish() && !published);
-    if (has_calls && gate_.inside() == 0 && now >= next_call_at_ && *leased_readers(state).begin() == reader) {
+    const bool leads = (state.resetting || (must_publish() && !published)) && *leased_readers(state).begin() == reader;
+    if ((leads || !start_examined()) && gate_.inside() == 0 && now >= next_call_at_) {
         gate_.spawn(client_.runtime.executor, [this] { return call_controller(); });
     }
     const Millis left = until_checkpoint(now);
@@ -82,12 +82,33 @@ Task<Result<void>> Duties::prepare_reset() {
     co_return ok();
 }
 
+Task<Result<void>> Duties::examine_start() {
+    if (start_examined()) co_return ok();
+    const Config config = replica_.state().config;
+    MR_CO_TRY(finished_before_start_, co_await finished_before_start(client_, config));
+    examined_generation_ = config.generation;
+    co_return ok();
+}
+
+Result<bool> Duties::free_merges(Updates& updates) const {
+    if (!start_examined() || finished_before_start_.empty()) return false;
+    const auto completes = [](const Update& update) { return std::holds_alternative<Complete>(update); };
+    if (replica_.state().future.empty() && std::ranges::none_of(updates, completes)) return false;
+    State next = replica_.state();
+    for (const Update& update : updates) MR_TRY_VOID(apply_update(next, update));
+    if (!drop_predecessors(next, finished_before_start_)) return false;
+    updates = {std::move(next)};
+    return true;
+}
+
 Task<void> Duties::call_controller() {
     // The state keeps showing what has failed here, so a later round retries it.
-    const auto done = co_await publish();
+    auto done = co_await examine_start();
+    if (done) done = co_await publish();
     const bool resetting = replica_.state().resetting;
     if (resetting) (void)co_await prepare_reset();
     if (!done || resetting) next_call_at_ = client_.runtime.clock.uptime() + kControllerPause;
+    replica_.interrupt();
 }
 
 }  // namespace millrace::client::group

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The work that any member does for the whole group: it starts automatic checkpoints, releases the events before them,
-// and finishes a reset whose initiator died. Controller calls run in the background, so they never delay a heartbeat.
-// Thread rule: executor-confined. Lifetime: stop() must have completed before destruction.
+// frees merges that Java left stuck, and finishes a reset whose initiator died. Controller calls run in the background,
+// so they never delay a heartbeat. Thread rule: executor-confined. Lifetime: stop() must have completed before
+// destruction.
 #pragma once
 
 #include "client/group/leases.h"
@@ -14,11 +15,16 @@ std::string random_name(Random& random, const std::string& prefix);
 
 class Duties {
 public:
-    Duties(ClientCore& client, const Replica& replica)
+    Duties(ClientCore& client, Replica& replica)
         : client_{client}, replica_{replica}, checkpoint_seen_at_{client.runtime.clock.uptime()} {}
 
     // Adds the updates that are due; they must end the record. Returns the time until the next checkpoint.
     Millis add_due(const std::string& reader, Updates& updates);
+    // Replaces the updates by a snapshot if they leave a merge waiting for a segment before the group's start. Returns
+    // whether it did.
+    Result<bool> free_merges(Updates& updates) const;
+    // Until then, free_merges() does nothing.
+    bool start_examined() const { return examined_generation_ == replica_.state().config.generation; }
     // Readers that live shorter than the checkpoint interval must release events too.
     void add_farewell(Updates& updates);
     Task<Result<void>> publish();
@@ -28,16 +34,19 @@ private:
     bool must_publish() const;
     Millis until_checkpoint(Millis now);
     Task<Result<void>> prepare_reset();
+    Task<Result<void>> examine_start();
     Task<void> call_controller();
 
     ClientCore& client_;
-    const Replica& replica_;
+    Replica& replica_;
     std::string checkpoint_seen_;
     Millis checkpoint_seen_at_;
     Millis next_call_at_{};
     std::pair<std::int64_t, Offsets> published_;  // with its generation
     std::optional<Update> reset_;
     std::int64_t reset_generation_ = 0;
+    std::optional<std::int64_t> examined_generation_;
+    std::set<Segment> finished_before_start_;
     Gate gate_;
 };
 

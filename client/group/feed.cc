@@ -3,8 +3,6 @@
 
 #include <algorithm>
 
-#include "client/group/frontier.h"
-
 namespace millrace::client::group {
 
 std::int64_t Feed::end_of(const Segment& segment) const {
@@ -73,33 +71,11 @@ Task<Result<Complete>> Feed::find_successors(Segment segment) {
         // It waits behind the group's end; see first_state().
         if (end_of(next) == 0 && !state_.config.end_of(next.stream).contains(next.id)) continue;
         std::set<SegmentId> unfinished{predecessors.begin(), predecessors.end()};
-        if (unfinished.size() > 1) {
-            MR_CO_TRY(const auto finished, co_await finished_predecessors(segment.stream));
-            for (const SegmentId id : finished) unfinished.erase(id);
-        }
         if (client_.mutations.begin_successors_early) unfinished.clear();
         complete.successors[next] = std::move(unfinished);
         complete.ranges[next] = successor.range;
     }
     co_return complete;
-}
-
-Task<Result<std::set<SegmentId>>> Feed::finished_predecessors(StreamName stream) {
-    const auto turn = co_await searching_.take();
-    Retry retry = client_.segment_retry(true);
-    // One search for each generation is enough: the state itself records every later completion.
-    while (!finished_.contains(stream) || finished_.at(stream).generation != state_.config.generation) {
-        if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the reader is closed"};
-        const std::int64_t generation = state_.config.generation;
-        auto frontier =
-            co_await find_frontier(client_, stream, cut_of(state_.active(), stream), state_.config.end_of(stream));
-        if (frontier) {
-            finished_[stream] = {generation, std::move(frontier->finished)};
-        } else {
-            MR_CO_TRY_VOID(co_await context_.back_off(retry, frontier.error(), "following a merge"));
-        }
-    }
-    co_return finished_.at(stream).segments;
 }
 
 Task<void> Feed::stop() {

@@ -26,17 +26,11 @@ private:
         std::shared_ptr<Lane> lane;
         SegmentFetcher fetcher;
     };
-    struct Finished {
-        std::int64_t generation = 0;
-        std::set<SegmentId> segments;
-    };
 
     std::int64_t end_of(const Segment& segment) const;
     Task<void> run(std::shared_ptr<Lane> lane, std::int64_t offset);
     Task<Result<void>> fetch_all(Job& job);
     Task<Result<Complete>> find_successors(Segment segment);
-    // Predecessors that no reader will complete, because the group started behind them.
-    Task<Result<std::set<SegmentId>>> finished_predecessors(StreamName stream);
 
     ClientCore& client_;
     const State& state_;
@@ -45,9 +39,7 @@ private:
     std::size_t share_bytes_ = 0;
     FetchContext context_;
     std::multimap<Segment, Job*> in_flight_;  // the jobs that wait for a reply
-    std::map<StreamName, Finished> finished_;
     Permits lookups_{16};
-    Permits searching_{1};
     Gate gate_;
 };
 

@@ -85,7 +85,11 @@ Task<Result<GroupConfig>> GroupAdmin::configuration(GroupName group) {
 }
 
 Task<Result<GroupDescription>> GroupAdmin::describe(GroupName group) {
-    MR_CO_TRY(const State state, co_await with_replica(std::move(group)));
+    MR_CO_TRY(State state, co_await with_replica(std::move(group)));
+    if (!state.future.empty()) {
+        MR_CO_TRY(const auto finished, co_await finished_before_start(client_, state.config));
+        drop_predecessors(state, finished);
+    }
     GroupDescription description;
     description.config = to_public_config(state.config);
     description.generation = state.config.generation;

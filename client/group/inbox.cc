@@ -65,9 +65,13 @@ void Inbox::shrink_to(std::size_t count) {
     notify();
 }
 
-void Inbox::announce(const std::optional<std::string>& checkpoint, bool at_end) {
+void Inbox::set_at_end(bool at_end) {
     const MutexLock lock{mutex_};
     if (std::exchange(at_end_, at_end) != at_end) notify();
+}
+
+void Inbox::announce(const std::optional<std::string>& checkpoint) {
+    const MutexLock lock{mutex_};
     if (std::exchange(checkpoint_, checkpoint) == checkpoint) return;
     checkpoint_returned_ = false;
     at_checkpoint_.reset();
@@ -105,7 +109,8 @@ void Inbox::extend_lease(Millis until) {
 }
 
 void Inbox::report_loss() {
-    announce(std::nullopt, false);
+    announce(std::nullopt);
+    set_at_end(false);
     assign({});
     const MutexLock lock{mutex_};
     lost_ = true;
@@ -115,6 +120,11 @@ void Inbox::report_loss() {
 bool Inbox::has_unreported_loss() {
     const MutexLock lock{mutex_};
     return lost_;
+}
+
+std::optional<Error> Inbox::failure() {
+    const MutexLock lock{mutex_};
+    return failed_;
 }
 
 void Inbox::fail(Error error) {
@@ -146,13 +156,18 @@ std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
 
 std::optional<Result<GroupReader::Next>> Inbox::take_item() {
     if (std::holds_alternative<Bytes>(items_.front().second)) return take_event();
+    if (const auto* error = std::get_if<Error>(&items_.front().second)) {
+        // The member stores the position and leaves, so that a failed reader does not block its group.
+        if (!unsettled_.empty()) return std::nullopt;
+        post(executor_, progressed_);
+        return failed_.emplace(*error);
+    }
     auto [lane, item] = std::move(items_.front());
     items_.pop_front();
     if (auto* gap = std::get_if<Gap>(&item)) {
         advance(lane, gap->resume_at);
         return std::move(gap->error);
     }
-    if (auto* error = std::get_if<Error>(&item)) return failed_.emplace(std::move(*error));
     // The successors wait until the application has finished this segment's events.
     lane->phase = Lane::Phase::kDrained;
     must_settle_ = true;

@@ -70,7 +70,8 @@ public:
     Demand demand(Lane& lane, std::size_t bytes_max);
     // Stops returning the events of all but `count` segments.
     void shrink_to(std::size_t count);
-    void announce(const std::optional<std::string>& checkpoint, bool at_end);
+    void announce(const std::optional<std::string>& checkpoint);
+    void set_at_end(bool at_end);
     void request_settle();
     Progress progress();
     // poll() returns events only before this uptime.
@@ -78,6 +79,7 @@ public:
     void report_loss();
     bool has_unreported_loss();
     void fail(Error error);
+    std::optional<Error> failure();
 
     // ---- The application's side: one thread at a time ----
 

@@ -155,10 +155,11 @@ Result<Updates> Member::plan_inside() {
     const State& state = replica_.state();
     const Millis now = uptime();
     inside_ = true;
+    if (inbox_.failure()) leaving_ = true;
     namesake_heartbeats_.clear();
     feed_.assign(state.assigned.at(name()));
     const auto checkpoints = state.checkpoints.waiting_for(name());
-    inbox_.announce(checkpoints.empty() ? std::nullopt : std::optional{checkpoints.front()}, state.active_count() == 0);
+    inbox_.announce(checkpoints.empty() ? std::nullopt : std::optional{checkpoints.front()});
     if (now >= settle_at_) {
         inbox_.request_settle();
         settle_at_ = now + store_interval_;
@@ -167,6 +168,9 @@ Result<Updates> Member::plan_inside() {
     inbox_.shrink_to(target);
 
     MR_TRY(Plan plan, plan_record(state, lease_, inbox_.progress(), leaving_ ? 0 : target));
+    MR_TRY(const bool freed, duties_.free_merges(plan.updates));
+    // Other future segments lie behind the group's end.
+    inbox_.set_at_end(state.active_count() == 0 && !freed && (state.future.empty() || duties_.start_examined()));
     if (leaving_) {
         duties_.add_farewell(plan.updates);
         add_removal(state, name(), plan.updates);
@@ -178,8 +182,8 @@ Result<Updates> Member::plan_inside() {
     const Millis until_checkpoint = duties_.add_due(name(), plan.updates);
     const Millis until_heartbeat = heartbeat_at_ ? *heartbeat_at_ + detector_.interval() - now : Millis{};
     idle_for_ = std::min({until_heartbeat, until_checkpoint, settle_at_ - now});
-    const bool due =
-        plan.news || plan.updates.size() > own || until_heartbeat.count() <= 0 || commits_done_ < commits_requested_;
+    const bool due = plan.news || freed || plan.updates.size() > own || until_heartbeat.count() <= 0 ||
+                     commits_done_ < commits_requested_;
     return due ? std::move(plan.updates) : Updates{};
 }
 
@@ -196,6 +200,7 @@ void Member::add_evictions(Updates& updates) const {
 Task<Result<void>> Member::commit() {
     Clock& clock = client_.runtime.clock;
     const MonotonicTime deadline = clock.now() + client_.timeouts.connect;
+    const bool was_running = !ended_;
     const std::uint64_t ticket = ++commits_requested_;
     wake();
     while (commits_done_ < ticket && !ended_ && clock.now() < deadline) co_await changed_.wait_until(clock, deadline);
@@ -203,7 +208,9 @@ Task<Result<void>> Member::commit() {
     if (inbox_.has_unreported_loss())
         co_return Error{ErrorCode::kFenced, what + ": its group was reset, or took it for dead"};
     if (commits_done_ >= ticket) co_return ok();
-    if (ended_ && !(farewell_sent_ && ended_->is(ErrorCode::kClosed))) co_return *ended_;
+    const auto failure = inbox_.failure();
+    // A farewell without a reply looks the same as an eviction.
+    if (failure && !(was_running && failure->is(ErrorCode::kClosed))) co_return *failure;
     co_return Error{ErrorCode::kUnavailable, what + " within " + spell_duration(client_.timeouts.connect),
                     Fate::kUnknown};
 }

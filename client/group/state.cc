@@ -39,6 +39,15 @@ Result<void> confirm(Checkpoints& checkpoints, const ConfirmCheckpoint& update) 
     return ok();
 }
 
+void start_ready_segments(State& state) {
+    std::erase_if(state.future, [&](const auto& entry) {
+        if (!entry.second.empty()) return false;
+        state.unassigned[entry.first] = 0;
+        state.last_read.emplace(entry.first, 0);
+        return true;
+    });
+}
+
 Result<void> complete(State& state, const Complete& update, bool in_all_streams) {
     MR_TRY_VOID(take_from_reader(state, update.reader, update.segment));
     state.ranges.insert(update.ranges.begin(), update.ranges.end());
@@ -47,11 +56,8 @@ Result<void> complete(State& state, const Complete& update, bool in_all_streams)
     state.future.insert(update.successors.begin(), update.successors.end());
     for (auto& [segment, predecessors] : state.future) {
         if (in_all_streams || segment.stream == update.segment.stream) predecessors.erase(update.segment.id);
-        if (!predecessors.empty()) continue;
-        state.unassigned[segment] = 0;
-        state.last_read.emplace(segment, 0);
     }
-    std::erase_if(state.future, [](const auto& entry) { return entry.second.empty(); });
+    start_ready_segments(state);
     return ok();
 }
 
@@ -200,6 +206,15 @@ bool disturbs_other_streams(const State& state, const Segment& completed) {
 }
 
 Result<void> complete_within_stream(State& state, const Complete& update) { return complete(state, update, false); }
+
+bool drop_predecessors(State& state, const std::set<Segment>& finished) {
+    std::size_t dropped = 0;
+    for (auto& [segment, predecessors] : state.future) {
+        dropped += std::erase_if(predecessors, [&](SegmentId id) { return finished.contains({id, segment.stream}); });
+    }
+    start_ready_segments(state);
+    return dropped > 0;
+}
 
 void begin_checkpoint(const State& state, const std::string& name, Updates& updates) {
     const auto& names = state.checkpoints.names;

@@ -158,6 +158,9 @@ bool disturbs_other_streams(const State& state, const Segment& completed);
 // Completes a segment without that mistake. Other readers must receive the result as a snapshot.
 Result<void> complete_within_stream(State& state, const Complete& update);
 
+// Stops waiting for these predecessors. Returns whether any segment waited for one.
+bool drop_predecessors(State& state, const std::set<Segment>& finished);
+
 // Begins a checkpoint and drops old ones. It keeps the newest complete one, whose initiator may still want it.
 void begin_checkpoint(const State& state, const std::string& name, Updates& updates);
 

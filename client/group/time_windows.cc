@@ -67,18 +67,25 @@ Task<Result<TimeWindow>> TimeWindows::find(const State& state, StreamName stream
     // A reset may go back to marks that were dropped.
     if (std::exchange(generation_, state.config.generation) != state.config.generation) co_await close();
     Source& source = sources_.try_emplace(stream, client_, stream).first->second;
-    auto entries = co_await source.segment.read(source.revision);
-    while (!entries && entries.error().is(ErrorCode::kTruncated)) {
-        MR_CO_TRY(const auto bounds, co_await source.segment.bounds());
-        entries = co_await source.segment.read(bounds.start);
+    // A stream may have months of marks, so only those around the position stay in memory.
+    constexpr std::uint64_t kMarkBatchBytes = 512 * 1024;
+    while (true) {
+        const TimeWindow window = advance_window(state, stream, source.marks);
+        if (window.upper) co_return window;
+        const auto entries = co_await source.segment.read(source.revision, kMarkBatchBytes);
+        if (!entries) {
+            if (!entries.error().is(ErrorCode::kTruncated)) co_return entries.error();
+            MR_CO_TRY(const auto bounds, co_await source.segment.bounds());
+            source.revision = bounds.start;
+            continue;
+        }
+        if (entries->empty()) co_return window;
+        for (const auto& entry : *entries) {
+            MR_CO_TRY(Watermark mark, decode_watermark(entry.payload));
+            source.marks.push_back(std::move(mark));
+            source.revision = entry.end;
+        }
     }
-    if (!entries) co_return entries.error();
-    for (const auto& entry : *entries) {
-        MR_CO_TRY(Watermark mark, decode_watermark(entry.payload));
-        source.marks.push_back(std::move(mark));
-        source.revision = entry.end;
-    }
-    co_return advance_window(state, stream, source.marks);
 }
 
 Task<void> TimeWindows::close() {

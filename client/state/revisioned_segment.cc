@@ -85,7 +85,8 @@ Task<Result<RevisionedSegment::Bounds>> RevisionedSegment::bounds() {
     co_return Bounds{info.start_offset, info.write_offset};
 }
 
-Task<Result<std::vector<RevisionedSegment::Entry>>> RevisionedSegment::read(std::int64_t revision) {
+Task<Result<std::vector<RevisionedSegment::Entry>>> RevisionedSegment::read(std::int64_t revision,
+                                                                            std::uint64_t enough_bytes) {
     news_after_ = -1;
     MR_CO_TRY(const Bounds now, co_await bounds());
     if (revision > now.end) {
@@ -95,7 +96,8 @@ Task<Result<std::vector<RevisionedSegment::Entry>>> RevisionedSegment::read(std:
     }
     wire::EventSplitter splitter;
     std::vector<Bytes> payloads;
-    for (std::int64_t offset = revision; offset < now.end;) {
+    std::int64_t offset = revision;
+    while (offset < now.end && splitter.consumed_bytes() < enough_bytes) {
         const auto length = static_cast<std::int32_t>(std::min(now.end - offset, kRevisionedReadBytes));
         const auto make = [&](wire::RequestId id) { return wire::ReadSegment{name_, offset, length, "", id}; };
         MR_CO_TRY(const auto piece, co_await ask<wire::SegmentRead>(make));
@@ -104,7 +106,7 @@ Task<Result<std::vector<RevisionedSegment::Entry>>> RevisionedSegment::read(std:
         MR_CO_TRY_VOID(splitter.feed(piece.data.slice(0, size), payloads));
         offset += static_cast<std::int64_t>(size);
     }
-    if (splitter.pending_bytes() != 0)
+    if (offset == now.end && splitter.pending_bytes() != 0)
         co_return Error{ErrorCode::kCorrupt, "segment " + name_ + " ends inside an entry"};
     std::vector<Entry> entries;
     for (Bytes& payload : payloads) {

@@ -32,9 +32,9 @@ public:
     RevisionedSegment(ClientCore& client, StreamName stream);
 
     Task<Result<Bounds>> bounds();
-    // Returns all entries from `revision` to the current end.
+    // Returns the entries from `revision` to the current end, or stops early once it has `enough_bytes`.
     // Errors: kTruncated, kCorrupt, kFailedPrecondition (the revision lies beyond the end).
-    Task<Result<std::vector<Entry>>> read(std::int64_t revision);
+    Task<Result<std::vector<Entry>>> read(std::int64_t revision, std::uint64_t enough_bytes = UINT64_MAX);
     // Appends if the segment ends at `revision`. Returns the new revision, or nothing if the segment ends elsewhere.
     // The result is exact even if a reply gets lost; only an error can have an unknown fate. kTooLarge: above 8 MiB.
     Task<Result<std::optional<std::int64_t>>> append_at(std::int64_t revision, Bytes payload);

@@ -34,6 +34,7 @@ public:
         }
         for (GroupApp& app : apps) leave(app);
         if (!violation().empty()) return violation();
+        if (!misreport_.empty()) return misreport_;
         if (!everything_read()) return "events were lost";
         if (must(groups.describe(kGroup)).unread_bytes != 0) return "the group reports unread bytes at its end";
         return checkpoints_.empty() ? "" : replay(checkpoints_[pick(0, std::ssize(checkpoints_) - 1)]);
@@ -63,6 +64,15 @@ private:
         if (pick(0, 2) > 0) faults.start();
         if (pick(0, 1) > 0) cluster.reply_faults() = {.lose_one_in = 200, .late_one_in = 200, .double_one_in = 50};
         if (pick(0, 1) > 0) cluster.rpc_faults().lose_reply_one_in = 50;
+        // A container that is away holds back some seals of a scale, while readers already follow the others.
+        cluster.set_own_faults(pick(0, 1) > 0);
+        repeat(1000, [this]() -> Task<Result<void>> {
+            const auto group = co_await groups.describe(kGroup);
+            if (!group && !client::may_pass(group.error())) misreport_ = group.error().to_string();
+            if (group && (group->streams[0].deleted || group->streams[1].deleted))
+                misreport_ = "a stream seemed deleted";
+            co_return ok();
+        });
         repeat(500, [this] { return write(any_stream(), 16); });
         repeat(2000, [this] { return scale(any_stream(), pick(0, 100), pick(1, 3), pick(1, 3)); });
         repeat(5000, [this]() -> Task<Result<void>> {
@@ -76,6 +86,7 @@ private:
         }
         calm_ = true;
         faults.heal();
+        cluster.set_own_faults(false);
         cluster.reply_faults().heal();
         cluster.rpc_faults().heal();
         MR_CHECK(world.run_until([this] { return running_ == 0 && cluster.serving(); }, 10min));
@@ -105,7 +116,7 @@ private:
                 return app.node.jump_wall_clock(pick(0, 1) > 0 ? 24h : -24h);
             default:
                 app.node.pause();
-                world.after(pick(1, 8) * 1s, [&app] { app.node.resume(); });
+                world.after(pick(1, 8) * 1s, [&node = app.node] { node.resume(); });
         }
     }
 
@@ -143,6 +154,7 @@ private:
     }
 
     std::vector<Checkpoint> checkpoints_;
+    std::string misreport_;
     int running_ = 0;
     bool calm_ = false;
 };

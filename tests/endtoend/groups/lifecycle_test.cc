@@ -123,13 +123,41 @@ TEST_F(GroupScenario, ReadersFinishACreationAndAResetWhoseInitiatorDied) {
 
 TEST_F(GroupScenario, FollowsAMergeWhoseOtherHalfPrecedesAJavaReset) {
     create_group(2);
-    const SegmentId half = must(streams.tail(kFirst)).offsets.begin()->first;
+    using namespace client::group;
+    const auto halves = must(streams.describe(kFirst)).segments;
     must(scale(kFirst, 0, 2, 1));
+    const Segment half{halves[0].id, kFirst};
+    const Segment merged{must(streams.describe(kFirst)).segments[0].id, kFirst};
     must(write(kFirst, 10));
-    const auto config = must(client::group::fetch_config(operator_process.core.controller, kGroup));
-    inject({client::group::Start{config, {{{half, kFirst}, -1}}, {}, {}}});
-    start_reader();
-    EXPECT_TRUE(reads_everything());
+    must(streams.seal(kFirst));
+    auto config = must(fetch_config(operator_process.core.controller, kGroup));
+    config.from[kFirst] = {{half.id, -1}};
+    for (const bool java_completes : {false, true}) {
+        start_over();
+        inject({Start{config, {{half, -1}}, {}, {}}});
+        if (java_completes) {
+            inject({AddReader{"j"}, Acquire{"j", half}, Complete{"j", half, {{merged, {half.id, halves[1].id}}}},
+                    RemoveReader{"j"}});
+        }
+        EXPECT_EQ(must(groups.describe(kGroup)).unread_bytes, 10 * (8 + 4));
+        GroupApp& app = start_reader();
+        EXPECT_TRUE(world.run_until([&] { return app.at_end; }, 1min));
+        EXPECT_TRUE(everything_read());
+        leave(app);
+    }
+}
+
+TEST_F(GroupScenario, AFailedReaderLeavesBeforeItIsClosed) {
+    create_group(1);
+    must(streams.seal(kFirst));
+    must(streams.remove(kFirst));
+    GroupApp& app = start_reader();
+    app.busy = true;
+    world.run_for(1s);
+    EXPECT_EQ(code_of(app.member->inbox().poll(app.core.runtime.clock.uptime()).value()), ErrorCode::kNotFound);
+    world.run_for(1s);
+    EXPECT_EQ(shares(), Shares{});
+    EXPECT_EQ(code_of(run(app.member->commit())), ErrorCode::kNotFound);
 }
 
 TEST_F(GroupScenario, RetentionWaitsForBothKindsOfSubscriber) {

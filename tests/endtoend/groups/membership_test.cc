@@ -139,6 +139,16 @@ TEST_F(GroupScenario, TheLogStaysSmallAndALaggardFindsTheSnapshot) {
     world.run([&] { return laggard.close(); });
 }
 
+TEST_F(GroupScenario, ALimitedReadEndsBetweenEntries) {
+    add_stream(kFirst, {});
+    client::RevisionedSegment log{operator_process.core, kFirst};
+    for (int i = 0; i < 3; ++i) must(log.append(Bytes::copy_of(std::string(700'000, 'x'))));
+    const auto first = must(log.read(0, 1));
+    EXPECT_LT(first.size(), 3u);
+    EXPECT_EQ(first.size() + must(log.read(first.at(first.size() - 1).end)).size(), 3u);
+    world.run([&] { return log.close(); });
+}
+
 TEST_F(GroupScenario, ConditionalAppendsHappenOnceWhenRepliesGetLost) {
     add_stream(kFirst, {});
     cluster.reply_faults() = {.lose_one_in = 6, .late_max = 20ms, .double_one_in = 6};
