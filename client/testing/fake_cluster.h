@@ -122,6 +122,7 @@ public:
     std::size_t appends = 0;
     std::size_t uri_calls = 0;
     std::size_t epoch_calls = 0;
+    std::size_t successor_calls = 0;
     // What the last call to truncate the stream asked for; nothing is truncated by it.
     std::map<SegmentId, std::int64_t> asked_cut;
     std::size_t waiting_reads() const;

@@ -87,6 +87,7 @@ Result<std::string> FakeCluster::answer(std::string method, std::string body) {
         return reply.SerializeAsString();
     }
     if (is("getSegmentsImmediatelyFollowing")) {
+        ++successor_calls;
         const auto request = parsed<pb::SegmentId>(body);
         pb::SuccessorResponse reply;
         const auto found = segments_.find(SegmentId{request.segmentid()});

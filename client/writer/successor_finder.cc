@@ -8,7 +8,7 @@ namespace millrace::client {
 
 Task<Result<std::vector<SegmentRange>>> SuccessorFinder::find(SegmentRange sealed, bool behind) {
     // This call comes first even when skipping: it fails if the stream was deleted and created again.
-    MR_CO_TRY(const auto successors, co_await controller_.successors(stream_, sealed.id, controller_.briefly()));
+    MR_CO_TRY(const auto successors, co_await immediate_successors(sealed));
     if (successors.empty()) co_return std::vector<SegmentRange>{};
     const StreamEpoch epoch = successors.front().segment.id.epoch();
     if (behind && current_for(sealed.range, epoch).empty()) co_await refresh_current();
@@ -17,6 +17,22 @@ Task<Result<std::vector<SegmentRange>>> SuccessorFinder::find(SegmentRange seale
         for (const Successor& successor : successors) found.push_back(successor.segment);
     }
     co_return found;
+}
+
+Task<Result<std::vector<Successor>>> SuccessorFinder::immediate_successors(SegmentRange sealed) {
+    // Waits only once, so that unrelated segments still ask in parallel.
+    if (asking_ > 0) co_await replied_.wait();
+    for (const Successor& known : last_reply_) {
+        const KeyRange& keys = known.segment.range;
+        const bool has_all_keys = keys.low <= sealed.range.low && keys.high >= sealed.range.high;
+        if (has_all_keys && std::ranges::count(known.predecessors, sealed.id) > 0) co_return std::vector{known};
+    }
+    ++asking_;
+    auto reply = co_await controller_.successors(stream_, sealed.id, controller_.briefly());
+    --asking_;
+    if (reply) last_reply_ = *reply;
+    replied_.notify_all();
+    co_return reply;
 }
 
 Task<void> SuccessorFinder::refresh_current() {

@@ -22,12 +22,17 @@ public:
     Task<Result<std::vector<SegmentRange>>> find(SegmentRange sealed, bool behind);
 
 private:
+    Task<Result<std::vector<Successor>>> immediate_successors(SegmentRange sealed);
     Task<void> refresh_current();
     // Empty unless all of them were created in `epoch` or later.
     std::vector<SegmentRange> current_for(const KeyRange& keys, StreamEpoch epoch) const;
 
     ControllerClient& controller_;
     const StreamName stream_;
+    // The reply about one segment of a merge also answers for the others.
+    std::vector<Successor> last_reply_;
+    std::size_t asking_ = 0;
+    Signal replied_;
     // Thousands of segments may be sealed at once, so they share one list and one call.
     std::vector<SegmentRange> current_;
     bool refreshing_ = false;

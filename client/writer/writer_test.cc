@@ -238,6 +238,7 @@ TEST(Writer, GoesThroughSuccessorsThatAreSealedThemselves) {
 TEST(Writer, ReachesSuccessorsWithoutAPauseALookupOrANewConnection) {
     WriterWorld w{1, 1};
     w.world.network().options().latency_max = w.world.network().options().latency_min;
+    w.cluster.controller_delay = 100us;
     w.write_each_segment();
     ASSERT_TRUE(w.flush().ok());
     for (const std::size_t segments : {8, 1, 8, 1}) {
@@ -250,6 +251,7 @@ TEST(Writer, ReachesSuccessorsWithoutAPauseALookupOrANewConnection) {
     EXPECT_EQ(w.check(), "");
     EXPECT_EQ(w.cluster.connections_made, 1u);
     EXPECT_EQ(w.cluster.uri_calls, 1u);
+    EXPECT_EQ(w.cluster.successor_calls, 4u);
 }
 
 TEST(Writer, SkipsTheEpochsThatPassedWhileItWasIdle) {

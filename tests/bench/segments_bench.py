@@ -103,6 +103,7 @@ def main() -> None:
     parser.add_argument("--rate", type=int, default=25_000, help="events a second, for many")
     parser.add_argument("--seconds", type=float, default=15, help="of each load, for many")
     parser.add_argument("--scales", type=int, default=20, help="splits, and as many merges, for pause")
+    parser.add_argument("--storage", metavar="DIRECTORY", help="keep long-term storage there, on another disk")
     parser.add_argument("--json", metavar="FILE", help="append each figure to this file as a line of JSON")
     arguments = parser.parse_intermixed_args()
     if unknown := set(arguments.scenarios) - set(scenarios):
@@ -111,8 +112,11 @@ def main() -> None:
     for number in range(1, arguments.rounds + 1):
         print(f"round {number}", flush=True)
         for name in arguments.scenarios or scenarios:
-            with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
-                server = BenchServer(str(Path(directory, "data")))
+            with (
+                tempfile.TemporaryDirectory(dir=arguments.directory) as directory,
+                tempfile.TemporaryDirectory(dir=arguments.storage or directory) as storage,
+            ):
+                server = BenchServer(str(Path(directory, "data")), "--storage-dir", storage)
                 try:
                     scenarios[name](server.start(), arguments, figures)
                 finally:
