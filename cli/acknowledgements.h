@@ -41,8 +41,8 @@ private:
     std::uint64_t ended_ MR_GUARDED_BY(mutex_) = 0;
     std::uint64_t acknowledged_ MR_GUARDED_BY(mutex_) = 0;
     std::uint64_t last_ MR_GUARDED_BY(mutex_);
-    // Of the events behind last_: which are acknowledged. Grows while one segment does not answer and others do; who writes
-    // waits when it is too much.
+    // Of the events behind last_: which are acknowledged. Grows while one segment does not answer and others do; who
+    // writes waits when it is too much.
     std::deque<bool> behind_ MR_GUARDED_BY(mutex_);
 };
 

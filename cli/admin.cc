@@ -43,7 +43,8 @@ constexpr std::chrono::milliseconds kBetweenLooks{300};
 Task<Result<ReaderLock>> exclude(Runtime runtime, StorePlace place) {
     // What may be no data directory at all is told so.
     MR_CO_TRY_VOID(co_await segmentstore::read_store_format(runtime, place.data_directory));
-    co_return co_await run_blocking(runtime.blocking, [directory = place.data_directory] { return ReaderLock::take(directory); });
+    co_return co_await run_blocking(runtime.blocking,
+                                    [directory = place.data_directory] { return ReaderLock::take(directory); });
 }
 
 Task<Result<std::unique_ptr<StoreView>>> open_view(Runtime runtime, StorePlace place, bool running) {
@@ -51,14 +52,17 @@ Task<Result<std::unique_ptr<StoreView>>> open_view(Runtime runtime, StorePlace p
     for (int look = 2; running && look <= kLooks && !(view && (*view)->whole()); ++look) {
         co_await sleep_for(runtime.clock, kBetweenLooks);
         auto other = co_await StoreView::open(runtime, place);
-        if (!view) view = std::move(other);
-        else if (other) (*view)->complete_from(std::move(*other));
+        if (!view)
+            view = std::move(other);
+        else if (other)
+            (*view)->complete_from(std::move(*other));
     }
     co_return std::move(view);
 }
 
 // Tables of what a view shows.
-using FillTable = Task<Result<void>> (*)(Runtime runtime, StoreView& view, const AdminArguments& arguments, AdminTable& table);
+using FillTable = Task<Result<void>> (*)(Runtime runtime, StoreView& view, const AdminArguments& arguments,
+                                         AdminTable& table);
 
 Task<int> show(Runtime runtime, const CommandLine& line, const AdminArguments& arguments, FillTable fill) {
     auto exclusion = co_await exclude(runtime, arguments.place);
@@ -77,16 +81,18 @@ Task<int> show(Runtime runtime, const CommandLine& line, const AdminArguments& a
 }
 
 Task<Result<void>> containers_table(Runtime, StoreView& view, const AdminArguments&, AdminTable& table) {
-    table.head({"container", "segments", "epoch", "log_first", "log_next", "operations", "tiered_operations", "objects", "snapshot"});
+    table.head({"container", "segments", "epoch", "log_first", "log_next", "operations", "tiered_operations", "objects",
+                "snapshot"});
     for (std::uint32_t number = 0; number < view.container_count(); ++number) {
         const ContainerId id{number};
         const container::Container* container = view.container(id);
         if (container == nullptr) continue;
         const log::DurableLog& log = *view.log(id);
         const auto snapshot = container->anchored_snapshot();
-        table.row({number, container->counts().segments, log.epoch().number(), log.first().number(), log.next().number(),
-                   container->committed().number(), container->cursor().lsn.number(), container->objects().objects().size(),
-                   snapshot ? storage::ObjectName{id, snapshot->epoch, snapshot->sequence}.to_string() : std::string{}});
+        table.row(
+            {number, container->counts().segments, log.epoch().number(), log.first().number(), log.next().number(),
+             container->committed().number(), container->cursor().lsn.number(), container->objects().objects().size(),
+             snapshot ? storage::ObjectName{id, snapshot->epoch, snapshot->sequence}.to_string() : std::string{}});
     }
     co_return ok();
 }
@@ -98,8 +104,9 @@ Task<Result<void>> segments_table(Runtime, StoreView& view, const AdminArguments
         if (container == nullptr) continue;
         for (const auto& segment : container->segments()) {
             if (segment->name.find(arguments.match) == std::string::npos) continue;
-            table.row({segment->name, number, segment->committed.start_offset, segment->committed.length, segment->tiered.end(),
-                       segment->committed.sealed ? std::string{"sealed"} : std::string{"open"}, segment->attributes.size()});
+            table.row({segment->name, number, segment->committed.start_offset, segment->committed.length,
+                       segment->tiered.end(), segment->committed.sealed ? std::string{"sealed"} : std::string{"open"},
+                       segment->attributes.size()});
         }
     }
     co_return ok();
@@ -122,13 +129,15 @@ Task<Result<void>> extents_table(Runtime, StoreView& view, const AdminArguments&
             const std::int64_t logged = std::max(segment->extents.begin(), segment->tiered.end());
             for (std::int64_t at = logged; at < segment->extents.end();) {
                 const container::Extent* extent = segment->extents.find(at);
-                table.row({extent->offset, extent->length, "log entry " + to_string(extent->entry), extent->position()});
+                table.row(
+                    {extent->offset, extent->length, "log entry " + to_string(extent->entry), extent->position()});
                 at = extent->end();
             }
             co_return ok();
         }
     }
-    co_return Error{ErrorCode::kNotFound, "segment '" + arguments.segment + "' does not exist; 'millrace admin segments' lists them"};
+    co_return Error{ErrorCode::kNotFound,
+                    "segment '" + arguments.segment + "' does not exist; 'millrace admin segments' lists them"};
 }
 
 std::string state_of(const container::ObjectTable::Object* object, bool anchored) {
@@ -157,8 +166,9 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
                 continue;
             }
             const bool snapshot = looked->kind == tiering::ObjectKind::kSnapshot;
-            table.row({name.to_string(), std::string{snapshot ? "snapshot" : "data"}, looked->bytes, looked->footer.extents.size(),
-                       known == nullptr ? 0 : known->live_extents, state_of(known, container->anchored_snapshot() == object)});
+            table.row({name.to_string(), std::string{snapshot ? "snapshot" : "data"}, looked->bytes,
+                       looked->footer.extents.size(), known == nullptr ? 0 : known->live_extents,
+                       state_of(known, container->anchored_snapshot() == object)});
         }
     }
     co_return ok();
@@ -173,20 +183,30 @@ std::string describe_records(const log::WholeBatch& batch) {
         const std::string of_log = " of log " + std::to_string(record.log);
         std::size_t next = i + 1;
         switch (record.type) {
-        case log::RecordType::kEntry:
-            while (next < batch.records.size() && batch.records[next].header.type == record.type &&
-                   batch.records[next].header.log == record.log) {
-                ++next;
-            }
-            add(next == i + 1 ? "entry " + std::to_string(record.index) + of_log
-                              : "entries " + std::to_string(record.index) + " to " +
-                                    std::to_string(batch.records[next - 1].header.index) + of_log);
-            break;
-        case log::RecordType::kPromise: add("epoch " + std::to_string(record.epoch) + of_log); break;
-        case log::RecordType::kTruncate: add("truncation" + of_log + " to entry " + std::to_string(record.index)); break;
-        case log::RecordType::kLogState: add("state of the logs"); break;
-        case log::RecordType::kFileList: add("list of files"); break;
-        case log::RecordType::kRetired: add("retired files"); break;
+            case log::RecordType::kEntry:
+                while (next < batch.records.size() && batch.records[next].header.type == record.type &&
+                       batch.records[next].header.log == record.log) {
+                    ++next;
+                }
+                add(next == i + 1 ? "entry " + std::to_string(record.index) + of_log
+                                  : "entries " + std::to_string(record.index) + " to " +
+                                        std::to_string(batch.records[next - 1].header.index) + of_log);
+                break;
+            case log::RecordType::kPromise:
+                add("epoch " + std::to_string(record.epoch) + of_log);
+                break;
+            case log::RecordType::kTruncate:
+                add("truncation" + of_log + " to entry " + std::to_string(record.index));
+                break;
+            case log::RecordType::kLogState:
+                add("state of the logs");
+                break;
+            case log::RecordType::kFileList:
+                add("list of files");
+                break;
+            case log::RecordType::kRetired:
+                add("retired files");
+                break;
         }
         i = next;
     }
@@ -201,8 +221,8 @@ Task<int> show_journal(Runtime runtime, const CommandLine& line, const AdminArgu
     log::BatchVisitor visit;
     if (arguments.batches) {
         visit = [&batches](const log::JournalFileInfo& file, std::uint64_t offset, const log::WholeBatch& batch) {
-            batches.row({file.name, offset, batch.header.batch_seq, batch.header.padded_bytes, batch.header.synced_through,
-                         time_text(batch.header.wall_time_ms), describe_records(batch)});
+            batches.row({file.name, offset, batch.header.batch_seq, batch.header.padded_bytes,
+                         batch.header.synced_through, time_text(batch.header.wall_time_ms), describe_records(batch)});
         };
     }
     std::optional<Result<std::vector<log::JournalFileInfo>>> files;
@@ -219,14 +239,16 @@ Task<int> show_journal(Runtime runtime, const CommandLine& line, const AdminArgu
     for (const log::JournalFileInfo& file : **files) {
         const bool spare = file.header && file.batches == 0;
         table.row({file.name, file.bytes, file.end, file.batches, file.records, file.first_batch, file.last_batch,
-                   file.batches == 0 ? std::string{} : time_text(file.last_wall_time_ms), spare ? std::string{"spare"} : file.remark});
+                   file.batches == 0 ? std::string{} : time_text(file.last_wall_time_ms),
+                   spare ? std::string{"spare"} : file.remark});
     }
     co_return table.print(line) ? kDone : kFailed;
 }
 
 // What looked wrong every time.
 void keep_common(std::vector<std::string>& damage, const std::vector<std::string>& again) {
-    std::erase_if(damage, [&](const std::string& one) { return std::find(again.begin(), again.end(), one) == again.end(); });
+    std::erase_if(damage,
+                  [&](const std::string& one) { return std::find(again.begin(), again.end(), one) == again.end(); });
 }
 
 constexpr std::string_view kMetadata = "metadata store: ";
@@ -245,7 +267,8 @@ Task<inspect::VerifyReport> look_at_metadata(Runtime runtime, std::string direct
         co_return report;
     }
     const auto engine = keyvalue::make_rocksdb_engine({});
-    auto store = co_await engine->open(runtime, {.directory = directory, .log = true, .read_only = true, .without_lock = true});
+    auto store =
+        co_await engine->open(runtime, {.directory = directory, .log = true, .read_only = true, .without_lock = true});
     if (!store) {
         note(store.error());
         co_return report;
@@ -276,20 +299,25 @@ Task<int> verify(Runtime runtime, const CommandLine& line, const AdminArguments&
     const StorePlace& place = arguments.place;
     auto exclusion = co_await exclude(runtime, place);
     // Any other error is damage that the report tells of.
-    if (!exclusion && (exclusion.error().is(ErrorCode::kNotFound) || exclusion.error().is(ErrorCode::kPermissionDenied))) {
+    if (!exclusion &&
+        (exclusion.error().is(ErrorCode::kNotFound) || exclusion.error().is(ErrorCode::kPermissionDenied))) {
         co_return fail(line, exclusion.error());
     }
     const bool running = exclusion && !exclusion->server().empty();
-    inspect::VerifyReport report = co_await look_until_sure(runtime, running, [&] { return inspect::verify(runtime, place); });
-    report.append(co_await look_until_sure(runtime, running, [&] { return look_at_metadata(runtime, place.data_directory + "/metadata"); }));
+    inspect::VerifyReport report =
+        co_await look_until_sure(runtime, running, [&] { return inspect::verify(runtime, place); });
+    report.append(co_await look_until_sure(
+        runtime, running, [&] { return look_at_metadata(runtime, place.data_directory + "/metadata"); }));
     if (running) {
-        report.remarks.push_back("a store runs on it (" + exclusion->server() + "): what came and went meanwhile was not looked at");
+        report.remarks.push_back("a store runs on it (" + exclusion->server() +
+                                 "): what came and went meanwhile was not looked at");
     } else if (exclusion && !exclusion->held()) {
         report.remarks.push_back("nothing kept a server from starting on it meanwhile: " + exclusion->trouble());
     }
-    const std::string sum = with_commas(report.containers) + " containers, " + with_commas(report.segments) + " segments, " +
-                            with_commas(report.log_entries) + " log entries, " + with_commas(report.objects) + " objects of " +
-                            with_commas(report.object_bytes) + " bytes: ";
+    const std::string sum = with_commas(report.containers) + " containers, " + with_commas(report.segments) +
+                            " segments, " + with_commas(report.log_entries) + " log entries, " +
+                            with_commas(report.objects) + " objects of " + with_commas(report.object_bytes) +
+                            " bytes: ";
     bool printed = true;
     if (line.json()) {
         const nlohmann::ordered_json json{{"containers", report.containers},     {"segments", report.segments},
@@ -301,7 +329,7 @@ Task<int> verify(Runtime runtime, const CommandLine& line, const AdminArguments&
         for (const std::string& damage : report.damage) printed = printed && print_line(line, "damage: " + damage);
         for (const std::string& part : report.unchecked) printed = printed && print_line(line, "not checked: " + part);
         for (const std::string& remark : report.remarks) printed = printed && print_line(line, "remark: " + remark);
-        const char* const result = !report.clean()             ? "damaged"
+        const char* const result = !report.clean()            ? "damaged"
                                    : report.unchecked.empty() ? "no damage"
                                                               : "no damage in what could be read";
         printed = printed && print_line(line, sum + result);
@@ -309,11 +337,12 @@ Task<int> verify(Runtime runtime, const CommandLine& line, const AdminArguments&
     if (!printed) co_return kFailed;
     if (!report.clean()) {
         const std::size_t places = report.damage.size();
-        co_return fail(line, {ErrorCode::kCorrupt, "'" + place.data_directory + "' is damaged in " + std::to_string(places) +
-                                                       (places == 1 ? " place" : " places")});
+        co_return fail(line, {ErrorCode::kCorrupt, "'" + place.data_directory + "' is damaged in " +
+                                                       std::to_string(places) + (places == 1 ? " place" : " places")});
     }
     if (report.unchecked.empty()) co_return kDone;
-    co_return fail(line, {ErrorCode::kPermissionDenied, "some of '" + place.data_directory + "' could not be read, and was not checked"});
+    co_return fail(line, {ErrorCode::kPermissionDenied,
+                          "some of '" + place.data_directory + "' could not be read, and was not checked"});
 }
 
 int run_admin(UniqueFunction<Task<int>(Runtime)> action) {
@@ -339,7 +368,8 @@ void add_admin_commands(CLI::App& root, CommandLine& line) {
         command->footer(footer);
         command->callback([&line, arguments, action] {
             line.action = [&line, arguments, action] {
-                return run_admin([&line, arguments, action](Runtime runtime) { return action(runtime, line, *arguments); });
+                return run_admin(
+                    [&line, arguments, action](Runtime runtime) { return action(runtime, line, *arguments); });
             };
         });
         return command;

@@ -107,7 +107,8 @@ int open_writers(const CommandLine& line, const BenchArguments& arguments, Bench
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
     writers.client = std::move(client).value();
-    const std::size_t memory = std::clamp<std::size_t>(kWriterMemoryBytes / arguments.writers, 1024 * 1024, kWriterMemoryBytes / 4);
+    const std::size_t memory =
+        std::clamp<std::size_t>(kWriterMemoryBytes / arguments.writers, 1024 * 1024, kWriterMemoryBytes / 4);
     for (std::uint32_t i = 0; i < arguments.writers; ++i) {
         auto writer = writers.client->create_writer(*name, {.memory_bytes = memory});
         if (!writer) return fail(line, writer.error());
@@ -118,8 +119,9 @@ int open_writers(const CommandLine& line, const BenchArguments& arguments, Bench
 
 int print_interval(const CommandLine& line, double seconds, const Histogram& latency_ns) {
     if (line.json()) {
-        const nlohmann::ordered_json json{
-            {"seconds", rounded(seconds, 1e6)}, {"events", latency_ns.count()}, {"latency_us", quantiles_json(latency_ns)}};
+        const nlohmann::ordered_json json{{"seconds", rounded(seconds, 1e6)},
+                                          {"events", latency_ns.count()},
+                                          {"latency_us", quantiles_json(latency_ns)}};
         return print_line(line, json.dump()) ? kDone : kFailed;
     }
     std::string text = fixed(seconds, 1) + " s  " + with_commas(latency_ns.count()) + " events";
@@ -148,7 +150,8 @@ int print_report(const CommandLine& line, const BenchReport& report) {
                                                {"events/s", with_commas(static_cast<std::uint64_t>(events_per_second))},
                                                {"MB/s", fixed(bytes_per_second / 1e6, 2)},
                                                {"client CPU", fixed(report.client_cpu_seconds, 2) + " s"}};
-    for (const auto& [title, histogram] : {std::pair{"latency ", &report.latency_ns}, {"end to end ", &report.end_to_end_ns}}) {
+    for (const auto& [title, histogram] :
+         {std::pair{"latency ", &report.latency_ns}, {"end to end ", &report.end_to_end_ns}}) {
         if (!*histogram) continue;
         for (const BenchQuantile& quantile : kBenchQuantiles) {
             rows.push_back({std::string{title} + quantile.title, fixed(quantile_us(**histogram, quantile), 1) + " us"});

@@ -42,7 +42,8 @@ private:
 
 }  // namespace
 
-Result<void> measure_end_to_end(const BenchArguments& arguments, const BenchLoad& load, BenchWriters& writers, BenchReport& report) {
+Result<void> measure_end_to_end(const BenchArguments& arguments, const BenchLoad& load, BenchWriters& writers,
+                                BenchReport& report) {
     MR_TRY(const StreamName name, StreamName::parse(arguments.stream));
     MR_TRY(const auto reader, writers.client->create_reader(name, {.from = ReaderOptions::From::kTail}));
     Histogram& acknowledged = report.latency_ns.emplace();

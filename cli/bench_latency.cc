@@ -131,7 +131,8 @@ int bench_end_to_end(const CommandLine& line, const BenchArguments& arguments) {
     if (const int code = open_writers(line, arguments, writers); code != kDone) return code;
     BenchReport report{.events = arguments.events, .bytes = arguments.events * arguments.size};
     const BenchTimer timer;
-    if (auto measured = measure_end_to_end(arguments, load, writers, report); !measured) return fail(line, measured.error());
+    if (auto measured = measure_end_to_end(arguments, load, writers, report); !measured)
+        return fail(line, measured.error());
     timer.stop(report);
     return print_report(line, report);
 }

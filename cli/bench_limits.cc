@@ -198,7 +198,8 @@ Result<void> measure_ping_pong(Limits& limits) {
     bool fine = true;
     for (std::size_t i = 0; i < kPings && fine; ++i) {
         const std::int64_t begin = now_ns();
-        fine = send_all(pair.near.number(), message, sizeof message) && receive_all(pair.near.number(), message, sizeof message);
+        fine = send_all(pair.near.number(), message, sizeof message) &&
+               receive_all(pair.near.number(), message, sizeof message);
         limits.ping_ns.record(static_cast<std::uint64_t>(now_ns() - begin));
     }
     if (!fine) ::shutdown(pair.near.number(), SHUT_RDWR);
@@ -273,7 +274,8 @@ void add_bench_limits_command(CLI::App& bench, CommandLine& line) {
         "Needs no server and takes a few seconds.\n"
         "Examples:\n"
         "  millrace bench limits --dir /var/lib/millrace --output json");
-    limits->callback([&line, directory] { line.action = [&line, directory] { return bench_limits(line, *directory); }; });
+    limits->callback(
+        [&line, directory] { line.action = [&line, directory] { return bench_limits(line, *directory); }; });
 }
 
 }  // namespace millrace::cli

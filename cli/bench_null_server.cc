@@ -32,8 +32,8 @@ Task<int> serve_null(AsioRuntime& asio, const CommandLine& line, NullServerArgum
     auto started = co_await server.start({.host = kNullServerHost, .port = arguments.port});
     std::string ready = "ready ";
     if (started && arguments.controller_port) {
-        auto served =
-            co_await NullController::start(*rpc, {.host = kNullServerHost, .port = *arguments.controller_port}, server.local());
+        auto served = co_await NullController::start(
+            *rpc, {.host = kNullServerHost, .port = *arguments.controller_port}, server.local());
         if (served) {
             controller = std::move(served).value();
             ready += "controller=" + controller->local().to_string() + " ";

@@ -31,7 +31,8 @@ Result<void> read_load(const BenchReadArguments& arguments, EventReader& reader,
         report.bytes += next.event.payload.size();
     }
     if (report.events < arguments.events) {
-        return Error{ErrorCode::kFailedPrecondition, "the stream has only " + std::to_string(report.events) + " events"};
+        return Error{ErrorCode::kFailedPrecondition,
+                     "the stream has only " + std::to_string(report.events) + " events"};
     }
     return ok();
 }

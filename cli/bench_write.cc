@@ -28,7 +28,8 @@ struct BenchWriteArguments : BenchArguments {
 // readers' peace of mind and is taken once per measured event.
 class WriteLatencies {
 public:
-    // `every_ns`: an interval of so long is printed when the first event after it is acknowledged, or the run ends. 0: none are.
+    // `every_ns`: an interval of so long is printed when the first event after it is acknowledged, or the run ends. 0:
+    // none are.
     WriteLatencies(const CommandLine& line, std::int64_t every_ns) : line_{line}, every_ns_{every_ns} {}
 
     void begin(std::int64_t now) {
@@ -103,8 +104,9 @@ int bench_write(const CommandLine& line, const BenchWriteArguments& arguments) {
     if (!arguments.every.empty()) {
         const auto every = config::parse_duration(arguments.every, config::TimeUnit::kSeconds);
         if (!every || *every < kEveryMin) {
-            return fail_usage(line, Error{ErrorCode::kInvalidArgument,
-                                          "--every '" + arguments.every + "' is not a time of 1ms or more, such as 1s"});
+            return fail_usage(line,
+                              Error{ErrorCode::kInvalidArgument,
+                                    "--every '" + arguments.every + "' is not a time of 1ms or more, such as 1s"});
         }
         // At full speed not every event is timed.
         if (arguments.rate == 0) return fail_usage(line, Error{ErrorCode::kInvalidArgument, "--every needs a --rate"});
@@ -118,7 +120,8 @@ int bench_write(const CommandLine& line, const BenchWriteArguments& arguments) {
     BenchReport report{.events = arguments.events, .bytes = arguments.events * arguments.size};
     const BenchTimer timer;
     latencies.begin(timer.begin_ns());
-    if (auto written = write_load(arguments, load, writers, latencies, timer.begin_ns()); !written) return fail(line, written.error());
+    if (auto written = write_load(arguments, load, writers, latencies, timer.begin_ns()); !written)
+        return fail(line, written.error());
     for (const auto& writer : writers.writers) {
         if (auto flushed = writer->flush(); !flushed) return fail(line, flushed.error());
     }

@@ -62,7 +62,8 @@ TEST(Histogram, AnswersZeroWhenEmpty) { EXPECT_EQ(Histogram{}.at(0.5), 0u); }
 // --- lines
 
 LineReader::Source source_of(std::string text, std::size_t step) {
-    return [text = std::move(text), at = std::size_t{0}, step](char* into, std::size_t size) mutable -> Result<std::size_t> {
+    return [text = std::move(text), at = std::size_t{0}, step](char* into,
+                                                               std::size_t size) mutable -> Result<std::size_t> {
         const std::size_t n = std::min({size, step, text.size() - at});
         text.copy(into, n, at);
         at += n;
@@ -160,16 +161,24 @@ TEST(KeyRule, TakesTheFirstGroupOrTheWholeMatch) {
 
 TEST(KeyRule, PassesOverBytesThatNobodySees) {
     EXPECT_EQ(KeyRule::field(2)->key_of("2 alice\r"), "alice");
-    EXPECT_EQ(KeyRule::field(1)->key_of("\xef\xbb\xbf" "alice 3"), "alice");
+    EXPECT_EQ(KeyRule::field(1)->key_of("\xef\xbb\xbf"
+                                        "alice 3"),
+              "alice");
     EXPECT_EQ(KeyRule::field(2)->key_of("alone \r"), std::nullopt);
-    EXPECT_EQ((*KeyRule::regex("^(\\w+).*=(.*)$"))->key_of("\xef\xbb\xbf" "alice x=1\r"), "alice");
+    EXPECT_EQ((*KeyRule::regex("^(\\w+).*=(.*)$"))
+                  ->key_of("\xef\xbb\xbf"
+                           "alice x=1\r"),
+              "alice");
     EXPECT_EQ((*KeyRule::regex("[^=]*$"))->key_of("x=1\r"), "1");
 }
 
 TEST(KeyRule, FindsBytesThatNobodySeesWhereAnExpressionAsksForThem) {
     EXPECT_EQ((*KeyRule::regex("=(\\w+)\\r$"))->key_of("x=1\r"), "1");
     EXPECT_EQ((*KeyRule::regex("=(\\w+)\\r?$"))->key_of("x=1\r"), "1");
-    EXPECT_EQ((*KeyRule::regex("^\\x{feff}(\\w+)"))->key_of("\xef\xbb\xbf" "alice 3"), "alice");
+    EXPECT_EQ((*KeyRule::regex("^\\x{feff}(\\w+)"))
+                  ->key_of("\xef\xbb\xbf"
+                           "alice 3"),
+              "alice");
     EXPECT_EQ((*KeyRule::regex("=(\\w+)\\r$"))->key_of("x=1"), std::nullopt);
 }
 
@@ -244,11 +253,32 @@ Ran run_quietly(const std::vector<std::string>& arguments) {
 }
 
 TEST(Grammar, EveryCommandHasHelpWithExamples) {
-    const std::vector<std::vector<std::string>> commands{
-        {"standalone"},      {"segmentstore"},  {"admin", "verify"}, {"admin", "journal"}, {"admin", "containers"}, {"admin", "segments"},
-        {"admin", "extents"}, {"admin", "objects"}, {"scope", "create"}, {"scope", "list"},   {"stream", "create"}, {"stream", "list"}, {"stream", "describe"},
-        {"stream", "scale"}, {"stream", "seal"},  {"stream", "delete"}, {"write"},           {"read"},           {"bench", "write"}, {"bench", "read"},
-        {"bench", "latency"}, {"bench", "limits"}, {"bench", "null-server"}, {"settings"},       {"metrics"},       {"wire-check"}};
+    const std::vector<std::vector<std::string>> commands{{"standalone"},
+                                                         {"segmentstore"},
+                                                         {"admin", "verify"},
+                                                         {"admin", "journal"},
+                                                         {"admin", "containers"},
+                                                         {"admin", "segments"},
+                                                         {"admin", "extents"},
+                                                         {"admin", "objects"},
+                                                         {"scope", "create"},
+                                                         {"scope", "list"},
+                                                         {"stream", "create"},
+                                                         {"stream", "list"},
+                                                         {"stream", "describe"},
+                                                         {"stream", "scale"},
+                                                         {"stream", "seal"},
+                                                         {"stream", "delete"},
+                                                         {"write"},
+                                                         {"read"},
+                                                         {"bench", "write"},
+                                                         {"bench", "read"},
+                                                         {"bench", "latency"},
+                                                         {"bench", "limits"},
+                                                         {"bench", "null-server"},
+                                                         {"settings"},
+                                                         {"metrics"},
+                                                         {"wire-check"}};
     for (std::vector<std::string> command : commands) {
         command.push_back("--help");
         testing::internal::CaptureStdout();
@@ -305,7 +335,8 @@ TEST(Grammar, RefusesWrongUsageNamingTheCulpritAndHinting) {
         {{"standalone", "--data-dir", "/tmp/x", "--cache-bytes", "64M"}, {"--cache-bytes 64M", "64MiB"}},
         {{"standalone", "--data-dir", "/tmp/x", "--cach-bytes", "1"}, {"Did you mean '--cache-bytes'?"}},
         {{"standalone", "--data-dir", ""}, {"--data-dir ''", "a path"}},
-        {{"standalone", "--data-dir", "/tmp/x", "--http-port", "9090"}, {"--http-port 9090", "controller-port", "differ"}},
+        {{"standalone", "--data-dir", "/tmp/x", "--http-port", "9090"},
+         {"--http-port 9090", "controller-port", "differ"}},
         {{"standalone", "--data-dir", "/tmp/x", "--journal-total-bytes-max", "64MiB"}, {"room for two files"}},
         {{"standalone", "--config", "/nowhere.conf"}, {"/nowhere.conf", "No such file"}},
         {{"segmentstore", "--data-dir", "/tmp/x"}, {"--standalone"}},

@@ -45,7 +45,10 @@ struct ClientSettings : config::SettingsSet {
         *this, "config", {}, "Config file with one 'name = value' per line", {.placeholder = "FILE"}};
     ControllersSetting controller{*this, "controller", Endpoint{"127.0.0.1", 9090},
                                   "Address of the controller; for a cluster, up to 32 comma-separated addresses"};
-    config::Setting<Duration> timeout{*this, "timeout", 10 * kSecond, "How long to try to reach a server that does not answer",
+    config::Setting<Duration> timeout{*this,
+                                      "timeout",
+                                      10 * kSecond,
+                                      "How long to try to reach a server that does not answer",
                                       {.min = kSecond / 1000, .max = 3600 * kSecond}};
     config::Setting<Duration> retry_timeout{
         *this,

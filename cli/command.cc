@@ -40,10 +40,12 @@ Result<KeyRange> parse_key_range(std::string_view text) {
     }
     KeyRange range;
     if (dash == std::string_view::npos || !parse_whole(text.substr(0, dash), range.low) ||
-        !parse_whole(text.substr(dash + 1), range.high) || !(range.low >= 0 && range.low < range.high && range.high <= 1)) {
-        return Error{ErrorCode::kInvalidArgument, "'" + std::string{text} +
-                                                      "' is not a key range; it should be LOW-HIGH with 0 <= LOW < HIGH <= 1, "
-                                                      "such as 0.25-0.5"};
+        !parse_whole(text.substr(dash + 1), range.high) ||
+        !(range.low >= 0 && range.low < range.high && range.high <= 1)) {
+        return Error{ErrorCode::kInvalidArgument,
+                     "'" + std::string{text} +
+                         "' is not a key range; it should be LOW-HIGH with 0 <= LOW < HIGH <= 1, "
+                         "such as 0.25-0.5"};
     }
     return range;
 }
@@ -59,17 +61,21 @@ void add_client_options(CLI::App& command, CommandLine& line) {
     add_setting_flag(command, line, line.client.config_file);
 }
 
-CLI::Option* add_text_option(CLI::App& command, const char* name, std::optional<std::string>& value, const char* about) {
+CLI::Option* add_text_option(CLI::App& command, const char* name, std::optional<std::string>& value,
+                             const char* about) {
     return command.add_option_function<std::string>(name, [&value](const std::string& text) { value = text; }, about);
 }
 
-void add_retry_option(CLI::App& command, CommandLine& line) { add_setting_flag(command, line, line.client.retry_timeout); }
+void add_retry_option(CLI::App& command, CommandLine& line) {
+    add_setting_flag(command, line, line.client.retry_timeout);
+}
 
 int fail(const CommandLine& line, const Error& error) {
     std::cerr << "millrace" << (line.command.empty() ? "" : " ") << line.command << ": " << error.detail() << std::endl;
     const bool asked_controller = line.settings == &line.client && error.detail().starts_with("controller");
     if (asked_controller && error.is(ErrorCode::kUnavailable)) {
-        std::cerr << "'millrace standalone --data-dir DIR' starts a server; --controller HOST:PORT or MILLRACE_CONTROLLER says where "
+        std::cerr << "'millrace standalone --data-dir DIR' starts a server; --controller HOST:PORT or "
+                     "MILLRACE_CONTROLLER says where "
                      "another one is."
                   << std::endl;
     }
@@ -131,7 +137,8 @@ std::string format_table(const std::vector<std::vector<std::string>>& rows) {
 
 std::string with_commas(std::uint64_t number) {
     std::string text = std::to_string(number);
-    for (auto at = static_cast<std::ptrdiff_t>(text.size()) - 3; at > 0; at -= 3) text.insert(static_cast<std::size_t>(at), ",");
+    for (auto at = static_cast<std::ptrdiff_t>(text.size()) - 3; at > 0; at -= 3)
+        text.insert(static_cast<std::size_t>(at), ",");
     return text;
 }
 
@@ -147,7 +154,8 @@ Result<SegmentId> parse_segment_id(std::string_view text) {
     }
     std::int32_t epoch = 0;
     std::int32_t number = 0;
-    if (!parse_whole(text.substr(0, dot), epoch) || !parse_whole(text.substr(dot + 1), number) || epoch < 0 || number < 0) {
+    if (!parse_whole(text.substr(0, dot), epoch) || !parse_whole(text.substr(dot + 1), number) || epoch < 0 ||
+        number < 0) {
         return wrong;
     }
     return SegmentId::of(number, StreamEpoch{epoch});
@@ -182,8 +190,9 @@ Result<Position> parse_position(const std::string& text, const std::optional<Str
     }
     auto position = Position::parse(spelled);
     if (!position) {
-        return Error{ErrorCode::kInvalidArgument,
-                     (text.starts_with('@') ? "file '" + text.substr(1) + "': " : std::string{}) + position.error().detail()};
+        return Error{
+            ErrorCode::kInvalidArgument,
+            (text.starts_with('@') ? "file '" + text.substr(1) + "': " : std::string{}) + position.error().detail()};
     }
     if (stream && position->stream != *stream) {
         return Error{ErrorCode::kInvalidArgument, "the position '" + text + "' is of stream " +

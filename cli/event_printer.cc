@@ -49,12 +49,15 @@ void append_event(std::string& text, EventFormat format, const Event& event, con
         const auto prefix = length_prefix(event.payload.size());
         text.append(prefix.data(), prefix.size());
     }
-    if (format == EventFormat::kJson) text += event_json(event, stream);
-    else text += as_text(event.payload);
+    if (format == EventFormat::kJson)
+        text += event_json(event, stream);
+    else
+        text += as_text(event.payload);
     if (format != EventFormat::kLengths) text += '\n';
 }
 
-EventPrinter::EventPrinter(EventFormat format, Output& output, std::optional<SavedFile> save_to, const EventReader& reader)
+EventPrinter::EventPrinter(EventFormat format, Output& output, std::optional<SavedFile> save_to,
+                           const EventReader& reader)
     : format_{format}, output_{output}, save_to_{std::move(save_to)}, reader_{reader}, saved_ns_{now_ns()} {
     buffer_.reserve(kOutputBytes + kOutputBytes / 4);
     if (save_to_) written_ = reader_.position();

@@ -35,7 +35,8 @@ public:
     // Shows what there is. After an error the rest of it is forgotten.
     Result<void> flush();
 
-    // Saves the position behind the events that were written whole, after them: a crash in between repeats events and never skips one.
+    // Saves the position behind the events that were written whole, after them: a crash in between repeats events and
+    // never skips one.
     Result<void> save();
     // With a flush before it: at most once a second, and when there is a new one.
     Result<void> save_now_and_then();

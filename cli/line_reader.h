@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Cuts input into lines: bytes up to a '\n', which is not part of the line. The bytes after the last
-// '\n' are a line too, unless there are none. Any byte but '\n' may stand in a line. Input that begins with the mark of UTF-16
-// is refused: a newline has two bytes there, and an event is never changed, so that it cannot be converted here.
+// '\n' are a line too, unless there are none. Any byte but '\n' may stand in a line. Input that begins with the mark of
+// UTF-16 is refused: a newline has two bytes there, and an event is never changed, so that it cannot be converted here.
 // Thread rule: one thread.
 #pragma once
 

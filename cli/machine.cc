@@ -56,10 +56,12 @@ Error system_error(const std::string& what, int number) {
 
 // No sanitizer has begun yet, and each would look into libc's functions.
 __attribute__((disable_sanitizer_instrumentation)) void keep_standard_streams(int, char**, char**) {
-    // The wrong way round, so that an attempt to read or write fails as before. Each gets the lowest free number: its own.
+    // The wrong way round, so that an attempt to read or write fails as before. Each gets the lowest free number: its
+    // own.
     static constexpr int kFlags[] = {O_WRONLY, O_RDONLY, O_WRONLY};
     for (int descriptor = 0; descriptor < 3; ++descriptor) {
-        if (::syscall(SYS_fcntl, descriptor, F_GETFD) < 0) ::syscall(SYS_openat, AT_FDCWD, "/dev/null", kFlags[descriptor]);
+        if (::syscall(SYS_fcntl, descriptor, F_GETFD) < 0)
+            ::syscall(SYS_openat, AT_FDCWD, "/dev/null", kFlags[descriptor]);
     }
 }
 
@@ -130,7 +132,7 @@ Result<Descriptor> open_for_reading(const std::string& path) {
     const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
     if (fd < 0) return system_error("cannot open '" + path + "'", errno);
     Descriptor descriptor{fd};
-    struct stat about {};
+    struct stat about{};
     if (::fstat(fd, &about) == 0 && S_ISDIR(about.st_mode)) {
         return Error{ErrorCode::kInvalidArgument, "'" + path + "' is a directory, not a file"};
     }
@@ -153,7 +155,7 @@ Result<std::size_t> read_some(int descriptor, char* into, std::size_t size) {
 }
 
 std::uint64_t place_of(const std::string& directory, const std::string& boot_id) {
-    struct stat about {};
+    struct stat about{};
     (void)::stat(directory.c_str(), &about);
     return std::hash<std::string>{}(boot_id + " " + std::to_string(about.st_dev) + " " + std::to_string(about.st_ino));
 }
@@ -236,7 +238,7 @@ telemetry::ProcessSample sample_process(const std::string& proc) {
 }
 
 void catch_stop_signals() {
-    struct sigaction action {};
+    struct sigaction action{};
     action.sa_handler = note_stop;
     action.sa_flags = static_cast<int>(SA_RESETHAND);
     ::sigaction(SIGINT, &action, nullptr);
@@ -266,7 +268,8 @@ void tell_service_manager(std::string_view state) {
     if (name.front() == '@') address.sun_path[0] = '\0';
     const Descriptor socket{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
     const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + name.size());
-    (void)::sendto(socket.number(), state.data(), state.size(), MSG_NOSIGNAL, reinterpret_cast<const sockaddr*>(&address), length);
+    (void)::sendto(socket.number(), state.data(), state.size(), MSG_NOSIGNAL,
+                   reinterpret_cast<const sockaddr*>(&address), length);
 }
 
 void exit_at_once(int code) { ::_exit(code); }

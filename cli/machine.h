@@ -21,9 +21,9 @@ inline constexpr int kStandardInput = 0;
 inline constexpr int kStandardOutput = 1;
 inline constexpr int kStandardError = 2;
 
-// The next file to be opened would get the number of a standard stream that is closed (`>&-`), and be written to or read in its
-// place. Using such a stream goes on failing, with kFailedPrecondition; only what is written to stderr goes nowhere.
-// For .preinit_array: main() is too late, because libraries open files before it.
+// The next file to be opened would get the number of a standard stream that is closed (`>&-`), and be written to or
+// read in its place. Using such a stream goes on failing, with kFailedPrecondition; only what is written to stderr goes
+// nowhere. For .preinit_array: main() is too late, because libraries open files before it.
 void keep_standard_streams(int, char**, char**);
 // Whether stdout takes nothing, because it was closed from the beginning.
 bool standard_output_closed();
@@ -70,8 +70,8 @@ Result<Descriptor> open_for_reading(const std::string& path);
 // Up to `size` bytes; 0 at the end. Waits for input in short turns: kCancelled soon after
 // stop_requested() has become true.
 Result<std::size_t> read_some(int descriptor, char* into, std::size_t size);
-// All of it. kClosed: nobody reads the pipe any more. kFailedPrecondition: it was closed from the beginning. kNoSpace, kIo.
-// kCancelled: see Output.
+// All of it. kClosed: nobody reads the pipe any more. kFailedPrecondition: it was closed from the beginning. kNoSpace,
+// kIo. kCancelled: see Output.
 Result<void> write_all(int descriptor, std::string_view bytes);
 
 // Tells a directory from every other, copies included, for as long as the machine runs that has this boot id.
@@ -94,8 +94,8 @@ bool stop_requested();
 void ignore_broken_pipes();
 // Lets the process have as many descriptors as the hard limit allows.
 void raise_descriptor_limit();
-// Tells systemd, should it have started this process and want to know: READY=1 or STOPPING=1, see sd_notify(3). A systemd that
-// does not listen is none of our troubles.
+// Tells systemd, should it have started this process and want to know: READY=1 or STOPPING=1, see sd_notify(3). A
+// systemd that does not listen is none of our troubles.
 void tell_service_manager(std::string_view state);
 // Ends the process without running destructors or handlers.
 [[noreturn]] void exit_at_once(int code);

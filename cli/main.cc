@@ -6,6 +6,7 @@
 #include "cli/machine.h"
 
 // The system runs these before the constructors of shared libraries.
-[[gnu::section(".preinit_array"), gnu::used]] static void (*const first_of_all)(int, char**, char**) = millrace::cli::keep_standard_streams;
+[[gnu::section(".preinit_array"),
+  gnu::used]] static void (*const first_of_all)(int, char**, char**) = millrace::cli::keep_standard_streams;
 
 int main(int argc, char** argv) { return millrace::cli::run({argv + 1, argv + argc}); }

@@ -27,7 +27,8 @@ Task<Result<std::string>> refuse(rpc::Request request) {
 
 }  // namespace
 
-Task<Result<std::unique_ptr<NullController>>> NullController::start(rpc::Rpc& rpc, Endpoint listen, Endpoint segment_store) {
+Task<Result<std::unique_ptr<NullController>>> NullController::start(rpc::Rpc& rpc, Endpoint listen,
+                                                                    Endpoint segment_store) {
     pb::NodeUri uri;
     uri.set_endpoint(segment_store.host);
     uri.set_port(segment_store.port);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The controller that goes with a NullServer: every stream exists, with one segment, in that server. Enough for writers.
-// Thread rule: the shard's executor. Lifetime: close() must have completed before destruction.
+// The controller that goes with a NullServer: every stream exists, with one segment, in that server. Enough for
+// writers. Thread rule: the shard's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <memory>

@@ -61,7 +61,8 @@ private:
 
     template <class M>
     Result<void> on(M message) {
-        return Error{ErrorCode::kUnsupported, wire::to_string(wire::type_of(message)) + " is more than a null server knows"};
+        return Error{ErrorCode::kUnsupported,
+                     wire::to_string(wire::type_of(message)) + " is more than a null server knows"};
     }
     Result<void> on(wire::Hello message) { return transport::answer_hello(connection_, message); }
     Result<void> on(wire::KeepAlive message) {
@@ -77,7 +78,8 @@ private:
         return ok();
     }
     Result<void> on(wire::DeleteSegment message) {
-        if (const auto found = server_.lengths_.find(message.segment); found != server_.lengths_.end()) found->second = 0;
+        if (const auto found = server_.lengths_.find(message.segment); found != server_.lengths_.end())
+            found->second = 0;
         wire::SegmentDeleted deleted;
         deleted.request_id = message.request_id;
         deleted.segment = std::move(message.segment);
@@ -157,7 +159,8 @@ private:
 
 NullServer::NullServer(Runtime runtime)
     : runtime_{runtime},
-      connections_{.received = std::make_shared<MemoryBudget>(kReceivedBytesMax), .pool = BufferPool{}, .counters = {}} {}
+      connections_{
+          .received = std::make_shared<MemoryBudget>(kReceivedBytesMax), .pool = BufferPool{}, .counters = {}} {}
 
 NullServer::~NullServer() { MR_CHECK(sessions_.empty()); }
 

@@ -25,13 +25,13 @@ constexpr std::int64_t kAfterStopNs = 1'000'000'000;
 }  // namespace
 
 Output::Output(int descriptor, std::string name) : name_{std::move(name)}, descriptor_{descriptor} {
-    struct stat about {};
+    struct stat about{};
     if (::fstat(descriptor, &about) != 0) return;  // the first write says why
     if (S_ISSOCK(about.st_mode)) kind_ = Kind::kSocket;
     if (!S_ISFIFO(about.st_mode) && !is_terminal(descriptor)) return;
     kind_ = Kind::kWaits;
-    // Waiting inside write() could not be ended. Whether a descriptor waits is a matter of all processes that share it, so this
-    // opens the pipe or terminal once more, for itself.
+    // Waiting inside write() could not be ended. Whether a descriptor waits is a matter of all processes that share it,
+    // so this opens the pipe or terminal once more, for itself.
     const std::string path = "/proc/self/fd/" + std::to_string(descriptor);
     const int fd = ::open(path.c_str(), O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     if (fd < 0) return;
@@ -88,7 +88,7 @@ bool Output::closed() const {
 }
 
 Result<void> Output::drain() const {
-    struct stat about {};
+    struct stat about{};
     if (::fstat(descriptor_, &about) != 0 || !S_ISFIFO(about.st_mode)) return ok();
     std::int64_t give_up_ns = now_ns() + kAfterStopNs;
     // The kernel has no event for an empty pipe.
@@ -98,7 +98,8 @@ Result<void> Output::drain() const {
         if (::ioctl(descriptor_, FIONREAD, &unread) != 0 || unread == 0) return ok();
         if (abandoned) return system_error("cannot write " + name_, EPIPE);
         if (!stop_requested()) give_up_ns = now_ns() + kAfterStopNs;
-        if (now_ns() >= give_up_ns) return Error{ErrorCode::kCancelled, "interrupted while " + name_ + " held unread events"};
+        if (now_ns() >= give_up_ns)
+            return Error{ErrorCode::kCancelled, "interrupted while " + name_ + " held unread events"};
         sleep_until_ns(now_ns() + pause_ns);
     }
 }

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where a command prints. That may be a pipe which nobody reads any more, or which takes nothing for a long time: neither
-// may keep the command from ending.
-// Thread rule: one thread.
+// Where a command prints. That may be a pipe which nobody reads any more, or which takes nothing for a long time:
+// neither may keep the command from ending. Thread rule: one thread.
 #pragma once
 
 #include <cstddef>
@@ -30,7 +29,8 @@ public:
 
     // Whether nobody reads the pipe any more.
     bool closed() const;
-    // Waits until the next program has taken everything out of a pipe; does nothing for other outputs. Fails like write().
+    // Waits until the next program has taken everything out of a pipe; does nothing for other outputs. Fails like
+    // write().
     Result<void> drain() const;
     // Makes what was written to a file durable; nothing to do for anything else.
     Result<void> sync();

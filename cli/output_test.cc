@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Pipes that nobody reads, and files that are no ordinary ones. Nothing here may name a device of the machine as a file to save to.
+// Pipes that nobody reads, and files that are no ordinary ones. Nothing here may name a device of the machine as a file
+// to save to.
 #include <gtest/gtest.h>
 
 #include <fcntl.h>
@@ -92,7 +93,7 @@ TEST_F(SavedFileTest, IsReplacedWhollyAndKeepsItsRights) {
     ASSERT_EQ(::chmod(path("new").c_str(), 0640), 0);
     save("new", "2\n");
     EXPECT_EQ(contents("new"), "2\n");
-    struct stat about {};
+    struct stat about{};
     ASSERT_EQ(::stat(path("new").c_str(), &about), 0);
     EXPECT_EQ(about.st_mode & 07777, 0640u);
     EXPECT_EQ(files(), 1u);

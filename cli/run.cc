@@ -32,7 +32,8 @@ std::optional<std::string> check_command_words(const CLI::App& root, const std::
             return "unknown option '" + word + "'; options follow the command." + config::hint_for(word, options);
         }
         if (std::ranges::find(known, word) == known.end()) {
-            return "unknown command '" + word + "'." + config::hint_for(word, known) + " Commands: " + join(known, ", ") + ".";
+            return "unknown command '" + word + "'." + config::hint_for(word, known) +
+                   " Commands: " + join(known, ", ") + ".";
         }
         command += (command.empty() ? "" : " ") + word;
         app = app->get_subcommand(word);
@@ -97,7 +98,8 @@ int run(const std::vector<std::string>& given) {
         const auto option = std::ranges::find_if(extras, [](const std::string& e) { return e.starts_with('-'); });
         if (option != extras.end()) {
             const std::string name = option->substr(0, option->find('='));
-            return complain(line.command, "unknown option '" + name + "'." + config::hint_for(name, option_names(chosen(app))));
+            return complain(line.command,
+                            "unknown option '" + name + "'." + config::hint_for(name, option_names(chosen(app))));
         }
         if (!extras.empty()) {
             return complain(line.command, "'" + extras.front() + "' is one argument too many.");

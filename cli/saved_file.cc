@@ -35,7 +35,7 @@ std::string behind_links(std::string path) {
 
 // A rename cannot take the place of a file that is mounted by itself.
 bool is_mount_point(const std::string& path) {
-    struct statx about {};
+    struct statx about{};
     return ::statx(AT_FDCWD, path.c_str(), 0, STATX_BASIC_STATS, &about) == 0 &&
            (about.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
@@ -46,8 +46,10 @@ public:
     explicit Successor(const std::string& target) : path_{target + ".tmp" + std::to_string(::getpid())} {
         ::unlink(path_.c_str());  // of a process that was killed
         const int fd = ::open(path_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
-        if (fd < 0) error_ = errno;
-        else file_ = Descriptor{fd};
+        if (fd < 0)
+            error_ = errno;
+        else
+            file_ = Descriptor{fd};
         there_ = fd >= 0;
     }
     Successor(const Successor&) = delete;
@@ -76,13 +78,15 @@ Result<SavedFile> SavedFile::open(const std::string& path) {
     const std::string doing = "cannot write '" + path + "'";
     SavedFile file;
     file.given_ = path;
-    struct stat about {};
+    struct stat about{};
     const bool exists = ::stat(path.c_str(), &about) == 0;
     if (!exists && errno != ENOENT) return system_error(doing, errno);
-    if (exists && S_ISDIR(about.st_mode)) return Error{ErrorCode::kInvalidArgument, "'" + path + "' is a directory, not a file"};
-    if (exists && S_ISBLK(about.st_mode)) return Error{ErrorCode::kInvalidArgument, "'" + path + "' is a disk, not a file"};
+    if (exists && S_ISDIR(about.st_mode))
+        return Error{ErrorCode::kInvalidArgument, "'" + path + "' is a directory, not a file"};
+    if (exists && S_ISBLK(about.st_mode))
+        return Error{ErrorCode::kInvalidArgument, "'" + path + "' is a disk, not a file"};
     for (const int standard : {kStandardOutput, kStandardError}) {
-        struct stat own {};
+        struct stat own{};
         if (!exists || ::fstat(standard, &own) != 0 || !same_file(about, own)) continue;
         if (standard == kStandardOutput && standard_output_closed()) continue;
         file.opened_ = Descriptor{standard, false};
@@ -90,9 +94,10 @@ Result<SavedFile> SavedFile::open(const std::string& path) {
     }
     file.target_ = behind_links(path);
     if (file.target_.empty()) return system_error(doing, ELOOP);
-    struct stat target {};
+    struct stat target{};
     // A link in /proc may lead to a file without a name.
-    if (exists && (!S_ISREG(about.st_mode) || ::stat(file.target_.c_str(), &target) != 0 || !same_file(about, target))) {
+    if (exists &&
+        (!S_ISREG(about.st_mode) || ::stat(file.target_.c_str(), &target) != 0 || !same_file(about, target))) {
         file.target_.clear();
         const int fd = ::open(path.c_str(), O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
         if (fd < 0 && errno == ENXIO) return Error{ErrorCode::kNotFound, doing + ": nobody reads it"};
@@ -122,14 +127,15 @@ Result<void> SavedFile::save(std::string_view contents) {
 
 Result<void> SavedFile::replace(std::string_view contents) const {
     const auto failed = [this](int number) { return system_error("cannot write '" + given_ + "'", number); };
-    struct stat old {};
+    struct stat old{};
     const bool exists = ::lstat(target_.c_str(), &old) == 0;
     // Other names of the file, and rights beyond the usual ones, would be lost.
-    if (exists && (old.st_nlink > 1 || ::getxattr(target_.c_str(), "system.posix_acl_access", nullptr, 0) > 0)) return failed(EMLINK);
+    if (exists && (old.st_nlink > 1 || ::getxattr(target_.c_str(), "system.posix_acl_access", nullptr, 0) > 0))
+        return failed(EMLINK);
     Successor next{target_};
     if (next.error() != 0) return failed(next.error());
     if (exists) {
-        struct stat made {};
+        struct stat made{};
         if (::fstat(next.number(), &made) != 0) return failed(errno);
         const bool others = made.st_uid != old.st_uid || made.st_gid != old.st_gid;
         if (others && ::fchown(next.number(), old.st_uid, old.st_gid) != 0) return failed(errno);
@@ -147,7 +153,8 @@ Result<void> SavedFile::overwrite(std::string_view contents) const {
     const Descriptor file{fd};
     MR_TRY_VOID(Output(fd, "'" + given_ + "'").write(contents).result);
     // Last, so that the new line is whole whatever is left behind it after a crash.
-    if (::ftruncate(fd, static_cast<off_t>(contents.size())) != 0 || ::fdatasync(fd) != 0) return system_error(doing, errno);
+    if (::ftruncate(fd, static_cast<off_t>(contents.size())) != 0 || ::fdatasync(fd) != 0)
+        return system_error(doing, errno);
     return ok();
 }
 

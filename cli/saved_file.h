@@ -14,13 +14,14 @@ namespace millrace::cli {
 
 class SavedFile {
 public:
-    // Finds out whether save() will be able to write, and leaves the contents alone. A symbolic link stands for what it leads to.
-    // What is no ordinary file (a pipe, /dev/stderr, /dev/null) is opened now and takes one line after the other.
+    // Finds out whether save() will be able to write, and leaves the contents alone. A symbolic link stands for what it
+    // leads to. What is no ordinary file (a pipe, /dev/stderr, /dev/null) is opened now and takes one line after the
+    // other.
     static Result<SavedFile> open(const std::string& path);
 
-    // Replaces the file by a new one with the same owner and rights, in one step: a crash leaves the old or the new contents.
-    // Where that cannot be (the file is a mount point, its directory is read-only or somebody else's, it has other names, or the
-    // disk is full) the bytes in the file are overwritten, and synced.
+    // Replaces the file by a new one with the same owner and rights, in one step: a crash leaves the old or the new
+    // contents. Where that cannot be (the file is a mount point, its directory is read-only or somebody else's, it has
+    // other names, or the disk is full) the bytes in the file are overwritten, and synced.
     Result<void> save(std::string_view contents);
 
 private:

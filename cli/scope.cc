@@ -53,7 +53,8 @@ int delete_scope(const CommandLine& line, const ScopeArguments& arguments) {
     if (auto legal = check_user_name("scope", arguments.scope); !legal) return fail_usage(line, legal.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    if (const auto deleted = (*client)->streams().delete_scope(arguments.scope); !deleted) return fail(line, deleted.error());
+    if (const auto deleted = (*client)->streams().delete_scope(arguments.scope); !deleted)
+        return fail(line, deleted.error());
     const std::string text = line.json() ? nlohmann::ordered_json{{"scope", arguments.scope}, {"deleted", true}}.dump()
                                          : "scope " + arguments.scope + " deleted";
     return report_done(line, text);
@@ -70,8 +71,10 @@ void add_scope_commands(CLI::App& root, CommandLine& line) {
     create->add_option("SCOPE", arguments->scope, "The scope's name: 1 to 250 letters, digits, '.' or '-'")->required();
     create->add_flag("--if-not-exists", arguments->if_not_exists, "Succeed if the scope already exists");
     add_client_options(*create, line);
-    create->footer("Examples:\n  millrace scope create logs\n  millrace scope create logs --if-not-exists --output json");
-    create->callback([&line, arguments] { line.action = [&line, arguments] { return create_scope(line, *arguments); }; });
+    create->footer(
+        "Examples:\n  millrace scope create logs\n  millrace scope create logs --if-not-exists --output json");
+    create->callback(
+        [&line, arguments] { line.action = [&line, arguments] { return create_scope(line, *arguments); }; });
 
     CLI::App* list = scope->add_subcommand("list", "List all scopes, one per line");
     list->add_option("SCOPE", arguments->scope, "List only this scope; fail if it does not exist");
@@ -83,7 +86,8 @@ void add_scope_commands(CLI::App& root, CommandLine& line) {
     remove->add_option("SCOPE", arguments->scope, "The scope")->required();
     add_client_options(*remove, line);
     remove->footer("Examples:\n  millrace scope delete logs");
-    remove->callback([&line, arguments] { line.action = [&line, arguments] { return delete_scope(line, *arguments); }; });
+    remove->callback(
+        [&line, arguments] { line.action = [&line, arguments] { return delete_scope(line, *arguments); }; });
 }
 
 }  // namespace millrace::cli

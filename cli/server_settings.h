@@ -79,7 +79,9 @@ struct ServerSettings : config::SettingsSet {
                      60 * kSecond,
                      "How long the server waits for the first frame of a new connection on the data port",
                      {.min = kSecond, .max = 3600 * kSecond}};
-    Time incomplete{*this, "incomplete-frame-timeout-seconds", 60 * kSecond,
+    Time incomplete{*this,
+                    "incomplete-frame-timeout-seconds",
+                    60 * kSecond,
                     "How long a client may leave a frame or a block of events incomplete",
                     {.min = kSecond, .max = 3600 * kSecond}};
     Time stall{*this,
@@ -138,12 +140,12 @@ struct ServerSettings : config::SettingsSet {
         {.min = kSecond, .max = 86'400 * kSecond}};
 
     config::Section streams{*this, "Scaling and watermarks"};
-    config::Setting<config::Choice> scaling{
-        *this,
-        "scaling",
-        config::Choice{"fast"},
-        "How streams with a scaling policy follow their load: in seconds, in 10 to 20 minutes as in Pravega, or not at all",
-        {.words = {"fast", "slow", "off"}}};
+    config::Setting<config::Choice> scaling{*this,
+                                            "scaling",
+                                            config::Choice{"fast"},
+                                            "How streams with a scaling policy follow their load: in seconds, in 10 to "
+                                            "20 minutes as in Pravega, or not at all",
+                                            {.words = {"fast", "slow", "off"}}};
     Time scaling_window{*this,
                         "scaling-window-seconds",
                         3 * kSecond,

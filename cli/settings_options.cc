@@ -25,8 +25,8 @@ bool is_service_link(std::string_view variable, std::string_view value) {
     const bool to_address = value.starts_with("tcp://") || value.starts_with("udp://");
     return variable.ends_with("_SERVICE_HOST") || variable.ends_with("_SERVICE_PORT") ||
            variable.find("_SERVICE_PORT_") != std::string_view::npos ||
-           (to_address && variable.find("_PORT") != std::string_view::npos) || variable.find("_TCP_") != std::string_view::npos ||
-           variable.find("_UDP_") != std::string_view::npos;
+           (to_address && variable.find("_PORT") != std::string_view::npos) ||
+           variable.find("_TCP_") != std::string_view::npos || variable.find("_UDP_") != std::string_view::npos;
 }
 
 Result<void> load_settings(const CommandLine& line, config::SettingsSet& settings, bool allow_missing) {

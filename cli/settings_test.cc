@@ -81,11 +81,13 @@ TEST_F(SettingsOfTheProgram, WrongOnesAreNamedWhateverTheirSource) {
     const std::string path = file("cache-bytes = 2GiB\nlog-levle = debug\n");
     const Outcome in_file = outcome_of({"standalone", "--data-dir", "/x", "--config", path});
     EXPECT_EQ(in_file.code, 2);
-    EXPECT_NE(in_file.err.find(path + ":2: unknown setting 'log-levle'. Did you mean 'log-level'?"), std::string::npos) << in_file.err;
+    EXPECT_NE(in_file.err.find(path + ":2: unknown setting 'log-levle'. Did you mean 'log-level'?"), std::string::npos)
+        << in_file.err;
     set("MILLRACE_TIMEOUT", "soon");
     const Outcome variable = outcome_of({"scope", "list"});
     EXPECT_EQ(variable.code, 2);
-    EXPECT_NE(variable.err.find("MILLRACE_TIMEOUT=soon: it should be a number of seconds"), std::string::npos) << variable.err;
+    EXPECT_NE(variable.err.find("MILLRACE_TIMEOUT=soon: it should be a number of seconds"), std::string::npos)
+        << variable.err;
     EXPECT_EQ(outcome_of({"version"}).code, 0) << "needs no settings";
 }
 
@@ -104,8 +106,12 @@ TEST_F(SettingsOfTheProgram, UnknownVariablesAreErrorsAndServiceLinksAreNot) {
 
 TEST_F(SettingsOfTheProgram, BecomeTheOptionsOfTheStore) {
     CommandLine line;
-    line.flags = {{"data-dir", "/d"},           {"segmentstore-port", "5"},       {"cache-bytes", "9MiB"},
-                  {"connections-max", "77"},    {"write-stall-timeout-seconds", "90"}, {"journal-batch-bytes-max", "1MiB"},
+    line.flags = {{"data-dir", "/d"},
+                  {"segmentstore-port", "5"},
+                  {"cache-bytes", "9MiB"},
+                  {"connections-max", "77"},
+                  {"write-stall-timeout-seconds", "90"},
+                  {"journal-batch-bytes-max", "1MiB"},
                   {"keyvalue-cache-bytes", "3MiB"}};
     ServerSettings settings;
     ASSERT_TRUE(load_settings(line, settings).ok());
@@ -236,7 +242,8 @@ TEST_F(MemoryLimits, AreComparedWithTheSettings) {
     EXPECT_EQ(logged, "");
     check_memory_settings(settings, MemoryLimit{sum - 1, "/the/limit"});
     log_line::set_log_observer({});
-    for (const char* part : {"/the/limit", "cache-bytes = 256MiB", "receive-memory-bytes = 512MiB", "unsent-memory-bytes"}) {
+    for (const char* part :
+         {"/the/limit", "cache-bytes = 256MiB", "receive-memory-bytes = 512MiB", "unsent-memory-bytes"}) {
         EXPECT_NE(logged.find(part), std::string::npos) << part << " is not in: " << logged;
     }
 }
@@ -254,8 +261,8 @@ TEST(ProcessSample, ShowsThisProcess) {
 
 TEST(ProcessSample, LeavesOutWhatTheKernelDoesNotSay) {
     const telemetry::ProcessSample sample = sample_process("/nowhere");
-    for (const auto& field : {sample.cpu_seconds, sample.start_time_seconds, sample.resident_bytes, sample.virtual_bytes,
-                              sample.threads, sample.open_descriptors}) {
+    for (const auto& field : {sample.cpu_seconds, sample.start_time_seconds, sample.resident_bytes,
+                              sample.virtual_bytes, sample.threads, sample.open_descriptors}) {
         EXPECT_FALSE(field) << *field;
     }
     EXPECT_TRUE(sample.descriptors_max);

@@ -33,7 +33,8 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
     gate.spawn(runtime.executor, [&]() -> Task<void> {
         if (!co_await signals->wait()) co_return;
         if (starting) {
-            // A start may take long, or wait for a storage that hangs. Nothing was acknowledged yet: it may end as in a crash.
+            // A start may take long, or wait for a storage that hangs. Nothing was acknowledged yet: it may end as in a
+            // crash.
             MR_LOG_INFO("stopped while starting");
             (void)log_line::flush(kLogPatience);
             exit_at_once(kDone);
@@ -59,9 +60,11 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
                                           "; restart the server once the disk is well"});
             exit_at_once(kDiskFailed);
         };
-        spawn(runtime.executor, [&server, die]() -> Task<void> { die("the journal", co_await server.journal_failed()); });
+        spawn(runtime.executor,
+              [&server, die]() -> Task<void> { die("the journal", co_await server.journal_failed()); });
         if (parts == ServerParts::kAll) {
-            spawn(runtime.executor, [&server, die]() -> Task<void> { die("the metadata store", co_await server.metadata_failed()); });
+            spawn(runtime.executor,
+                  [&server, die]() -> Task<void> { die("the metadata store", co_await server.metadata_failed()); });
         }
         tell_service_manager("READY=1");
         code = co_await stop.wait();

@@ -74,7 +74,8 @@ Task<Result<void>> StandaloneServer::claim_storage() {
 Task<Result<void>> StandaloneServer::start_controller() {
     const std::string advertise = settings_.advertised();
     if (advertise.find(':') != std::string::npos) {
-        MR_LOG_WARN("clients in Rust and Python cannot use an IPv6 address; --advertise a name", {"advertise", advertise});
+        MR_LOG_WARN("clients in Rust and Python cannot use an IPv6 address; --advertise a name",
+                    {"advertise", advertise});
     }
     auto controller = co_await controller::Controller::start(
         runtime_, *rpc_, *metadata_,
@@ -97,7 +98,8 @@ Task<Result<void>> StandaloneServer::start_controller() {
 
 Task<Result<void>> StandaloneServer::start_http() {
     gate_.spawn(runtime_.executor, [this]() -> Task<void> { co_await watch_process(); });
-    MR_CO_TRY(http_, co_await start_pages(runtime_, settings_, [this]() -> const telemetry::Health& { return health(); }));
+    MR_CO_TRY(http_,
+              co_await start_pages(runtime_, settings_, [this]() -> const telemetry::Health& { return health(); }));
     co_return ok();
 }
 
@@ -141,16 +143,18 @@ const telemetry::Health& StandaloneServer::health() {
     const State now = health_.state();
     // While it starts there may be no parts, while it stops they may be closed.
     if (now != State::kServing && now != State::kDegraded) return health_;
-    if (metadata_ && metadata_->stopped()) health_.failed("metadata store", "a write failed; restart the server once the disk is well");
+    if (metadata_ && metadata_->stopped())
+        health_.failed("metadata store", "a write failed; restart the server once the disk is well");
     using Store = segmentstore::SegmentStore::Health;
     const Store store = store_->health();
     if (store == Store::kFailed) health_.failed("journal", "a write failed; restart the server once the disk is well");
     // Reads go on.
     health_.degraded("segment store",
-                     store == Store::kFull    ? "the disk is full; appends are refused until there is space"
-                     : store == Store::kShort ? "the journal has no room; appends wait until the disk or long-term storage takes more: " +
-                                                    store_->journal_trouble()
-                                              : "");
+                     store == Store::kFull ? "the disk is full; appends are refused until there is space"
+                     : store == Store::kShort
+                         ? "the journal has no room; appends wait until the disk or long-term storage takes more: " +
+                               store_->journal_trouble()
+                         : "");
     if (metadata_) health_.degraded("metadata store", metadata_->lack_of_space());
     health_.degraded("long-term storage", store_->storage_trouble());
     health_.degraded("damage", store_->halted());

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/storage_lock.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <array>
 #include <climits>
 #include <cstdio>
 #include <cstdlib>
-#include <fcntl.h>
 #include <fstream>
 #include <string_view>
-#include <sys/stat.h>
 
 #include "cli/machine.h"
 #include "common/base/crc32c.h"
@@ -53,16 +53,17 @@ std::string absolute(const std::string& path) {
 }
 
 bool is_same_file(const std::string& a, const std::string& b) {
-    struct stat one {};
-    struct stat other {};
-    return ::stat(a.c_str(), &one) == 0 && ::stat(b.c_str(), &other) == 0 && one.st_dev == other.st_dev && one.st_ino == other.st_ino;
+    struct stat one{};
+    struct stat other{};
+    return ::stat(a.c_str(), &one) == 0 && ::stat(b.c_str(), &other) == 0 && one.st_dev == other.st_dev &&
+           one.st_ino == other.st_ino;
 }
 
 // Whether a server holds the lock of a data directory.
 bool is_served(const std::string& data_directory) {
     const Descriptor lock{::open((data_directory + "/LOCK").c_str(), O_RDONLY | O_CLOEXEC)};
     if (lock.number() < 0) return false;
-    struct flock held {};
+    struct flock held{};
     held.l_type = F_WRLCK;
     held.l_whence = SEEK_SET;
     return ::fcntl(lock.number(), F_OFD_GETLK, &held) == 0 && held.l_type != F_UNLCK;
@@ -78,12 +79,14 @@ Result<void> claim_storage(const std::string& storage, const std::string& data_d
     const std::string path = here + "/OWNER";
     const Owner last = read_owner(path);
     if (last == mine) return ok();
-    // The file in a copy of the storage names the place of the original. And a mount can give one data directory two paths: then
-    // the lock is our own.
+    // The file in a copy of the storage names the place of the original. And a mount can give one data directory two
+    // paths: then the lock is our own.
     if (!last.storage.empty() && is_same_file(last.storage + mark, here + mark) &&
         !is_same_file(last.data_directory + "/LOCK", data_directory + "/LOCK") && is_served(last.data_directory)) {
-        return Error{ErrorCode::kInUse, "the server on '" + last.data_directory + "' uses the long-term storage '" + storage +
-                                            "'. A copy of a data directory needs a copy of its long-term storage: name it with --storage-dir"};
+        return Error{
+            ErrorCode::kInUse,
+            "the server on '" + last.data_directory + "' uses the long-term storage '" + storage +
+                "'. A copy of a data directory needs a copy of its long-term storage: name it with --storage-dir"};
     }
     // A crash may leave half of the file. Its checksum is wrong then, and the next start ignores it.
     std::ofstream{path, std::ios::binary | std::ios::trunc} << text_of(mine);

@@ -17,7 +17,7 @@ namespace {
 // As a server holds it.
 Descriptor lock_data_directory(const std::filesystem::path& directory) {
     Descriptor file{::open((directory / "LOCK").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644)};
-    struct flock whole {};
+    struct flock whole{};
     whole.l_type = F_WRLCK;
     whole.l_whence = SEEK_SET;
     EXPECT_EQ(::fcntl(file.number(), F_OFD_SETLK, &whole), 0);

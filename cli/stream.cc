@@ -142,7 +142,8 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
         if (!before) return fail(line, before.error());
         const auto config = apply(arguments.policy, *before);
         if (!config) return fail_usage(line, config.error());
-        if (const auto updated = streams.update_configuration(name, *config); !updated) return fail(line, updated.error());
+        if (const auto updated = streams.update_configuration(name, *config); !updated)
+            return fail(line, updated.error());
         if (standard_output_closed()) return kDone;
         const auto description = streams.describe(name);
         if (!description) return fail(line, description.error());
@@ -154,12 +155,15 @@ int truncate_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const bool at_tail = arguments.at == "tail";
         auto position = at_tail ? streams.tail(name) : parse_position(arguments.at, name);
-        if (!position) return at_tail ? fail(line, position.error()) : fail_usage(line, std::move(position).error().while_doing("--at"));
+        if (!position)
+            return at_tail ? fail(line, position.error())
+                           : fail_usage(line, std::move(position).error().while_doing("--at"));
         if (const auto truncated = streams.truncate(name, *position); !truncated) return fail(line, truncated.error());
         const std::string head = position->to_string();
         const std::string text =
-            line.json() ? Json{{"scope", name.scope}, {"stream", name.stream}, {"truncated", true}, {"head", head}}.dump()
-                        : "stream " + name.to_string() + " truncated, begins at " + head;
+            line.json()
+                ? Json{{"scope", name.scope}, {"stream", name.stream}, {"truncated", true}, {"head", head}}.dump()
+                : "stream " + name.to_string() + " truncated, begins at " + head;
         return report_done(line, text);
     });
 }
@@ -186,16 +190,17 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
     stream->require_subcommand(1);
     const auto arguments = std::make_shared<StreamArguments>();
 
-    const auto add = [&](const char* name, const char* about, const char* footer, int (*act)(const CommandLine&, const StreamArguments&)) {
+    const auto add = [&](const char* name, const char* about, const char* footer,
+                         int (*act)(const CommandLine&, const StreamArguments&)) {
         CLI::App* command = stream->add_subcommand(name, about);
         const bool of_scope = act == list_streams;
-        command->add_option(of_scope ? "SCOPE" : "SCOPE/STREAM", arguments->stream,
-                            of_scope ? "The scope" : "The stream")->required();
+        command
+            ->add_option(of_scope ? "SCOPE" : "SCOPE/STREAM", arguments->stream, of_scope ? "The scope" : "The stream")
+            ->required();
         add_client_options(*command, line);
         command->footer(footer);
-        command->callback([&line, arguments, act] {
-            line.action = [&line, arguments, act] { return act(line, *arguments); };
-        });
+        command->callback(
+            [&line, arguments, act] { line.action = [&line, arguments, act] { return act(line, *arguments); }; });
         return command;
     };
 
@@ -217,7 +222,8 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
         "Examples:\n  millrace stream list logs\n  millrace stream list logs --output json", list_streams);
     add("describe", "Show a stream's state and segments",
         "Examples:\n  millrace stream describe logs/dpkg\n"
-        "  millrace stream describe logs/dpkg --output json | jq '.segments[].id'", describe_stream);
+        "  millrace stream describe logs/dpkg --output json | jq '.segments[].id'",
+        describe_stream);
 
     CLI::App* scale = add("scale", "Split or merge segments by replacing them with new ones that cover the same keys",
                           "Examples:\n"
@@ -226,7 +232,9 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
                           "  Merge segments 2 and 3:\n"
                           "    millrace stream scale logs/dpkg --seal 2,3 --ranges 0.5-1",
                           scale_stream);
-    scale->add_option("--seal", arguments->seal, "Segments to seal, by id or EPOCH.NUMBER")->required()->type_name("ID,...");
+    scale->add_option("--seal", arguments->seal, "Segments to seal, by id or EPOCH.NUMBER")
+        ->required()
+        ->type_name("ID,...");
     scale->add_option("--ranges", arguments->ranges, "Key ranges of the new segments")
         ->required()
         ->type_name("LOW-HIGH,...");

@@ -47,8 +47,8 @@ CLI::Validator positive_count() {
 }  // namespace
 
 bool PolicyWords::empty() const {
-    return !min_segments && !scaling && !target_rate && !scale_factor && !retention && !keep_at_least && !keep_at_most &&
-           !writer_timeout;
+    return !min_segments && !scaling && !target_rate && !scale_factor && !retention && !keep_at_least &&
+           !keep_at_most && !writer_timeout;
 }
 
 void add_policy_options(CLI::App& command, PolicyWords& words) {

@@ -84,7 +84,8 @@ int wire_check(const CommandLine& line, const WireCheckArguments& arguments) {
     if (done.error().is(ErrorCode::kClosed)) return kFailed;  // nobody reads our output any more
     const std::string name = arguments.file == "-" ? "the input" : "'" + arguments.file + "'";
     const bool damaged = done.error().is(ErrorCode::kCorrupt);
-    return fail(line, damaged ? Error{ErrorCode::kCorrupt, name + " is damaged at " + done.error().detail()} : done.error());
+    return fail(line,
+                damaged ? Error{ErrorCode::kCorrupt, name + " is damaged at " + done.error().detail()} : done.error());
 }
 
 }  // namespace
@@ -110,7 +111,8 @@ void add_wire_check_command(CLI::App& root, CommandLine& line) {
         "Examples:\n"
         "  millrace wire-check capture.bin --direction client\n"
         "  echo 'ffffff81 00000008 00000010 00000005' | millrace wire-check - --from-hex");
-    command->callback([&line, arguments] { line.action = [&line, arguments] { return wire_check(line, *arguments); }; });
+    command->callback(
+        [&line, arguments] { line.action = [&line, arguments] { return wire_check(line, *arguments); }; });
 }
 
 }  // namespace millrace::cli

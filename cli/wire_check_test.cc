@@ -75,28 +75,30 @@ ByteBuffer client_stream() {
 TEST(WireStream, PrintsEachFrameOnALine) {
     const Checked result = checked(client_stream(), WireSide::kClient);
     EXPECT_EQ(result.error, "");
-    EXPECT_EQ(result.lines,
-              (std::vector<std::string>{
-                  "         0  Hello                         8  high_version=16 low_version=5",
-                  "        16  SetupAppend                  53  request_id=1 writer_id=112233445566778899aabbccddeeff00 "
-                  "segment=\"s/t/0.#epoch.0\" delegation_token=<token, 11 bytes>",
-                  "        77  AppendBlock                  42  writer_id=112233445566778899aabbccddeeff00 "
-                  "data=<26 bytes 000000000000000568656c6c6fffffff...>  (holds 1 event in 13 bytes, Padding of 5 bytes)",
-                  "       127  AppendBlockEnd               44  writer_id=112233445566778899aabbccddeeff00 "
-                  "size_of_whole_events=13 data=<0 bytes> num_events=1 last_event_number=1 request_id=1  "
-                  "(appends 13 bytes to \"s/t/0.#epoch.0\")",
-                  "       179  KeepAlive                     0",
-                  "       187  AppendBlock                  46  writer_id=112233445566778899aabbccddeeff00 "
-                  "data=<30 bytes 000000000000000568656c6c6fffffff...>  (holds 1 event in 13 bytes, PartialEvent of 9 bytes)",
-                  "       241  AppendBlockEnd               49  writer_id=112233445566778899aabbccddeeff00 "
-                  "size_of_whole_events=13 data=<5 bytes 6f726c6421> num_events=2 last_event_number=3 request_id=1  "
-                  "(appends 27 bytes to \"s/t/0.#epoch.0\")",
-                  "       298  ReadSegment                  49  segment=\"s/t/0.#epoch.0\" offset=0 suggested_length=100 "
-                  "delegation_token=<token, 11 bytes> request_id=2",
-              }));
-    EXPECT_EQ(result.summary,
-              "8 frames in 355 bytes: 2 AppendBlock, 2 AppendBlockEnd, 1 Hello, 1 KeepAlive, 1 ReadSegment, 1 SetupAppend; "
-              "2 appends of 3 events, 40 bytes");
+    EXPECT_EQ(
+        result.lines,
+        (std::vector<std::string>{
+            "         0  Hello                         8  high_version=16 low_version=5",
+            "        16  SetupAppend                  53  request_id=1 writer_id=112233445566778899aabbccddeeff00 "
+            "segment=\"s/t/0.#epoch.0\" delegation_token=<token, 11 bytes>",
+            "        77  AppendBlock                  42  writer_id=112233445566778899aabbccddeeff00 "
+            "data=<26 bytes 000000000000000568656c6c6fffffff...>  (holds 1 event in 13 bytes, Padding of 5 bytes)",
+            "       127  AppendBlockEnd               44  writer_id=112233445566778899aabbccddeeff00 "
+            "size_of_whole_events=13 data=<0 bytes> num_events=1 last_event_number=1 request_id=1  "
+            "(appends 13 bytes to \"s/t/0.#epoch.0\")",
+            "       179  KeepAlive                     0",
+            "       187  AppendBlock                  46  writer_id=112233445566778899aabbccddeeff00 "
+            "data=<30 bytes 000000000000000568656c6c6fffffff...>  (holds 1 event in 13 bytes, PartialEvent of 9 bytes)",
+            "       241  AppendBlockEnd               49  writer_id=112233445566778899aabbccddeeff00 "
+            "size_of_whole_events=13 data=<5 bytes 6f726c6421> num_events=2 last_event_number=3 request_id=1  "
+            "(appends 27 bytes to \"s/t/0.#epoch.0\")",
+            "       298  ReadSegment                  49  segment=\"s/t/0.#epoch.0\" offset=0 suggested_length=100 "
+            "delegation_token=<token, 11 bytes> request_id=2",
+        }));
+    EXPECT_EQ(
+        result.summary,
+        "8 frames in 355 bytes: 2 AppendBlock, 2 AppendBlockEnd, 1 Hello, 1 KeepAlive, 1 ReadSegment, 1 SetupAppend; "
+        "2 appends of 3 events, 40 bytes");
     for (const std::string& line : result.lines) EXPECT_THAT(line, ::testing::Not(HasSubstr("do-not-show")));
 }
 
@@ -134,8 +136,10 @@ TEST(WireStream, SaysWhatIsWrongAndWhatWasExpected) {
     EXPECT_EQ(checked_hex(hello + "00000009 ffffffff").error,
               "byte 16: ReadSegment announces a payload of -1 bytes; 0 to 16777215 were expected");
     EXPECT_EQ(checked_hex(hello + "00000023 0000000a 0000000000000001 0002").error,
-              "byte 16: SegmentAttribute is cut short or malformed: value should start at byte 8 with 8 bytes; 2 are left of 10");
-    EXPECT_THAT(checked_hex("fffffffe 00000001 00").error, StartsWith("byte 0: PartialEvent came as a frame of its own"));
+              "byte 16: SegmentAttribute is cut short or malformed: value should start at byte 8 with 8 bytes; 2 are "
+              "left of 10");
+    EXPECT_THAT(checked_hex("fffffffe 00000001 00").error,
+                StartsWith("byte 0: PartialEvent came as a frame of its own"));
     EXPECT_THAT(checked_hex("00000000 00000001 00").error, StartsWith("byte 0: Event came as a frame of its own"));
     const Checked after_some = checked_hex(hello + hello + "00000006 00000000");
     EXPECT_EQ(after_some.lines.size(), 2u);
@@ -161,8 +165,9 @@ TEST(WireStream, KnowsWhoSendsWhat) {
 }
 
 TEST(WireStream, FollowsAppendsWhoseSetUpItHasNotSeen) {
-    const Checked result = checked_hex("00000004 00000031 112233445566778899aabbccddeeff00 00000000 00000005 0102030405 00000001"
-                                       "0000000000000007 0000000000000001");
+    const Checked result = checked_hex(
+        "00000004 00000031 112233445566778899aabbccddeeff00 00000000 00000005 0102030405 00000001"
+        "0000000000000007 0000000000000001");
     EXPECT_EQ(result.error, "");
     EXPECT_THAT(result.lines.at(0), HasSubstr("(appends 5 bytes to a segment that is not named here)"));
     EXPECT_THAT(result.summary, HasSubstr("; 1 writer without a SetupAppend"));
@@ -172,25 +177,30 @@ TEST(WireStream, FindsDamageInAppendBlocks) {
     const std::string block = "00000003 0000001d 112233445566778899aabbccddeeff00 00000000 00000005 68656c6c6f ";
     EXPECT_THAT(checked_hex(block + block).error,
                 AllOf(StartsWith("byte 37: writer " + std::string{kWireWriter}), HasSubstr("AppendBlockEnd was due")));
-    const std::string end_of_14 = "00000004 0000002c 112233445566778899aabbccddeeff00 0000000e 00000000 00000001 0000000000000001"
-                                  "0000000100000000";
-    EXPECT_THAT(checked_hex(block + end_of_14).error, AllOf(StartsWith("byte 37: "), HasSubstr("14 bytes of whole events")));
-    const std::string end_of_2 = "00000004 0000002c 112233445566778899aabbccddeeff00 0000000d 00000000 00000002 0000000000000002"
-                                 "0000000100000000";
+    const std::string end_of_14 =
+        "00000004 0000002c 112233445566778899aabbccddeeff00 0000000e 00000000 00000001 0000000000000001"
+        "0000000100000000";
+    EXPECT_THAT(checked_hex(block + end_of_14).error,
+                AllOf(StartsWith("byte 37: "), HasSubstr("14 bytes of whole events")));
+    const std::string end_of_2 =
+        "00000004 0000002c 112233445566778899aabbccddeeff00 0000000d 00000000 00000002 0000000000000002"
+        "0000000100000000";
     const Checked miscounted = checked_hex(block + end_of_2);
     EXPECT_EQ(miscounted.error, "");
     EXPECT_THAT(miscounted.lines.at(1), HasSubstr("; these are 1 event)"));
     // Bytes that no reader of events would understand are for the segment store as good as others.
-    const Checked raw = checked_hex("00000003 00000013 112233445566778899aabbccddeeff00 616263"
-                                    "00000004 0000002c 112233445566778899aabbccddeeff00 00000003 00000000 00000001"
-                                    "0000000000000001 0000000100000000");
+    const Checked raw = checked_hex(
+        "00000003 00000013 112233445566778899aabbccddeeff00 616263"
+        "00000004 0000002c 112233445566778899aabbccddeeff00 00000003 00000000 00000001"
+        "0000000000000001 0000000100000000");
     EXPECT_EQ(raw.error, "");
     EXPECT_THAT(raw.lines.at(0), HasSubstr("(holds 0 events in 0 bytes, 3 bytes that are no events)"));
 }
 
 TEST(WireStream, ShowsExtensionFrames) {
     ByteBuffer bytes;
-    wire::encode_extension({static_cast<wire::FrameType>(wire::kFirstExtensionCode), true, 3, 2, 7, Bytes::copy_of("body")}, bytes);
+    wire::encode_extension(
+        {static_cast<wire::FrameType>(wire::kFirstExtensionCode), true, 3, 2, 7, Bytes::copy_of("body")}, bytes);
     EXPECT_THAT(checked(bytes).lines.at(0), HasSubstr("code=1297219585 version=3 request_id=7 reply body=<4 bytes>"));
     bytes.back() ^= std::byte{1};
     EXPECT_THAT(checked(bytes).error, HasSubstr("checksum does not fit"));

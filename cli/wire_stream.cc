@@ -26,7 +26,8 @@ EventRun events_at_front(ByteView data) {
     while (data.size() - run.bytes >= wire::kEventHeaderBytes) {
         const auto header = wire::read_frame_header(data.subspan(run.bytes, wire::kEventHeaderBytes));
         const std::size_t left = data.size() - run.bytes - wire::kEventHeaderBytes;
-        if (header.type != wire::FrameType::kEvent || header.length < 0 || static_cast<std::size_t>(header.length) > left) {
+        if (header.type != wire::FrameType::kEvent || header.length < 0 ||
+            static_cast<std::size_t>(header.length) > left) {
             break;
         }
         run.bytes += wire::kEventHeaderBytes + static_cast<std::size_t>(header.length);
@@ -43,7 +44,8 @@ std::string nesting_of(ByteView data) {
     if (tail.empty()) return text;
     if (tail.size() >= wire::kFrameHeaderBytes) {
         const auto nested = wire::read_frame_header(tail.first(wire::kFrameHeaderBytes));
-        const bool is_nested = nested.type == wire::FrameType::kPadding || nested.type == wire::FrameType::kPartialEvent;
+        const bool is_nested =
+            nested.type == wire::FrameType::kPadding || nested.type == wire::FrameType::kPartialEvent;
         const std::size_t room = tail.size() - wire::kFrameHeaderBytes;
         if (is_nested && nested.length >= 0 && static_cast<std::size_t>(nested.length) <= room) {
             const auto length = static_cast<std::size_t>(nested.length);
@@ -114,9 +116,10 @@ Result<void> WireStream::take_frame(ByteView payload, wire::FrameType type) {
         const auto extension = wire::decode_extension(frame, UINT16_MAX);
         if (!extension) return damage(extension.error().detail());
         name = "Extension";
-        text = "code=" + std::to_string(static_cast<std::int32_t>(type)) + " version=" + std::to_string(extension->version) +
-               " request_id=" + std::to_string(extension->request_id) + (extension->is_reply ? " reply" : "") + " body=<" +
-               counted(extension->body.size(), "byte") + ">";
+        text = "code=" + std::to_string(static_cast<std::int32_t>(type)) +
+               " version=" + std::to_string(extension->version) +
+               " request_id=" + std::to_string(extension->request_id) + (extension->is_reply ? " reply" : "") +
+               " body=<" + counted(extension->body.size(), "byte") + ">";
     } else {
         auto message = wire::decode(frame);
         if (!message && message.error().is(ErrorCode::kUnsupported)) {
@@ -131,8 +134,8 @@ Result<void> WireStream::take_frame(ByteView payload, wire::FrameType type) {
     ++frames_;
     ++frames_by_name_[name];
     std::array<char, 64> place;
-    std::snprintf(place.data(), place.size(), "%10llu  %-22s %8zu  ", static_cast<unsigned long long>(offset_), name.c_str(),
-                  payload.size());
+    std::snprintf(place.data(), place.size(), "%10llu  %-22s %8zu  ", static_cast<unsigned long long>(offset_),
+                  name.c_str(), payload.size());
     std::string line = place.data() + text;
     line.erase(line.find_last_not_of(' ') + 1);
     return print_(line);
@@ -148,7 +151,8 @@ Result<std::string> WireStream::note_append(const wire::Append& append) {
     append_events_ += static_cast<std::uint64_t>(append.event_count);
     append_bytes_ += append.data.size();
     std::string note = "appends " + counted(append.data.size(), "byte");
-    note += append.writer->segment.empty() ? " to a segment that is not named here" : " to " + wire::quoted(append.writer->segment);
+    note += append.writer->segment.empty() ? " to a segment that is not named here"
+                                           : " to " + wire::quoted(append.writer->segment);
     const Bytes data = append.data.joined();
     const EventRun run = events_at_front(data);
     // Bytes that are no events are fine too, and then nobody can count.
@@ -220,9 +224,12 @@ Result<void> HexText::feed(std::string_view text, ByteBuffer& out) {
         }
         if (comment_ || c == ' ' || c == '\t' || c == '\r') continue;
         int digit = -1;
-        if (c >= '0' && c <= '9') digit = c - '0';
-        else if (c >= 'a' && c <= 'f') digit = c - 'a' + 10;
-        else if (c >= 'A' && c <= 'F') digit = c - 'A' + 10;
+        if (c >= '0' && c <= '9')
+            digit = c - '0';
+        else if (c >= 'a' && c <= 'f')
+            digit = c - 'a' + 10;
+        else if (c >= 'A' && c <= 'F')
+            digit = c - 'A' + 10;
         if (c == '#') {
             comment_ = true;
         } else if (digit < 0) {

@@ -168,7 +168,8 @@ Result<void> WriteRun::wait_for_room() {
         if (stop_requested()) return Error{ErrorCode::kCancelled, "interrupted"};
         MR_TRY_VOID(check_stall());
         const std::uint64_t ended = acknowledged().ended;
-        acknowledgements_.wait_until_ended(ended + std::max<std::uint64_t>((totals_.events - ended) / kRoomPart, 1), kBetweenLooks);
+        acknowledgements_.wait_until_ended(ended + std::max<std::uint64_t>((totals_.events - ended) / kRoomPart, 1),
+                                           kBetweenLooks);
     }
     return ok();
 }

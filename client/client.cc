@@ -52,8 +52,8 @@ public:
     }
 
     Result<std::vector<BatchRange>> batch_ranges(const StreamName& stream, const BatchOptions& options) override {
-        return client::block_on<std::vector<BatchRange>>(core_.home,
-                                                         [&] { return client::find_batch_ranges(core_, stream, options); });
+        return client::block_on<std::vector<BatchRange>>(
+            core_.home, [&] { return client::find_batch_ranges(core_, stream, options); });
     }
 
     Result<std::unique_ptr<EventReader>> create_batch_reader(const BatchRange& range) override {
@@ -68,7 +68,8 @@ public:
         return client::make_byte_reader(core_, stream);
     }
 
-    Result<std::unique_ptr<StateSynchronizer>> create_synchronizer(const StreamName& stream, SharedState& state) override {
+    Result<std::unique_ptr<StateSynchronizer>> create_synchronizer(const StreamName& stream,
+                                                                   SharedState& state) override {
         return client::make_synchronizer(core_, stream, state);
     }
 

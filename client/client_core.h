@@ -66,8 +66,9 @@ public:
     const ClientMutations mutations;
     ControllerClient controller;
     Locations locations{runtime, controller};
-    // Without a bound of its own: writers and readers bound what they have on the way. Received bytes land in memory that is used
-    // again; an allocator gives large pieces back to the kernel, and touching them anew costs more than copying into them.
+    // Without a bound of its own: writers and readers bound what they have on the way. Received bytes land in memory
+    // that is used again; an allocator gives large pieces back to the kernel, and touching them anew costs more than
+    // copying into them.
     transport::ConnectionResources connections{.received = {}, .pool = BufferPool{}, .counters = {}};
     SegmentPool pool{runtime, locations, connections};
     AppendPool appends{runtime, connections};

@@ -30,8 +30,8 @@ protected:
         home.thread = *block_on<std::thread::id>(
             home, []() -> Task<Result<std::thread::id>> { co_return std::this_thread::get_id(); });
         cluster_ = std::make_unique<FakeCluster>(runtime_.bundle(), kStream, 2);
-        core_ = std::make_unique<ClientCore>(runtime_.bundle(), home, cluster_->channel(),
-                                             Endpoint{"controller", 9090}, Timeouts{connect_timeout_, 0s});
+        core_ = std::make_unique<ClientCore>(runtime_.bundle(), home, cluster_->channel(), Endpoint{"controller", 9090},
+                                             Timeouts{connect_timeout_, 0s});
         on_loop([this]() -> Task<Result<void>> { co_return co_await cluster_->start("127.0.0.1", "127.0.0.1"); });
     }
     void TearDown() override {
@@ -168,10 +168,14 @@ TEST_F(ClientTest, WaitsForASingleEvent) {
     ASSERT_TRUE(writer->write_and_wait("key", "a#0").ok());
     with_cluster([](FakeCluster& cluster) { EXPECT_EQ(check_stored(cluster, {{"a", 1}}), ""); });
     std::atomic<bool> told = false;
-    ASSERT_TRUE(writer->write("key", "a#1", [&](const Result<void>&) {
-        EXPECT_TRUE(writer->write_and_wait("key", "x").error().is(ErrorCode::kFailedPrecondition));
-        told = true;
-    }).ok());
+    ASSERT_TRUE(writer
+                    ->write("key", "a#1",
+                            [&](const Result<void>&) {
+                                EXPECT_TRUE(
+                                    writer->write_and_wait("key", "x").error().is(ErrorCode::kFailedPrecondition));
+                                told = true;
+                            })
+                    .ok());
     while (!told) std::this_thread::yield();
     with_cluster([](FakeCluster& cluster) { cluster.seal_stream(); });
     EXPECT_TRUE(writer->write_and_wait("key", "x").error().is(ErrorCode::kSealed));
@@ -214,16 +218,21 @@ TEST_F(ClientTest, TellsOfAFlushWithoutWaiting) {
 TEST_F(ClientTest, NeverWaitsInACallbackEvenAtTheMemoryBound) {
     auto writer = this->writer(WriterOptions{.memory_bytes = 1024 * 1024});
     std::atomic<std::size_t> stored = 0;
-    ASSERT_TRUE(writer->write("key", "first", [&](const Result<void>&) {
-        const std::string payload(100'000, 'x');
-        for (int i = 0; i < 50; ++i) {
-            EXPECT_TRUE(writer->write("key", payload, [&](const Result<void>& s) { stored += s.ok(); }).ok());
-        }
-        const auto flushed = writer->flush();
-        EXPECT_TRUE(!flushed.ok() && flushed.error().is(ErrorCode::kFailedPrecondition));
-        EXPECT_FALSE(writer->close().ok());
-        EXPECT_FALSE(make_event_writer(*core_, kStream, {}).ok());
-    }).ok());
+    ASSERT_TRUE(
+        writer
+            ->write("key", "first",
+                    [&](const Result<void>&) {
+                        const std::string payload(100'000, 'x');
+                        for (int i = 0; i < 50; ++i) {
+                            EXPECT_TRUE(
+                                writer->write("key", payload, [&](const Result<void>& s) { stored += s.ok(); }).ok());
+                        }
+                        const auto flushed = writer->flush();
+                        EXPECT_TRUE(!flushed.ok() && flushed.error().is(ErrorCode::kFailedPrecondition));
+                        EXPECT_FALSE(writer->close().ok());
+                        EXPECT_FALSE(make_event_writer(*core_, kStream, {}).ok());
+                    })
+            .ok());
     ASSERT_TRUE(writer->flush().ok());
     ASSERT_TRUE(writer->flush().ok());
     EXPECT_EQ(stored, 50u);
@@ -286,10 +295,13 @@ TEST_F(ClientTest, HearsFromCloseThatASealedStreamTookNothing) {
 TEST_F(ClientTest, MayDestroyAWriterInItsCallback) {
     auto writer = this->writer();
     std::atomic<bool> gone = false;
-    ASSERT_TRUE(writer->write("key", "x", [&](const Result<void>&) {
-        writer.reset();
-        gone = true;
-    }).ok());
+    ASSERT_TRUE(writer
+                    ->write("key", "x",
+                            [&](const Result<void>&) {
+                                writer.reset();
+                                gone = true;
+                            })
+                    .ok());
     while (!gone) std::this_thread::yield();
 }
 
@@ -329,8 +341,8 @@ TEST_F(ClientTest, DescribesAndScalesAStream) {
     EXPECT_FALSE(before->sealed);
 
     const SegmentId low = before->segments[0].id;
-    for (const std::vector<KeyRange>& ranges :
-         std::vector<std::vector<KeyRange>>{{}, {{0.0, 0.4}}, {{0.0, 0.3}, {0.2, 0.5}}, {{0.0, 0.25}, {0.3, 0.5}}, {{0.5, 0.0}}}) {
+    for (const std::vector<KeyRange>& ranges : std::vector<std::vector<KeyRange>>{
+             {}, {{0.0, 0.4}}, {{0.0, 0.3}, {0.2, 0.5}}, {{0.0, 0.25}, {0.3, 0.5}}, {{0.5, 0.0}}}) {
         const auto refused = streams->scale(kStream, {low}, ranges);
         ASSERT_FALSE(refused.ok());
         EXPECT_TRUE(refused.error().is(ErrorCode::kInvalidArgument));
@@ -429,8 +441,10 @@ TEST_F(ClientTest, TruncatesOnlyBetweenEventsOfTheStream) {
     const SegmentId earlier = SegmentId::of(0, StreamEpoch{0});
     const SegmentId never = SegmentId::of(7, StreamEpoch{1});
     for (const auto& [place, why] : std::vector<std::pair<std::pair<SegmentId, std::int64_t>, std::string>>{
-             {{first, 1}, "lies inside an event"}, {{first, 40}, "lies beyond the end"},
-             {{earlier, 0}, "an earlier stream scope/stream"}, {{never, 0}, "which the stream never had"}}) {
+             {{first, 1}, "lies inside an event"},
+             {{first, 40}, "lies beyond the end"},
+             {{earlier, 0}, "an earlier stream scope/stream"},
+             {{never, 0}, "which the stream never had"}}) {
         const auto refused = streams->truncate(kStream, {kStream, {place}});
         ASSERT_FALSE(refused.ok());
         EXPECT_TRUE(refused.error().is(ErrorCode::kFailedPrecondition));
@@ -480,14 +494,14 @@ TEST_F(ClientTest, RefusesConfigurationsAndPositionsNamingTheCulprit) {
     const auto kept = [](std::int64_t least, std::int64_t most) {
         return StreamConfig{.retention = {RetentionPolicy::By::kBytes, least, most}};
     };
-    for (const auto& [config, culprit] : std::vector<std::pair<StreamConfig, std::string>>{
-             {{.min_segments = 0}, "min_segments is 0"},
-             {{.min_segments = 10'001}, "min_segments is 10001"},
-             {by_rate(0, 2), "target_rate is 0"},
-             {by_rate(1, 0), "split_max is 0"},
-             {kept(-1, 0), "least -1"},
-             {kept(0, -1), "most -1"},
-             {kept(10, 9), "most is 9"}}) {
+    for (const auto& [config, culprit] :
+         std::vector<std::pair<StreamConfig, std::string>>{{{.min_segments = 0}, "min_segments is 0"},
+                                                           {{.min_segments = 10'001}, "min_segments is 10001"},
+                                                           {by_rate(0, 2), "target_rate is 0"},
+                                                           {by_rate(1, 0), "split_max is 0"},
+                                                           {kept(-1, 0), "least -1"},
+                                                           {kept(0, -1), "most -1"},
+                                                           {kept(10, 9), "most is 9"}}) {
         for (const auto& error : {streams->create_stream({"scope", "s"}, config).error(),
                                   streams->update_configuration(kStream, config).error()}) {
             EXPECT_TRUE(error.is(ErrorCode::kInvalidArgument));

@@ -43,7 +43,8 @@ private:
     void check(const Path& path, const std::string& name, std::size_t letters_min) {
         ++seen_;
         const std::string& text = said_[path];
-        const auto letters = std::count_if(text.begin(), text.end(), [](unsigned char c) { return std::isalnum(c) != 0; });
+        const auto letters =
+            std::count_if(text.begin(), text.end(), [](unsigned char c) { return std::isalnum(c) != 0; });
         if (static_cast<std::size_t>(letters) < letters_min || text.find("see the enum") != std::string::npos) {
             missing_.push_back(name);
         }
@@ -54,13 +55,15 @@ private:
         const std::string inside = outer + type.name() + ".";
         for (int i = 0; i < type.field_size(); ++i) check(with(path, 2, i), inside + type.field(i).name(), 6);
         for (int i = 0; i < type.nested_type_size(); ++i) {
-            if (!type.nested_type(i).options().map_entry()) message(with(path, 3, i), type.nested_type(i), inside, false);
+            if (!type.nested_type(i).options().map_entry())
+                message(with(path, 3, i), type.nested_type(i), inside, false);
         }
         for (int i = 0; i < type.enum_type_size(); ++i) enumeration(with(path, 4, i), type.enum_type(i), inside);
     }
 
     void enumeration(const Path& path, const gpb::EnumDescriptorProto& type, const std::string& outer) {
-        for (int i = 0; i < type.value_size(); ++i) check(with(path, 2, i), outer + type.name() + "." + type.value(i).name(), 2);
+        for (int i = 0; i < type.value_size(); ++i)
+            check(with(path, 2, i), outer + type.name() + "." + type.value(i).name(), 2);
     }
 
     gpb::FileDescriptorProto file_;
@@ -86,7 +89,8 @@ TEST(Comments, AreThereForEveryMessageFieldAndEnumValue) {
         if (file.name() == kDoctored) continue;
         const Comments comments{file};
         seen += comments.seen();
-        for (const std::string& name : comments.missing()) ADD_FAILURE() << file.name() << ": " << name << " has no comment";
+        for (const std::string& name : comments.missing())
+            ADD_FAILURE() << file.name() << ": " << name << " has no comment";
     }
     EXPECT_GT(seen, 400u);
 }

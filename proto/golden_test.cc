@@ -30,7 +30,8 @@ struct Documented {
 };
 
 std::vector<Documented> documented() {
-    return {{"docs/protocol/controller.md", {io::pravega::controller::stream::api::grpc::v1::StreamInfo::descriptor()->file()}},
+    return {{"docs/protocol/controller.md",
+             {io::pravega::controller::stream::api::grpc::v1::StreamInfo::descriptor()->file()}},
             {"docs/formats/records.md",
              {records::StreamRecord::descriptor()->file(), records::LogRecord::descriptor()->file(),
               records::SnapshotManifest::descriptor()->file(), records::ContainerMap::descriptor()->file()}}};
@@ -58,7 +59,8 @@ struct Types {
 Types types_of(const Documented& one) {
     Types types;
     for (const gpb::FileDescriptor* file : one.files) {
-        for (int i = 0; i < file->message_type_count(); ++i) collect(*file->message_type(i), types.messages, types.enums);
+        for (int i = 0; i < file->message_type_count(); ++i)
+            collect(*file->message_type(i), types.messages, types.enums);
         for (int i = 0; i < file->enum_type_count(); ++i) types.enums.push_back(file->enum_type(i));
     }
     return types;
@@ -79,9 +81,12 @@ std::string spelled(const gpb::FieldDescriptor& field) {
         return text + "map<" + entry.map_key()->type_name() + "," + entry.map_value()->type_name() + ">";
     }
     if (field.is_repeated()) text += "repeated ";
-    if (field.type() == gpb::FieldDescriptor::TYPE_MESSAGE) text += field.message_type()->name();
-    else if (field.type() == gpb::FieldDescriptor::TYPE_ENUM) text += field.enum_type()->name();
-    else text += field.type_name();
+    if (field.type() == gpb::FieldDescriptor::TYPE_MESSAGE)
+        text += field.message_type()->name();
+    else if (field.type() == gpb::FieldDescriptor::TYPE_ENUM)
+        text += field.enum_type()->name();
+    else
+        text += field.type_name();
     if (field.real_containing_oneof() != nullptr) text += " (one of)";
     return text;
 }
@@ -109,7 +114,8 @@ TEST(Pages, HaveEveryMessageFieldAndEnumValueAndNoOthers) {
             for (int i = 0; i < type->field_count(); ++i) in_code.insert(spelled(*type->field(i)));
             EXPECT_EQ(on_page, in_code) << one.page << ", " << name;
         }
-        for (const auto& [name, fields] : page.messages) EXPECT_TRUE(seen.contains(name)) << one.page << " has " << name;
+        for (const auto& [name, fields] : page.messages)
+            EXPECT_TRUE(seen.contains(name)) << one.page << " has " << name;
 
         seen.clear();
         for (const gpb::EnumDescriptor* type : types.enums) {
@@ -120,8 +126,10 @@ TEST(Pages, HaveEveryMessageFieldAndEnumValueAndNoOthers) {
                 in_code.emplace(std::string{type->value(i)->name()}, type->value(i)->number());
             }
             const auto found = page.enums.find(name);
-            if (found == page.enums.end()) ADD_FAILURE() << one.page << " lacks the enum " << name;
-            else EXPECT_EQ(found->second, in_code) << one.page << ", " << name;
+            if (found == page.enums.end())
+                ADD_FAILURE() << one.page << " lacks the enum " << name;
+            else
+                EXPECT_EQ(found->second, in_code) << one.page << ", " << name;
         }
         for (const auto& [name, values] : page.enums) EXPECT_TRUE(seen.contains(name)) << one.page << " has " << name;
     }
@@ -191,16 +199,18 @@ TEST(RecordExamples, AreWhatThePageSays) {
         ASSERT_NE(type, nullptr);
         seen.insert(name);
         const ByteBuffer bytes = from_hex(digits);
-        const std::unique_ptr<gpb::Message> message{gpb::MessageFactory::generated_factory()->GetPrototype(type)->New()};
+        const std::unique_ptr<gpb::Message> message{
+            gpb::MessageFactory::generated_factory()->GetPrototype(type)->New()};
         ASSERT_TRUE(message->ParseFromString(std::string{as_text(bytes)}));
         EXPECT_EQ(to_hex(as_bytes(message->SerializeAsString())), to_hex(bytes));
         if (const auto* checksum = type->FindFieldByName("checksum")) {
             const ByteView before = ByteView{bytes}.first(bytes.size() - 5);
-            EXPECT_EQ(message->GetReflection()->GetUInt32(*message, checksum), crc32c(before)) << std::hex << crc32c(before);
+            EXPECT_EQ(message->GetReflection()->GetUInt32(*message, checksum), crc32c(before))
+                << std::hex << crc32c(before);
         }
     }
-    EXPECT_EQ(seen, (std::set<std::string>{"ScopeRecord", "StreamRecord", "ReaderGroupRecord", "RetentionSetRecord", "LogRecord",
-                                           "SnapshotAnchor", "ContainerMap"}));
+    EXPECT_EQ(seen, (std::set<std::string>{"ScopeRecord", "StreamRecord", "ReaderGroupRecord", "RetentionSetRecord",
+                                           "LogRecord", "SnapshotAnchor", "ContainerMap"}));
 }
 
 TEST(RecordExamples, SayWhatTheTextAroundThemSays) {

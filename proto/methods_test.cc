@@ -31,7 +31,8 @@ TEST(ControllerMethods, AreThoseOfTheService) {
         EXPECT_EQ(find_controller_method(row.path()), &row);
     }
     for (int i = 0; i < service->method_count(); ++i) {
-        EXPECT_TRUE(listed.contains(service->method(i)->name())) << service->method(i)->name() << " has no row in the table";
+        EXPECT_TRUE(listed.contains(service->method(i)->name()))
+            << service->method(i)->name() << " has no row in the table";
     }
 }
 
@@ -59,35 +60,66 @@ TEST(ControllerMethods, AreConsistent) {
 std::string needs(const ControllerMethod& row) {
     std::string text;
     switch (row.permission) {
-        case Permission::kNone: text = "nothing"; break;
-        case Permission::kRead: text = "read"; break;
-        case Permission::kReadUpdate: text = "update"; break;
+        case Permission::kNone:
+            text = "nothing";
+            break;
+        case Permission::kRead:
+            text = "read";
+            break;
+        case Permission::kReadUpdate:
+            text = "update";
+            break;
     }
     switch (row.resource) {
-        case Resource::kNone: break;
-        case Resource::kRoot: text += " root"; break;
-        case Resource::kScope: text += " scope"; break;
-        case Resource::kStream: text += " stream"; break;
-        case Resource::kKeyValueTable: text += " table"; break;
+        case Resource::kNone:
+            break;
+        case Resource::kRoot:
+            text += " root";
+            break;
+        case Resource::kScope:
+            text += " scope";
+            break;
+        case Resource::kStream:
+            text += " stream";
+            break;
+        case Resource::kKeyValueTable:
+            text += " table";
+            break;
     }
     switch (row.rule) {
-        case Rule::kAlways: break;
-        case Rule::kReadWithoutToken: text += ", read without token"; break;
-        case Rule::kReadForInternalStreams: text += ", read for internal streams"; break;
-        case Rule::kReadForReaderGroups: text += ", read by default"; break;
-        case Rule::kByOperation: text += ", by operation"; break;
-        case Rule::kListsReadable: text += ", lists the readable"; break;
+        case Rule::kAlways:
+            break;
+        case Rule::kReadWithoutToken:
+            text += ", read without token";
+            break;
+        case Rule::kReadForInternalStreams:
+            text += ", read for internal streams";
+            break;
+        case Rule::kReadForReaderGroups:
+            text += ", read by default";
+            break;
+        case Rule::kByOperation:
+            text += ", by operation";
+            break;
+        case Rule::kListsReadable:
+            text += ", lists the readable";
+            break;
     }
     return text;
 }
 
 std::string token(Token kind) {
     switch (kind) {
-        case Token::kNone: return "-";
-        case Token::kEmpty: return "empty";
-        case Token::kRead: return "read";
-        case Token::kReadUpdate: return "update";
-        case Token::kByOperation: return "by operation";
+        case Token::kNone:
+            return "-";
+        case Token::kEmpty:
+            return "empty";
+        case Token::kRead:
+            return "read";
+        case Token::kReadUpdate:
+            return "update";
+        case Token::kByOperation:
+            return "by operation";
     }
     return "";
 }

@@ -20,7 +20,10 @@ TEST(ControllerProto, StreamInfoHasGoldenBytes) {
     info.set_scope("s");
     info.set_stream("x");
     info.set_accessoperation(pb::StreamInfo::READ_WRITE);
-    EXPECT_EQ(hex(info), "0a0173" "120178" "1805");
+    EXPECT_EQ(hex(info),
+              "0a0173"
+              "120178"
+              "1805");
 }
 
 TEST(ControllerProto, SegmentRangesHasGoldenBytes) {
@@ -33,12 +36,15 @@ TEST(ControllerProto, SegmentRangesHasGoldenBytes) {
     range.set_maxkey(1.0);
     ranges.set_delegationtoken("t");
     EXPECT_EQ(hex(ranges),
-              "0a22"                        // segmentRanges
-              "0a0e" "0a06" "0a0173" "120178"  // segmentId.streamInfo
-              "108780808030"                // segmentId.segmentId
-              "11000000000000e03f"          // minKey
-              "19000000000000f03f"          // maxKey
-              "120174");                    // delegationToken
+              "0a22"  // segmentRanges
+              "0a0e"
+              "0a06"
+              "0a0173"
+              "120178"              // segmentId.streamInfo
+              "108780808030"        // segmentId.segmentId
+              "11000000000000e03f"  // minKey
+              "19000000000000f03f"  // maxKey
+              "120174");            // delegationToken
 }
 
 TEST(ControllerProto, StreamConfigHasGoldenBytes) {
@@ -57,11 +63,21 @@ TEST(ControllerProto, StreamConfigHasGoldenBytes) {
     config.set_timestampaggregationtimeout(5);
     config.set_rolloversizebytes(6);
     EXPECT_EQ(hex(config),
-              "0a03" "0a0173"
-              "1208" "0802" "1064" "1802" "2004"
-              "1a06" "0802" "1007" "1809"
-              "2203" "0a0161"
-              "2805" "3006");
+              "0a03"
+              "0a0173"
+              "1208"
+              "0802"
+              "1064"
+              "1802"
+              "2004"
+              "1a06"
+              "0802"
+              "1007"
+              "1809"
+              "2203"
+              "0a0161"
+              "2805"
+              "3006");
 }
 
 TEST(ControllerProto, ScaleHasGoldenBytes) {
@@ -74,16 +90,23 @@ TEST(ControllerProto, ScaleHasGoldenBytes) {
     range.set_end(1.0);
     request.set_scaletimestamp(-1);
     EXPECT_EQ(hex(request),
-              "0a03" "120178"
-              "1202" "0001"                  // packed
-              "1a09" "11000000000000f03f"    // 0.0 is not sent
+              "0a03"
+              "120178"
+              "1202"
+              "0001"  // packed
+              "1a09"
+              "11000000000000f03f"  // 0.0 is not sent
               "20ffffffffffffffffff01");
 
     pb::ScaleResponse response;
     response.set_status(pb::ScaleResponse::PRECONDITION_FAILED);
     response.add_segments()->set_maxkey(1.0);
     response.set_epoch(3);
-    EXPECT_EQ(hex(response), "0802" "1209" "19000000000000f03f" "1803");
+    EXPECT_EQ(hex(response),
+              "0802"
+              "1209"
+              "19000000000000f03f"
+              "1803");
 }
 
 TEST(ControllerProto, SuccessorsHaveGoldenBytes) {
@@ -92,38 +115,62 @@ TEST(ControllerProto, SuccessorsHaveGoldenBytes) {
     entry.mutable_segment()->mutable_segmentid()->set_segmentid(2);
     entry.add_value(0);
     entry.add_value(1);
-    EXPECT_EQ(hex(response), "0a0a" "0a04" "0a02" "1002" "1202" "0001");
+    EXPECT_EQ(hex(response),
+              "0a0a"
+              "0a04"
+              "0a02"
+              "1002"
+              "1202"
+              "0001");
 }
 
 TEST(ControllerProto, OddlyNumberedMessagesHaveGoldenBytes) {
     pb::ListCompletedTxnResponse completed;  // its only field is number 2
     completed.add_response()->set_status(pb::TxnResponse::ABORTED);
-    EXPECT_EQ(hex(completed), "1202" "1001");
+    EXPECT_EQ(hex(completed),
+              "1202"
+              "1001");
 
     pb::RemoveWriterRequest remove;
     remove.set_writer("w");
     remove.mutable_stream()->set_stream("x");
-    EXPECT_EQ(hex(remove), "0a0177" "1203" "120178");
+    EXPECT_EQ(hex(remove),
+              "0a0177"
+              "1203"
+              "120178");
 
     pb::SegmentsAtTime head;
     head.add_segments()->set_offset(-1);
-    EXPECT_EQ(hex(head), "0a0b" "10ffffffffffffffffff01");
+    EXPECT_EQ(hex(head),
+              "0a0b"
+              "10ffffffffffffffffff01");
 
     pb::StreamsInScopeResponse streams;
     streams.add_streams()->set_stream("x");
     streams.mutable_continuationtoken()->set_token("t");
     streams.set_status(pb::StreamsInScopeResponse::SCOPE_NOT_FOUND);
-    EXPECT_EQ(hex(streams), "0a03" "120178" "1203" "0a0174" "1802");
+    EXPECT_EQ(hex(streams),
+              "0a03"
+              "120178"
+              "1203"
+              "0a0174"
+              "1802");
 
     pb::StreamCut cut;
     (*cut.mutable_cut())[1] = 5;
-    EXPECT_EQ(hex(cut), "1204" "0801" "1005");
+    EXPECT_EQ(hex(cut),
+              "1204"
+              "0801"
+              "1005");
 
     pb::ReaderGroupConfiguration group;
     group.set_retentiontype(2);
     group.set_readergroupid("i");
     group.set_rolloversizebytes(3);
-    EXPECT_EQ(hex(group), "3002" "420169" "5803");
+    EXPECT_EQ(hex(group),
+              "3002"
+              "420169"
+              "5803");
 }
 
 TEST(ControllerProto, EnumNumbersAreThoseOfTheProtocol) {

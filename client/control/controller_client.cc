@@ -15,7 +15,8 @@ namespace {
 
 namespace pb = io::pravega::controller::stream::api::grpc::v1;
 
-// A controller holds getURI for up to 20 s. It does not notice a caller that leaves, so leaving earlier would pile up calls.
+// A controller holds getURI for up to 20 s. It does not notice a caller that leaves, so leaving earlier would pile up
+// calls.
 constexpr std::chrono::seconds kLocationHeldMax{25};
 constexpr std::size_t kNamesMax = 10'000'000;
 
@@ -42,9 +43,15 @@ void put_config(const StreamConfig& config, pb::StreamConfig& into) {
     pb::ScalingPolicy& scaling = *into.mutable_scalingpolicy();
     scaling.set_minnumsegments(config.min_segments);
     switch (config.scaling.by) {
-        case ScalingPolicy::By::kHand: scaling.set_scaletype(pb::ScalingPolicy::FIXED_NUM_SEGMENTS); break;
-        case ScalingPolicy::By::kEvents: scaling.set_scaletype(pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC); break;
-        case ScalingPolicy::By::kKibibytes: scaling.set_scaletype(pb::ScalingPolicy::BY_RATE_IN_KBYTES_PER_SEC); break;
+        case ScalingPolicy::By::kHand:
+            scaling.set_scaletype(pb::ScalingPolicy::FIXED_NUM_SEGMENTS);
+            break;
+        case ScalingPolicy::By::kEvents:
+            scaling.set_scaletype(pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC);
+            break;
+        case ScalingPolicy::By::kKibibytes:
+            scaling.set_scaletype(pb::ScalingPolicy::BY_RATE_IN_KBYTES_PER_SEC);
+            break;
     }
     scaling.set_targetrate(config.scaling.target_rate);
     scaling.set_scalefactor(config.scaling.split_max);
@@ -53,7 +60,7 @@ void put_config(const StreamConfig& config, pb::StreamConfig& into) {
     if (config.retention.by == RetentionPolicy::By::kNothing) return;
     pb::RetentionPolicy& retention = *into.mutable_retentionpolicy();
     retention.set_retentiontype(config.retention.by == RetentionPolicy::By::kBytes ? pb::RetentionPolicy::SIZE
-                                                                                  : pb::RetentionPolicy::TIME);
+                                                                                   : pb::RetentionPolicy::TIME);
     retention.set_retentionparam(config.retention.least);
     retention.set_retentionmax(config.retention.most);
 }
@@ -63,15 +70,18 @@ StreamConfig config_of(const pb::StreamConfig& from) {
     StreamConfig config;
     const pb::ScalingPolicy& scaling = from.scalingpolicy();
     config.min_segments = scaling.minnumsegments();
-    if (scaling.scaletype() == pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC) config.scaling.by = ScalingPolicy::By::kEvents;
-    if (scaling.scaletype() == pb::ScalingPolicy::BY_RATE_IN_KBYTES_PER_SEC) config.scaling.by = ScalingPolicy::By::kKibibytes;
+    if (scaling.scaletype() == pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC)
+        config.scaling.by = ScalingPolicy::By::kEvents;
+    if (scaling.scaletype() == pb::ScalingPolicy::BY_RATE_IN_KBYTES_PER_SEC)
+        config.scaling.by = ScalingPolicy::By::kKibibytes;
     if (config.scaling.by != ScalingPolicy::By::kHand) {
         config.scaling.target_rate = scaling.targetrate();
         config.scaling.split_max = scaling.scalefactor();
     }
     const pb::RetentionPolicy& retention = from.retentionpolicy();
     if (retention.retentiontype() == pb::RetentionPolicy::SIZE) config.retention.by = RetentionPolicy::By::kBytes;
-    if (retention.retentiontype() == pb::RetentionPolicy::TIME) config.retention.by = RetentionPolicy::By::kMilliseconds;
+    if (retention.retentiontype() == pb::RetentionPolicy::TIME)
+        config.retention.by = RetentionPolicy::By::kMilliseconds;
     if (config.retention.by != RetentionPolicy::By::kNothing) {
         config.retention.least = retention.retentionparam();
         config.retention.most = retention.retentionmax();
@@ -131,11 +141,15 @@ Error refused(std::string_view what, int status) {
 
 ControllerClient::ControllerClient(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address,
                                    std::chrono::nanoseconds connect_timeout)
-    : runtime_{runtime}, controllers_{runtime, std::move(channel), std::move(address)}, connect_timeout_{connect_timeout} {}
+    : runtime_{runtime},
+      controllers_{runtime, std::move(channel), std::move(address)},
+      connect_timeout_{connect_timeout} {}
 
 ControllerClient::ControllerClient(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> addresses,
                                    std::chrono::nanoseconds connect_timeout)
-    : runtime_{runtime}, controllers_{runtime, rpc, std::move(addresses), connect_timeout}, connect_timeout_{connect_timeout} {}
+    : runtime_{runtime},
+      controllers_{runtime, rpc, std::move(addresses), connect_timeout},
+      connect_timeout_{connect_timeout} {}
 
 Patience ControllerClient::briefly() const {
     return {std::min<std::chrono::nanoseconds>(connect_timeout_, std::chrono::milliseconds{200}),
@@ -149,7 +163,8 @@ Task<Result<std::string>> ControllerClient::call(std::string method, std::string
 
 template <class Reply, class Ask>
 Task<Result<Reply>> ControllerClient::ask(std::string_view name, Ask request, Patience patience) {
-    MR_CO_TRY(const auto answer, co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), patience));
+    MR_CO_TRY(const auto answer,
+              co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), patience));
     co_return parsed<Reply>(answer.body, controllers_.answered_last(), name);
 }
 
@@ -157,7 +172,8 @@ template <class Reply, class Ask, class Judge>
 Task<std::invoke_result_t<Judge, const Reply&>> ControllerClient::change(std::optional<StreamName> about,
                                                                          std::string_view name, Ask request,
                                                                          Judge judge) {
-    auto answer = co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), for_workflow());
+    auto answer =
+        co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), for_workflow());
     if (!answer) {
         if (!about || !answer.error().is(ErrorCode::kNotFound)) co_return std::move(answer).error();
         co_return refusal(no_such_stream(*about), answer.error().fate());
@@ -179,31 +195,38 @@ Task<Result<Reply>> ControllerClient::ask_about(StreamName stream, std::string_v
 Task<Result<bool>> ControllerClient::create_scope(std::string scope) {
     pb::ScopeInfo request;
     request.set_scope(scope);
-    co_return co_await change<pb::CreateScopeStatus>(std::nullopt, "createScope", std::move(request),
-                                                     [&](const pb::CreateScopeStatus& reply) -> Result<bool> {
-        switch (reply.status()) {
-            case pb::CreateScopeStatus::SUCCESS: return true;
-            case pb::CreateScopeStatus::SCOPE_EXISTS: return false;
-            case pb::CreateScopeStatus::INVALID_SCOPE_NAME:
-                return Error{ErrorCode::kInvalidArgument, "'" + scope + "' is not a legal scope name"};
-            default: return refused("create scope " + scope, reply.status());
-        }
-    });
+    co_return co_await change<pb::CreateScopeStatus>(
+        std::nullopt, "createScope", std::move(request), [&](const pb::CreateScopeStatus& reply) -> Result<bool> {
+            switch (reply.status()) {
+                case pb::CreateScopeStatus::SUCCESS:
+                    return true;
+                case pb::CreateScopeStatus::SCOPE_EXISTS:
+                    return false;
+                case pb::CreateScopeStatus::INVALID_SCOPE_NAME:
+                    return Error{ErrorCode::kInvalidArgument, "'" + scope + "' is not a legal scope name"};
+                default:
+                    return refused("create scope " + scope, reply.status());
+            }
+        });
 }
 
 Task<Result<void>> ControllerClient::delete_scope(std::string scope) {
     pb::ScopeInfo request;
     request.set_scope(scope);
-    co_return co_await change<pb::DeleteScopeStatus>(std::nullopt, "deleteScope", std::move(request),
-                                                     [&](const pb::DeleteScopeStatus& reply) -> Result<void> {
-        switch (reply.status()) {
-            case pb::DeleteScopeStatus::SUCCESS: return ok();
-            case pb::DeleteScopeStatus::SCOPE_NOT_FOUND: return no_such_scope(scope);
-            case pb::DeleteScopeStatus::SCOPE_NOT_EMPTY:
-                return Error{ErrorCode::kFailedPrecondition, "scope " + scope + " is not empty; delete what is in it before"};
-            default: return refused("delete scope " + scope, reply.status());
-        }
-    });
+    co_return co_await change<pb::DeleteScopeStatus>(
+        std::nullopt, "deleteScope", std::move(request), [&](const pb::DeleteScopeStatus& reply) -> Result<void> {
+            switch (reply.status()) {
+                case pb::DeleteScopeStatus::SUCCESS:
+                    return ok();
+                case pb::DeleteScopeStatus::SCOPE_NOT_FOUND:
+                    return no_such_scope(scope);
+                case pb::DeleteScopeStatus::SCOPE_NOT_EMPTY:
+                    return Error{ErrorCode::kFailedPrecondition,
+                                 "scope " + scope + " is not empty; delete what is in it before"};
+                default:
+                    return refused("delete scope " + scope, reply.status());
+            }
+        });
 }
 
 Task<Result<std::vector<std::string>>> ControllerClient::list_scopes() {
@@ -224,17 +247,21 @@ Task<Result<bool>> ControllerClient::create_stream(StreamName stream, StreamConf
     pb::StreamConfig request;
     *request.mutable_streaminfo() = info_of(stream);
     put_config(config, request);
-    co_return co_await change<pb::CreateStreamStatus>(std::nullopt, "createStream", std::move(request),
-                                                      [&](const pb::CreateStreamStatus& reply) -> Result<bool> {
-        switch (reply.status()) {
-            case pb::CreateStreamStatus::SUCCESS: return true;
-            case pb::CreateStreamStatus::STREAM_EXISTS: return false;
-            case pb::CreateStreamStatus::SCOPE_NOT_FOUND: return no_such_scope(stream.scope);
-            case pb::CreateStreamStatus::INVALID_STREAM_NAME:
-                return Error{ErrorCode::kInvalidArgument, "'" + stream.stream + "' is not a legal stream name"};
-            default: return refused("create stream " + stream.to_string(), reply.status());
-        }
-    });
+    co_return co_await change<pb::CreateStreamStatus>(
+        std::nullopt, "createStream", std::move(request), [&](const pb::CreateStreamStatus& reply) -> Result<bool> {
+            switch (reply.status()) {
+                case pb::CreateStreamStatus::SUCCESS:
+                    return true;
+                case pb::CreateStreamStatus::STREAM_EXISTS:
+                    return false;
+                case pb::CreateStreamStatus::SCOPE_NOT_FOUND:
+                    return no_such_scope(stream.scope);
+                case pb::CreateStreamStatus::INVALID_STREAM_NAME:
+                    return Error{ErrorCode::kInvalidArgument, "'" + stream.stream + "' is not a legal stream name"};
+                default:
+                    return refused("create stream " + stream.to_string(), reply.status());
+            }
+        });
 }
 
 Task<Result<std::vector<std::string>>> ControllerClient::list_streams(std::string scope) {
@@ -271,67 +298,81 @@ Task<Result<void>> ControllerClient::update_configuration(StreamName stream, Str
               co_await ask_about<pb::StreamConfig>(stream, "getStreamConfiguration", info_of(stream), normally()));
     *request.mutable_streaminfo() = info_of(stream);
     put_config(config, request);
-    co_return co_await change<pb::UpdateStreamStatus>(stream, "updateStream", std::move(request),
-                                                      [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
-        switch (reply.status()) {
-            case pb::UpdateStreamStatus::SUCCESS: return ok();
-            case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
-            case pb::UpdateStreamStatus::SCOPE_NOT_FOUND: return no_such_stream(stream);
-            case pb::UpdateStreamStatus::STREAM_SEALED:
-                return Error{ErrorCode::kSealed, "stream " + stream.to_string() + " is sealed; its configuration stays as it is"};
-            default:
-                return Error{ErrorCode::kFailedPrecondition, "the configuration of stream " + stream.to_string() +
-                                                                 " cannot be changed now: somebody else is changing it"};
-        }
-    });
+    co_return co_await change<pb::UpdateStreamStatus>(
+        stream, "updateStream", std::move(request), [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
+            switch (reply.status()) {
+                case pb::UpdateStreamStatus::SUCCESS:
+                    return ok();
+                case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
+                case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
+                    return no_such_stream(stream);
+                case pb::UpdateStreamStatus::STREAM_SEALED:
+                    return Error{ErrorCode::kSealed,
+                                 "stream " + stream.to_string() + " is sealed; its configuration stays as it is"};
+                default:
+                    return Error{ErrorCode::kFailedPrecondition,
+                                 "the configuration of stream " + stream.to_string() +
+                                     " cannot be changed now: somebody else is changing it"};
+            }
+        });
 }
 
 Task<Result<void>> ControllerClient::truncate(StreamName stream, std::map<SegmentId, std::int64_t> cut) {
     pb::StreamCut request;
     *request.mutable_streaminfo() = info_of(stream);
     for (const auto& [segment, offset] : cut) (*request.mutable_cut())[segment.value] = offset;
-    co_return co_await change<pb::UpdateStreamStatus>(stream, "truncateStream", std::move(request),
-                                                      [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
-        switch (reply.status()) {
-            case pb::UpdateStreamStatus::SUCCESS: return ok();
-            case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
-            case pb::UpdateStreamStatus::SCOPE_NOT_FOUND: return no_such_stream(stream);
-            case pb::UpdateStreamStatus::STREAM_SEALED:
-                return Error{ErrorCode::kSealed, "stream " + stream.to_string() + " is sealed; it cannot be truncated"};
-            default:
-                return Error{ErrorCode::kFailedPrecondition,
-                             "stream " + stream.to_string() +
-                                 " cannot be truncated there: the position lies before its head, beyond its end or where no reader "
-                                 "could be, or another truncation is under way"};
-        }
-    });
+    co_return co_await change<pb::UpdateStreamStatus>(
+        stream, "truncateStream", std::move(request), [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
+            switch (reply.status()) {
+                case pb::UpdateStreamStatus::SUCCESS:
+                    return ok();
+                case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
+                case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
+                    return no_such_stream(stream);
+                case pb::UpdateStreamStatus::STREAM_SEALED:
+                    return Error{ErrorCode::kSealed,
+                                 "stream " + stream.to_string() + " is sealed; it cannot be truncated"};
+                default:
+                    return Error{ErrorCode::kFailedPrecondition,
+                                 "stream " + stream.to_string() +
+                                     " cannot be truncated there: the position lies before its head, beyond its end or "
+                                     "where no reader "
+                                     "could be, or another truncation is under way"};
+            }
+        });
 }
 
 Task<Result<void>> ControllerClient::seal(StreamName stream) {
-    co_return co_await change<pb::UpdateStreamStatus>(stream, "sealStream", info_of(stream),
-                                                      [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
-        switch (reply.status()) {
-            case pb::UpdateStreamStatus::SUCCESS:
-            case pb::UpdateStreamStatus::STREAM_SEALED: return ok();
-            case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
-            case pb::UpdateStreamStatus::SCOPE_NOT_FOUND: return no_such_stream(stream);
-            default: return refused("seal stream " + stream.to_string(), reply.status());
-        }
-    });
+    co_return co_await change<pb::UpdateStreamStatus>(
+        stream, "sealStream", info_of(stream), [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
+            switch (reply.status()) {
+                case pb::UpdateStreamStatus::SUCCESS:
+                case pb::UpdateStreamStatus::STREAM_SEALED:
+                    return ok();
+                case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
+                case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
+                    return no_such_stream(stream);
+                default:
+                    return refused("seal stream " + stream.to_string(), reply.status());
+            }
+        });
 }
 
 Task<Result<void>> ControllerClient::remove(StreamName stream) {
-    co_return co_await change<pb::DeleteStreamStatus>(stream, "deleteStream", info_of(stream),
-                                                      [&](const pb::DeleteStreamStatus& reply) -> Result<void> {
-        switch (reply.status()) {
-            case pb::DeleteStreamStatus::SUCCESS: return ok();
-            case pb::DeleteStreamStatus::STREAM_NOT_FOUND: return no_such_stream(stream);
-            case pb::DeleteStreamStatus::STREAM_NOT_SEALED:
-                return Error{ErrorCode::kFailedPrecondition,
-                             "stream " + stream.to_string() + " is not sealed; seal it before deleting it"};
-            default: return refused("delete stream " + stream.to_string(), reply.status());
-        }
-    });
+    co_return co_await change<pb::DeleteStreamStatus>(
+        stream, "deleteStream", info_of(stream), [&](const pb::DeleteStreamStatus& reply) -> Result<void> {
+            switch (reply.status()) {
+                case pb::DeleteStreamStatus::SUCCESS:
+                    return ok();
+                case pb::DeleteStreamStatus::STREAM_NOT_FOUND:
+                    return no_such_stream(stream);
+                case pb::DeleteStreamStatus::STREAM_NOT_SEALED:
+                    return Error{ErrorCode::kFailedPrecondition,
+                                 "stream " + stream.to_string() + " is not sealed; seal it before deleting it"};
+                default:
+                    return refused("delete stream " + stream.to_string(), reply.status());
+            }
+        });
 }
 
 Task<Result<StreamEpoch>> ControllerClient::start_scale(StreamName stream, std::vector<SegmentId> sealed,
@@ -345,21 +386,23 @@ Task<Result<StreamEpoch>> ControllerClient::start_scale(StreamName stream, std::
         entry->set_end(range.high);
     }
     request.set_scaletimestamp(runtime_.clock.wall_now().time_since_epoch().count());
-    co_return co_await change<pb::ScaleResponse>(stream, "scale", std::move(request),
-                                                 [&](const pb::ScaleResponse& reply) -> Result<StreamEpoch> {
-        switch (reply.status()) {
-            case pb::ScaleResponse::STARTED: return StreamEpoch{reply.epoch()};
-            case pb::ScaleResponse::PRECONDITION_FAILED:
-                return Error{ErrorCode::kFailedPrecondition,
-                             "stream " + stream.to_string() +
-                                 " cannot be scaled so: a segment is no longer current, or fewer segments than the "
-                                 "stream's minimum would be left"};
-            default:
-                return Error{ErrorCode::kFailedPrecondition,
-                             "the controller refused to scale stream " + stream.to_string() +
-                                 ": another scale is under way, the stream is being sealed, or the ranges do not fit"};
-        }
-    });
+    co_return co_await change<pb::ScaleResponse>(
+        stream, "scale", std::move(request), [&](const pb::ScaleResponse& reply) -> Result<StreamEpoch> {
+            switch (reply.status()) {
+                case pb::ScaleResponse::STARTED:
+                    return StreamEpoch{reply.epoch()};
+                case pb::ScaleResponse::PRECONDITION_FAILED:
+                    return Error{ErrorCode::kFailedPrecondition,
+                                 "stream " + stream.to_string() +
+                                     " cannot be scaled so: a segment is no longer current, or fewer segments than the "
+                                     "stream's minimum would be left"};
+                default:
+                    return Error{
+                        ErrorCode::kFailedPrecondition,
+                        "the controller refused to scale stream " + stream.to_string() +
+                            ": another scale is under way, the stream is being sealed, or the ranges do not fit"};
+            }
+        });
 }
 
 Task<Result<bool>> ControllerClient::scale_done(StreamName stream, StreamEpoch epoch) {
@@ -369,8 +412,10 @@ Task<Result<bool>> ControllerClient::scale_done(StreamName stream, StreamEpoch e
     MR_CO_TRY(auto reply,
               co_await ask_about<pb::ScaleStatusResponse>(stream, "checkScale", std::move(request), normally()));
     switch (reply.status()) {
-        case pb::ScaleStatusResponse::IN_PROGRESS: co_return false;
-        case pb::ScaleStatusResponse::SUCCESS: co_return true;
+        case pb::ScaleStatusResponse::IN_PROGRESS:
+            co_return false;
+        case pb::ScaleStatusResponse::SUCCESS:
+            co_return true;
         default:
             co_return Error{ErrorCode::kInternal,
                             "the controller cannot say whether stream " + stream.to_string() + " has left epoch " +
@@ -391,7 +436,8 @@ Task<Result<std::vector<SegmentRange>>> ControllerClient::epoch_segments(StreamN
     request.set_epoch(epoch.number());
     auto reply = co_await ask<pb::SegmentRanges>("getEpochSegments", std::move(request), normally());
     if (!reply && reply.error().is(ErrorCode::kNotFound)) {
-        co_return Error{ErrorCode::kNotFound, "stream " + stream.to_string() + " does not exist, or has no epoch " + to_string(epoch)};
+        co_return Error{ErrorCode::kNotFound,
+                        "stream " + stream.to_string() + " does not exist, or has no epoch " + to_string(epoch)};
     }
     if (!reply) co_return std::move(reply).error();
     co_return tiling(*reply, controllers_.answered_last(), stream);
@@ -405,11 +451,13 @@ Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::segments_at(St
     return get_segments(std::move(stream), std::max<std::int64_t>(unix_ms, 1));
 }
 
-Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::get_segments(StreamName stream, std::int64_t timestamp) {
+Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::get_segments(StreamName stream,
+                                                                               std::int64_t timestamp) {
     pb::GetSegmentsRequest request;
     request.set_timestamp(timestamp);
     *request.mutable_streaminfo() = info_of(stream);
-    MR_CO_TRY(auto reply, co_await ask_about<pb::SegmentsAtTime>(stream, "getSegments", std::move(request), normally()));
+    MR_CO_TRY(auto reply,
+              co_await ask_about<pb::SegmentsAtTime>(stream, "getSegments", std::move(request), normally()));
     std::map<SegmentId, std::int64_t> offsets;
     for (const auto& location : reply.segments()) {
         // Negative: found again as a successor when its predecessors have been read.
@@ -425,8 +473,8 @@ Task<Result<std::vector<SegmentId>>> ControllerClient::segments_between(StreamNa
     *request.mutable_streaminfo() = info_of(stream);
     for (const auto& [segment, offset] : from) (*request.mutable_from())[segment.value] = offset;
     for (const auto& [segment, offset] : to) (*request.mutable_to())[segment.value] = offset;
-    MR_CO_TRY(const auto reply,
-              co_await ask_about<pb::StreamCutRangeResponse>(stream, "getSegmentsBetween", std::move(request), normally()));
+    MR_CO_TRY(const auto reply, co_await ask_about<pb::StreamCutRangeResponse>(stream, "getSegmentsBetween",
+                                                                               std::move(request), normally()));
     std::vector<SegmentId> segments;
     for (const pb::SegmentId& segment : reply.segments()) segments.push_back(SegmentId{segment.segmentid()});
     std::ranges::sort(segments);
@@ -448,9 +496,8 @@ Task<Result<std::vector<Successor>>> ControllerClient::successors(StreamName str
         }
         successors.push_back(std::move(successor));
     }
-    std::sort(successors.begin(), successors.end(), [](const Successor& a, const Successor& b) {
-        return a.segment.range < b.segment.range;
-    });
+    std::sort(successors.begin(), successors.end(),
+              [](const Successor& a, const Successor& b) { return a.segment.range < b.segment.range; });
     co_return successors;
 }
 
@@ -459,8 +506,8 @@ Task<Result<Endpoint>> ControllerClient::segment_endpoint(StreamName stream, Seg
     patience.held = kLocationHeldMax;
     MR_CO_TRY(auto reply, co_await ask_about<pb::NodeUri>(stream, "getURI", id_of(stream, segment), patience));
     if (reply.endpoint().empty() || reply.port() <= 0 || reply.port() > 65535) {
-        co_return Error{ErrorCode::kUnavailable, "controller " + controllers_.answered_last() + " knows no segment store for " +
-                                                     segment_name(stream, segment)};
+        co_return Error{ErrorCode::kUnavailable, "controller " + controllers_.answered_last() +
+                                                     " knows no segment store for " + segment_name(stream, segment)};
     }
     co_return Endpoint{reply.endpoint(), static_cast<std::uint16_t>(reply.port())};
 }

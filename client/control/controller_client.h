@@ -49,7 +49,9 @@ public:
     // For calls that answer at once.
     Patience normally() const { return {connect_timeout_, std::chrono::nanoseconds{0}}; }
     // For calls that complete with a workflow.
-    Patience for_workflow() const { return {.tries = connect_timeout_, .reply = std::chrono::minutes{2}, .changes = true}; }
+    Patience for_workflow() const {
+        return {.tries = connect_timeout_, .reply = std::chrono::minutes{2}, .changes = true};
+    }
     // For callers that retry by themselves.
     Patience briefly() const;
 
@@ -71,7 +73,8 @@ public:
     // kFailedPrecondition: not sealed.
     Task<Result<void>> remove(StreamName stream);
     // The epoch that the scale leaves. kFailedPrecondition.
-    Task<Result<StreamEpoch>> start_scale(StreamName stream, std::vector<SegmentId> sealed, std::vector<KeyRange> ranges);
+    Task<Result<StreamEpoch>> start_scale(StreamName stream, std::vector<SegmentId> sealed,
+                                          std::vector<KeyRange> ranges);
     // Whether the stream has left the epoch.
     Task<Result<bool>> scale_done(StreamName stream, StreamEpoch epoch);
 
@@ -107,8 +110,8 @@ private:
     // Of a call that changes something, the stream `about` if there is one: what `judge` makes of the reply. What it
     // refuses an earlier attempt may have done; the error then says so.
     template <class Reply, class Ask, class Judge>
-    Task<std::invoke_result_t<Judge, const Reply&>> change(std::optional<StreamName> about, std::string_view name, Ask request,
-                                                           Judge judge);
+    Task<std::invoke_result_t<Judge, const Reply&>> change(std::optional<StreamName> about, std::string_view name,
+                                                           Ask request, Judge judge);
     template <class Reply, class Ask>
     Task<Result<Reply>> ask_about(StreamName stream, std::string_view name, Ask request, Patience patience);
 

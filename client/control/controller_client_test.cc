@@ -103,7 +103,8 @@ TEST_F(ControllerClientTest, AnErrorHasTheFateOfAllAttempts) {
     const Error lost{ErrorCode::kUnavailable, "the connection broke", Fate::kUnknown};
     const Error never_left{ErrorCode::kUnavailable, "connection refused"};
     const std::string gone = reply_with<pb::DeleteStreamStatus>(pb::DeleteStreamStatus::STREAM_NOT_FOUND);
-    for (const Result<std::string>& refused : {Result<std::string>{gone}, Result<std::string>{Error{ErrorCode::kNotFound, ""}}}) {
+    for (const Result<std::string>& refused :
+         {Result<std::string>{gone}, Result<std::string>{Error{ErrorCode::kNotFound, ""}}}) {
         const auto honest = remove_after(lost, refused);
         EXPECT_TRUE(honest.error().is(ErrorCode::kNotFound));
         EXPECT_EQ(honest.error().fate(), Fate::kUnknown);

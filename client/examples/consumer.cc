@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // consumer CONTROLLER SCOPE/STREAM POSITION_FILE [SECONDS]: prints events from where the last consumer with this file
-// stopped, or from the head; ends at the end of a sealed stream, or when nothing came for so many seconds (2). The file is
-// written after what it covers has been printed: who is killed in between prints some events again, and skips none.
+// stopped, or from the head; ends at the end of a sealed stream, or when nothing came for so many seconds (2). The file
+// is written after what it covers has been printed: who is killed in between prints some events again, and skips none.
 #include <millrace/client.h>
 
 #include <chrono>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// producer CONTROLLER SCOPE/STREAM: each line of stdin becomes an event whose key is the line's first word. Makes the scope
-// and the stream when they are not there. Exit code 0: every line is durable.
+// producer CONTROLLER SCOPE/STREAM: each line of stdin becomes an event whose key is the line's first word. Makes the
+// scope and the stream when they are not there. Exit code 0: every line is durable.
 #include <millrace/client.h>
 
 #include <atomic>
@@ -41,9 +41,10 @@ int main(int argc, char** argv) {
     std::uint64_t lines = 0;
     for (std::string line; std::getline(std::cin, line); ++lines) {
         // Waits only while 16 MiB are on their way. Events of one key are stored in the order of these calls.
-        const auto taken = (*writer)->write(line.substr(0, line.find(' ')), line, [&lost](const millrace::Result<void>& stored) {
-            if (!stored) ++lost;
-        });
+        const auto taken =
+            (*writer)->write(line.substr(0, line.find(' ')), line, [&lost](const millrace::Result<void>& stored) {
+                if (!stored) ++lost;
+            });
         if (!taken) return fail("writing line " + std::to_string(lines + 1), taken.error());
     }
     // Now every event is acknowledged, or the error says why that is not so.

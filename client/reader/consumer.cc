@@ -11,8 +11,10 @@
 namespace millrace::client {
 
 void Consumer::add(std::deque<Handed> items) {
-    if (items_.empty()) items_ = std::move(items);
-    else std::move(items.begin(), items.end(), std::back_inserter(items_));
+    if (items_.empty())
+        items_ = std::move(items);
+    else
+        std::move(items.begin(), items.end(), std::back_inserter(items_));
 }
 
 EventReader::Next Consumer::take_event() {
@@ -22,8 +24,7 @@ EventReader::Next Consumer::take_event() {
     next.outcome = EventReader::Outcome::kEvent;
     next.event.segment = run_->segment;
     next.event.offset = run_->offset + static_cast<std::int64_t>(run_taken_);
-    next.event.payload =
-        run_->data.slice(run_taken_ + wire::kEventHeaderBytes, *whole - wire::kEventHeaderBytes);
+    next.event.payload = run_->data.slice(run_taken_ + wire::kEventHeaderBytes, *whole - wire::kEventHeaderBytes);
     run_taken_ += *whole;
     *run_place_ = run_->offset + static_cast<std::int64_t>(run_taken_);
     return next;
@@ -53,8 +54,10 @@ std::optional<Result<EventReader::Next>> Consumer::poll() {
             for (const auto& [segment, offset] : change->set) position_.offsets[segment] = offset;
             for (const SegmentId segment : change->forget) position_.offsets.erase(segment);
         } else if (auto* failure = std::get_if<Failure>(&item)) {
-            if (failure->final) failed_ = std::move(failure->error);
-            else return Result<EventReader::Next>{std::move(failure->error)};
+            if (failure->final)
+                failed_ = std::move(failure->error);
+            else
+                return Result<EventReader::Next>{std::move(failure->error)};
         } else {
             ended_ = true;
         }

@@ -42,8 +42,8 @@ std::string Position::to_string() const {
 
 Result<Position> Position::parse(std::string_view text) {
     const auto wrong = [whole = std::string{text.substr(0, 200)}](std::string what) {
-        return Error{ErrorCode::kInvalidArgument, "'" + whole + "' is not a position: " + what +
-                                                      "; it looks like scope/stream:0.0@1234,0.1@5678"};
+        return Error{ErrorCode::kInvalidArgument,
+                     "'" + whole + "' is not a position: " + what + "; it looks like scope/stream:0.0@1234,0.1@5678"};
     };
     const std::size_t colon = text.find(':');
     if (colon == std::string_view::npos) return wrong("there is no ':' after the stream's name");
@@ -53,7 +53,8 @@ Result<Position> Position::parse(std::string_view text) {
     if (slash == std::string_view::npos) return wrong("there is no '/' between scope and stream");
     position.stream = StreamName{std::string{name.substr(0, slash)}, std::string{name.substr(slash + 1)}};
     if (auto legal = check_internal_name("scope", position.stream.scope); !legal) return wrong(legal.error().detail());
-    if (auto legal = check_internal_name("stream", position.stream.stream); !legal) return wrong(legal.error().detail());
+    if (auto legal = check_internal_name("stream", position.stream.stream); !legal)
+        return wrong(legal.error().detail());
 
     std::string_view rest = text.substr(colon + 1);
     if (rest.empty()) return wrong("it names no segment");
@@ -78,8 +79,8 @@ namespace millrace::client {
 Result<void> check_position(std::string_view what, const Position& position, const StreamName& stream) {
     const std::string name{what};
     if (position.stream != stream) {
-        return Error{ErrorCode::kInvalidArgument, name + " is of stream " + position.stream.to_string() + ", not of " +
-                                                      stream.to_string()};
+        return Error{ErrorCode::kInvalidArgument,
+                     name + " is of stream " + position.stream.to_string() + ", not of " + stream.to_string()};
     }
     if (position.offsets.empty()) return Error{ErrorCode::kInvalidArgument, name + " names no segment"};
     for (const auto& [segment, offset] : position.offsets) {

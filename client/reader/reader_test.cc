@@ -463,13 +463,17 @@ TEST(Reader, RefusesEveryPlaceInsideAnEvent) {
     // Lines as people write them, long ones, empty ones, and zeros, which look like empty events.
     std::set<std::int64_t> begins{0};
     for (int i = 0; i < 60; ++i) {
-        w.cluster.put(segment, i % 50 == 0 ? std::string(300, 'x') : i % 40 == 0 ? std::string(20, '\0') : std::to_string(i));
+        w.cluster.put(segment, i % 50 == 0   ? std::string(300, 'x')
+                               : i % 40 == 0 ? std::string(20, '\0')
+                                             : std::to_string(i));
         begins.insert(static_cast<std::int64_t>(w.cluster.segment(segment).data.size()));
     }
     for (std::int64_t offset = 0; offset <= *begins.rbegin(); ++offset) {
         const Position position{kStream, {{segment, offset}}};
-        if (begins.contains(offset)) EXPECT_TRUE(w.open(from(position)).ok()) << offset;
-        else expect_refused(w.open(from(position)), "lies inside an event");
+        if (begins.contains(offset))
+            EXPECT_TRUE(w.open(from(position)).ok()) << offset;
+        else
+            expect_refused(w.open(from(position)), "lies inside an event");
     }
 }
 
@@ -505,7 +509,8 @@ TEST(Reader, EndsWhenTheStoreComesBackFromAnOlderCopy) {
         w.cluster.refuse_connections = false;
         const auto next = reader->next();
         ASSERT_FALSE(next.ok());
-        EXPECT_TRUE(next.error().is(grown ? ErrorCode::kCorrupt : ErrorCode::kFailedPrecondition)) << next.error().to_string();
+        EXPECT_TRUE(next.error().is(grown ? ErrorCode::kCorrupt : ErrorCode::kFailedPrecondition))
+            << next.error().to_string();
         EXPECT_NE(next.error().detail().find(grown ? "no event begins here" : "beyond the end"), std::string::npos);
     }
 }
@@ -688,8 +693,10 @@ TEST_P(ReaderChaos, ReturnsEachEventOnceAndEachKeyInOrder) {
     Random& random = w.world.random();
     w.cluster.controller_delay = std::chrono::milliseconds{random.between(0, 20)};
     // Short replies, or all that was asked for, which is little now and then.
-    if (random.one_in(2)) w.cluster.read_limit = [&] { return random.between(1, 2000); };
-    else w.world.enable_rare();
+    if (random.one_in(2))
+        w.cluster.read_limit = [&] { return random.between(1, 2000); };
+    else
+        w.world.enable_rare();
     bool chaos = true;
     w.cluster.break_read = [&] { return chaos && random.one_in(20); };
     auto reader = w.read();
@@ -709,8 +716,10 @@ TEST_P(ReaderChaos, ReturnsEachEventOnceAndEachKeyInOrder) {
             const double low = w.cluster.segment(old.front()).range.low;
             const double high = w.cluster.segment(old.back()).range.high;
             const double middle = low + (high - low) * 0.5;
-            if (random.one_in(2)) w.cluster.scale(old, {{low, high}});
-            else w.cluster.scale(old, {{low, middle}, {middle, high}});
+            if (random.one_in(2))
+                w.cluster.scale(old, {{low, high}});
+            else
+                w.cluster.scale(old, {{low, middle}, {middle, high}});
         }
         if (random.one_in(3)) w.world.run_for(std::chrono::milliseconds{random.between(0, 50)});
         for (std::uint64_t i = random.between(0, 30); i > 0; --i) {

@@ -57,8 +57,10 @@ SegmentGraph::Change SegmentGraph::ended(SegmentId segment, const std::vector<Ne
     --active_;
     for (const Next& next : successors) {
         node.successors.push_back(next.segment);
-        if (!next.wanted) unwanted_.insert(next.segment);
-        else if (!knows(next.segment)) pending_.emplace(next.segment, next.predecessors);
+        if (!next.wanted)
+            unwanted_.insert(next.segment);
+        else if (!knows(next.segment))
+            pending_.emplace(next.segment, next.predecessors);
     }
 
     Change change;

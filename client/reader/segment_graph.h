@@ -50,7 +50,7 @@ private:
     bool may_forget(SegmentId segment, const Node& node) const;
 
     ClientMutations mutations_;
-    std::map<SegmentId, Node> nodes_;                       // what a position names
+    std::map<SegmentId, Node> nodes_;                      // what a position names
     std::map<SegmentId, std::vector<SegmentId>> pending_;  // waiting for their predecessors
     std::set<SegmentId> unwanted_;
     std::size_t active_ = 0;

@@ -132,10 +132,9 @@ TEST(Position, IsALineOfText) {
 }
 
 TEST(Position, RefusesOtherText) {
-    for (const char* text :
-         {"", "a/b", "a:0.0@1", "a/b:", "a/b:0.0", "a/b:0.0@", "a/b:0.0@x", "a/b:0@1", "a/b:0.0@1,", "a/b:0.0@1,,0.1@2",
-          "a/b:0.0@-1", "a/b:-1.0@1", "a/b:0.0@1,0.0@2", "a/b:0.0@1 ", "a b/c:0.0@1", "a/b/c:0.0@1",
-          "a/b:0.0@99999999999999999999", "a/b:99999999999.0@1"}) {
+    for (const char* text : {"", "a/b", "a:0.0@1", "a/b:", "a/b:0.0", "a/b:0.0@", "a/b:0.0@x", "a/b:0@1", "a/b:0.0@1,",
+                             "a/b:0.0@1,,0.1@2", "a/b:0.0@-1", "a/b:-1.0@1", "a/b:0.0@1,0.0@2", "a/b:0.0@1 ",
+                             "a b/c:0.0@1", "a/b/c:0.0@1", "a/b:0.0@99999999999999999999", "a/b:99999999999.0@1"}) {
         const auto parsed = Position::parse(text);
         ASSERT_FALSE(parsed.ok()) << text;
         EXPECT_TRUE(parsed.error().is(ErrorCode::kInvalidArgument));

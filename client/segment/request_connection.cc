@@ -10,8 +10,10 @@ namespace millrace::client {
 wire::RequestId request_id_of(const wire::Message& message) {
     return std::visit(
         [](const auto& m) -> wire::RequestId {
-            if constexpr (requires { m.request_id; }) return m.request_id;
-            else return -1;
+            if constexpr (requires { m.request_id; })
+                return m.request_id;
+            else
+                return -1;
         },
         message);
 }

@@ -18,8 +18,10 @@ bool may_pass(const Error& error) {
         case ErrorCode::kTooLarge:
         case ErrorCode::kUnsupported:
         case ErrorCode::kPermissionDenied:
-        case ErrorCode::kUnauthenticated: return false;
-        default: return true;
+        case ErrorCode::kUnauthenticated:
+            return false;
+        default:
+            return true;
     }
 }
 

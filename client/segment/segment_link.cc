@@ -41,17 +41,18 @@ SegmentLink::~SegmentLink() {
 
 void SegmentLink::every_second(std::function<void()> look) {
     Clock& clock = connection_.clock();
-    timer_ = clock.schedule(clock.now() + std::chrono::seconds{1}, connection_.executor(), [this, look = std::move(look)] {
-        timer_.reset();
-        if (connection_.over()) return;
-        look();
-        every_second(look);
-    });
+    timer_ =
+        clock.schedule(clock.now() + std::chrono::seconds{1}, connection_.executor(), [this, look = std::move(look)] {
+            timer_.reset();
+            if (connection_.over()) return;
+            look();
+            every_second(look);
+        });
 }
 
 void SegmentLink::abandon() {
-    shut(Error{ErrorCode::kWrongHost, "segment store " + peer() + " does not answer, and the controller names another one",
-               Fate::kUnknown});
+    shut(Error{ErrorCode::kWrongHost,
+               "segment store " + peer() + " does not answer, and the controller names another one", Fate::kUnknown});
 }
 
 Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
@@ -63,10 +64,10 @@ Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
             auto message = wire::decode(frame);
             if (!message) {
                 // Whatever garbled it may not happen again on a new connection.
-                Error garbled{ErrorCode::kUnavailable,
-                              "segment store " + peer() + " sent a frame that is no message: " +
-                                  message.error().to_string(),
-                              Fate::kUnknown};
+                Error garbled{
+                    ErrorCode::kUnavailable,
+                    "segment store " + peer() + " sent a frame that is no message: " + message.error().to_string(),
+                    Fate::kUnknown};
                 shut(garbled);
                 co_return garbled;
             }
@@ -74,8 +75,9 @@ Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
                 const wire::Hello ours;
                 if (hello->low_version > ours.high_version || hello->high_version < ours.low_version) {
                     co_return Error{ErrorCode::kUnsupported,
-                                    "segment store " + peer() + " speaks versions " + std::to_string(hello->low_version) +
-                                        " to " + std::to_string(hello->high_version) + " of the protocol, this client " +
+                                    "segment store " + peer() + " speaks versions " +
+                                        std::to_string(hello->low_version) + " to " +
+                                        std::to_string(hello->high_version) + " of the protocol, this client " +
                                         std::to_string(ours.low_version) + " to " + std::to_string(ours.high_version)};
                 }
             } else if (!std::holds_alternative<wire::KeepAlive>(*message)) {

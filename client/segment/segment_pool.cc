@@ -18,11 +18,13 @@ constexpr std::chrono::seconds kConnectAttempt{5};
 
 SegmentPool::Lane& SegmentPool::lane_to(const std::string& address) {
     auto& lanes = lanes_[address];
-    const auto free = std::find_if(lanes.begin(), lanes.end(), [](const auto& lane) { return lane->calls < kCallsMax; });
+    const auto free =
+        std::find_if(lanes.begin(), lanes.end(), [](const auto& lane) { return lane->calls < kCallsMax; });
     return free != lanes.end() ? **free : *lanes.emplace_back(std::make_unique<Lane>());
 }
 
-Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane, Endpoint endpoint, Deadline deadline) {
+Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane, Endpoint endpoint,
+                                                                      Deadline deadline) {
     while (lane.connecting) co_await lane.connected.wait();
     if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
     if (lane.connection && !lane.connection->over()) co_return lane.connection;
@@ -68,7 +70,8 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     }
     const wire::RequestId id = ++last_id_;
     const auto moved = [&] { return locations_.moved(stream, segment, endpoint); };
-    auto reply = co_await (*connection)->call(make(id), id, reply_within ? within(*reply_within) : Deadline::never(), moved);
+    auto reply =
+        co_await (*connection)->call(make(id), id, reply_within ? within(*reply_within) : Deadline::never(), moved);
     if (!reply) {
         if (reply.error().is(ErrorCode::kTimedOut) && locations_.in_cluster()) retry.failover_seen();
         suspect_.insert(name);

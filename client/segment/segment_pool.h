@@ -70,7 +70,7 @@ private:
     Locations& locations_;
     transport::ConnectionResources& resources_;
     std::map<std::string, std::vector<std::unique_ptr<Lane>>> lanes_;  // by address
-    std::set<std::string> suspect_;  // segments whose location failed last time
+    std::set<std::string> suspect_;                                    // segments whose location failed last time
     wire::RequestId last_id_ = 0;
     std::uint64_t replaced_ = 0;  // connections that had broken
     Gate gate_;

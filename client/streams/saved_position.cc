@@ -21,8 +21,8 @@ constexpr std::int64_t kLookBytes = 4 * 1024;
 
 Error does_not_fit(std::string detail) { return {ErrorCode::kFailedPrecondition, std::move(detail)}; }
 
-// Whether an event begins at `offset`, or may: bytes in the middle of one seldom look like a header, and more seldom lead to
-// others that do. REQUIRES: info.start_offset < offset < info.write_offset.
+// Whether an event begins at `offset`, or may: bytes in the middle of one seldom look like a header, and more seldom
+// lead to others that do. REQUIRES: info.start_offset < offset < info.write_offset.
 Task<Result<bool>> event_begins_at(SegmentQuestions& ask, StreamName stream, SegmentId segment, std::int64_t offset,
                                    wire::StreamSegmentInfo info) {
     const std::int64_t end = info.write_offset;
@@ -50,19 +50,22 @@ Task<Result<void>> check_place(SegmentQuestions& ask, std::string what, StreamNa
     if (offset <= info.start_offset || offset == info.write_offset) co_return ok();
     MR_CO_TRY(const bool begins, co_await event_begins_at(ask, stream, segment, offset, info));
     if (begins) co_return ok();
-    co_return does_not_fit(what + " lies inside an event: at offset " + std::to_string(offset) + " of segment " + info.segment +
-                           ". The server came back from an older copy and took other events since, or the position is of another "
-                           "server, or the bytes there were not written by an event writer");
+    co_return does_not_fit(
+        what + " lies inside an event: at offset " + std::to_string(offset) + " of segment " + info.segment +
+        ". The server came back from an older copy and took other events since, or the position is of another "
+        "server, or the bytes there were not written by an event writer");
 }
 
-// Of a segment that no store has and that is of this stream, if of any. The controller knows those that were truncated away.
+// Of a segment that no store has and that is of this stream, if of any. The controller knows those that were truncated
+// away.
 Task<Result<void>> check_gone_segment(ClientCore& client, std::string what, StreamName stream, SegmentId segment) {
     const auto successors = co_await client.controller.successors(stream, segment, client.controller.normally());
     if (successors) co_return ok();
     if (!successors.error().is(ErrorCode::kNotFound)) co_return successors.error();
-    co_return does_not_fit(what + " names segment " + segment_name(stream, segment) +
-                           ", which the stream never had. The server came back from an older copy, or the position is of "
-                           "another server");
+    co_return does_not_fit(
+        what + " names segment " + segment_name(stream, segment) +
+        ", which the stream never had. The server came back from an older copy, or the position is of "
+        "another server");
 }
 
 }  // namespace
@@ -110,7 +113,8 @@ Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what,
         const auto number = [](const SegmentRange& made) { return made.id.number(); };
         first_number = number(*std::ranges::min_element(*first, {}, number));
     }
-    const std::size_t of_earlier = std::erase_if(gone, [=](SegmentId segment) { return segment.number() < first_number; });
+    const std::size_t of_earlier =
+        std::erase_if(gone, [=](SegmentId segment) { return segment.number() < first_number; });
     const auto check = [&](std::size_t i) { return check_gone_segment(client, what, stream, gone[i]); };
     MR_CO_TRY_VOID(co_await for_each_at_once(client.runtime.executor, gone.size(), check));
     co_return of_earlier > 0 ? Standing::kEarlierStream : Standing::kFits;

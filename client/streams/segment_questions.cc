@@ -15,7 +15,8 @@ Task<Result<wire::Message>> SegmentQuestions::ask(StreamName stream, SegmentId s
     Retry& retry = once ? *callers_retry_ : own;
     while (true) {
         retry.trying();
-        auto reply = co_await pool_.call(stream, segment, make, retry, once ? kSingleAttempt : patience_ + kFailoverAllowance);
+        auto reply =
+            co_await pool_.call(stream, segment, make, retry, once ? kSingleAttempt : patience_ + kFailoverAllowance);
         Error error{ErrorCode::kInternal, ""};
         if (!reply) {
             error = std::move(reply).error();

@@ -19,7 +19,8 @@ public:
     explicit SegmentQuestions(ClientCore& client)
         : clock_{client.runtime.clock}, pool_{client.pool}, patience_{client.timeouts.connect} {}
     // Asks once: the caller tries again, by its `retry`.
-    SegmentQuestions(Clock& clock, SegmentPool& pool, Retry& retry) : clock_{clock}, pool_{pool}, callers_retry_{&retry} {}
+    SegmentQuestions(Clock& clock, SegmentPool& pool, Retry& retry)
+        : clock_{clock}, pool_{pool}, callers_retry_{&retry} {}
 
     // kNotFound: the store does not have the segment.
     Task<Result<wire::StreamSegmentInfo>> info(StreamName stream, SegmentId segment);

@@ -22,9 +22,7 @@ constexpr std::chrono::minutes kScaleTime{2};
 constexpr std::chrono::milliseconds kScalePollFirst{5};
 constexpr std::chrono::milliseconds kScalePollLongest{250};
 
-std::string spell_range(const KeyRange& range) {
-    return std::to_string(range.low) + "-" + std::to_string(range.high);
-}
+std::string spell_range(const KeyRange& range) { return std::to_string(range.low) + "-" + std::to_string(range.high); }
 
 // Names that begin with '_' are kept by clients and controllers for themselves.
 std::vector<std::string> users_own(std::vector<std::string> names) {
@@ -34,27 +32,31 @@ std::vector<std::string> users_own(std::vector<std::string> names) {
 }
 
 Result<void> check_config(const StreamConfig& config) {
-    const auto wrong = [](std::string what) { return Error{ErrorCode::kInvalidArgument, "StreamConfig::" + std::move(what)}; };
+    const auto wrong = [](std::string what) {
+        return Error{ErrorCode::kInvalidArgument, "StreamConfig::" + std::move(what)};
+    };
     if (config.min_segments < 1 || config.min_segments > kMinSegmentsMost) {
         return wrong("min_segments is " + std::to_string(config.min_segments) + "; it can be 1 to 10,000");
     }
     if (config.scaling.by != ScalingPolicy::By::kHand) {
         if (config.scaling.target_rate < 1) {
-            return wrong("scaling.target_rate is " + std::to_string(config.scaling.target_rate) + "; by rate it is at least 1");
+            return wrong("scaling.target_rate is " + std::to_string(config.scaling.target_rate) +
+                         "; by rate it is at least 1");
         }
         if (config.scaling.split_max < 1) {
-            return wrong("scaling.split_max is " + std::to_string(config.scaling.split_max) + "; by rate it is at least 1");
+            return wrong("scaling.split_max is " + std::to_string(config.scaling.split_max) +
+                         "; by rate it is at least 1");
         }
     }
     if (config.writer_timeout && config.writer_timeout->count() < 0) return wrong("writer_timeout is negative");
     if (config.retention.by != RetentionPolicy::By::kNothing) {
         if (config.retention.least < 0 || config.retention.most < 0) {
-            return wrong("retention keeps less than nothing: least " + std::to_string(config.retention.least) + ", most " +
-                         std::to_string(config.retention.most));
+            return wrong("retention keeps less than nothing: least " + std::to_string(config.retention.least) +
+                         ", most " + std::to_string(config.retention.most));
         }
         if (config.retention.most != 0 && config.retention.most < config.retention.least) {
-            return wrong("retention.most is " + std::to_string(config.retention.most) + ", less than retention.least, " +
-                         std::to_string(config.retention.least));
+            return wrong("retention.most is " + std::to_string(config.retention.most) +
+                         ", less than retention.least, " + std::to_string(config.retention.least));
         }
     }
     return ok();
@@ -80,8 +82,10 @@ Result<std::vector<KeyRange>> merged_ranges(std::vector<KeyRange> ranges) {
             return Error{ErrorCode::kInvalidArgument,
                          "key range " + spell_range(range) + " overlaps the one before it"};
         }
-        if (!merged.empty() && range.low == merged.back().high) merged.back().high = range.high;
-        else merged.push_back(range);
+        if (!merged.empty() && range.low == merged.back().high)
+            merged.back().high = range.high;
+        else
+            merged.push_back(range);
     }
     return merged;
 }
@@ -278,7 +282,8 @@ Task<Result<std::map<SegmentId, KeyRange>>> StreamAdmin::ranges_of(Position posi
     }
     for (const auto& [segment, offset] : position.offsets) {
         if (ranges.contains(segment)) continue;
-        co_return Error{ErrorCode::kFailedPrecondition, "the position names segment " + segment_name(position.stream, segment) +
+        co_return Error{ErrorCode::kFailedPrecondition, "the position names segment " +
+                                                            segment_name(position.stream, segment) +
                                                             ", which the stream does not have"};
     }
     co_return ranges;
@@ -304,7 +309,8 @@ Task<Result<std::map<SegmentId, std::int64_t>>> StreamAdmin::checked_cut(std::st
     MR_CO_TRY_VOID(check_position(what, position, stream));
     MR_CO_TRY(const Standing standing, co_await find_saved_position(client_, what, position));
     if (standing == Standing::kEarlierStream) {
-        co_return Error{ErrorCode::kFailedPrecondition, what + " is of an earlier stream " + stream.to_string() + ", which was deleted"};
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        what + " is of an earlier stream " + stream.to_string() + ", which was deleted"};
     }
     MR_CO_TRY(const auto ranges, co_await ranges_of(position));
     std::vector<Successor> successors;
@@ -360,7 +366,8 @@ Task<Result<Position>> StreamAdmin::tail(StreamName stream) {
     // During a scale, writers use the successors of a sealed segment before the controller lists them as current.
     if (const auto sealed = std::ranges::find_if(infos, &wire::StreamSegmentInfo::is_sealed); sealed != infos.end()) {
         const SegmentId id = ids[static_cast<std::size_t>(sealed - infos.begin())];
-        MR_CO_TRY(const auto successors, co_await client_.controller.successors(stream, id, client_.controller.normally()));
+        MR_CO_TRY(const auto successors,
+                  co_await client_.controller.successors(stream, id, client_.controller.normally()));
         if (!successors.empty()) {
             MR_CO_TRY(ids, co_await segments_after_scale(stream, id));
             MR_CO_TRY(infos, co_await segment_infos(stream, ids));

@@ -43,7 +43,8 @@ public:
 
 private:
     // In the order of `segments`; several at a time.
-    Task<Result<std::vector<wire::StreamSegmentInfo>>> segment_infos(StreamName stream, std::vector<SegmentId> segments);
+    Task<Result<std::vector<wire::StreamSegmentInfo>>> segment_infos(StreamName stream,
+                                                                     std::vector<SegmentId> segments);
     // The current segments, or the last ones of a sealed stream.
     Task<Result<std::vector<SegmentId>>> newest_segments(StreamName stream);
     // Waits up to the connect timeout until `replaced` is no longer among them.

@@ -35,11 +35,12 @@ public:
         return block_on<StreamConfig>(client_.home, [this, stream] { return admin_.configuration(stream); });
     }
     Result<std::vector<EpochDescription>> epochs(const StreamName& stream, std::size_t at_most) override {
-        return block_on<std::vector<EpochDescription>>(client_.home,
-                                                       [this, stream, at_most] { return admin_.epochs(stream, at_most); });
+        return block_on<std::vector<EpochDescription>>(
+            client_.home, [this, stream, at_most] { return admin_.epochs(stream, at_most); });
     }
     Result<void> update_configuration(const StreamName& stream, const StreamConfig& config) override {
-        return block_on<void>(client_.home, [this, stream, config] { return admin_.update_configuration(stream, config); });
+        return block_on<void>(client_.home,
+                              [this, stream, config] { return admin_.update_configuration(stream, config); });
     }
     Result<void> truncate(const StreamName& stream, const Position& begin) override {
         return block_on<void>(client_.home, [this, stream, begin] { return admin_.truncate(stream, begin); });

@@ -95,7 +95,8 @@ Task<Result<void>> FakeCluster::start(std::string host, std::string bind) {
 Task<Result<void>> FakeCluster::add_store() {
     MR_CO_TRY(auto listener, co_await runtime_.network.listen(Endpoint{bind_, 0}));
     listeners_.push_back(std::move(listener));
-    gate_.spawn(runtime_.executor, [this, store = listeners_.size() - 1]() -> Task<void> { co_await accept_loop(store); });
+    gate_.spawn(runtime_.executor,
+                [this, store = listeners_.size() - 1]() -> Task<void> { co_await accept_loop(store); });
     co_return ok();
 }
 
@@ -240,7 +241,8 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
     }
     const AppendFate fate = on_append ? on_append(*segment, *append) : AppendFate::kStore;
     switch (fate) {
-        case AppendFate::kBreakBefore: return false;
+        case AppendFate::kBreakBefore:
+            return false;
         case AppendFate::kRefuseNumber:
             peer.send(wire::InvalidEventNumber{id, append->request_id, "", append->event_number});
             return false;
@@ -249,7 +251,8 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
             writer.failed = true;
             peer.send(wire::WrongHost{append->request_id, append->writer->segment, "", ""});
             return fate == AppendFate::kTurnAway;
-        default: break;
+        default:
+            break;
     }
     // The compare-and-set of the real store: numbers of one writer only rise.
     std::int64_t& last = segment->last_number.try_emplace(id, kNoEventNumber).first->second;
@@ -264,8 +267,10 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
     }
     const auto length = static_cast<std::int64_t>(segment->data.size());
     const wire::DataAppended ack{id, append->event_number, kNoEventNumber, append->request_id, length};
-    if (fate == AppendFate::kStoreSilently) peer.silent.push_back(ack);
-    else peer.acknowledge(ack);
+    if (fate == AppendFate::kStoreSilently)
+        peer.silent.push_back(ack);
+    else
+        peer.acknowledge(ack);
     return true;
 }
 
@@ -296,7 +301,8 @@ bool FakeCluster::try_read(Peer& peer, const wire::ReadSegment& read) {
     std::int64_t count = std::min<std::int64_t>(length - read.offset, std::max(read.suggested_length, 1));
     if (read_limit) count = std::min(count, static_cast<std::int64_t>(read_limit()));
     const bool end = segment->sealed && read.offset + count == length;
-    const ByteView data = segment->data.view().subspan(static_cast<std::size_t>(read.offset), static_cast<std::size_t>(count));
+    const ByteView data =
+        segment->data.view().subspan(static_cast<std::size_t>(read.offset), static_cast<std::size_t>(count));
     peer.send(wire::SegmentRead{read.segment, read.offset, !segment->sealed && read.offset + count == length, end,
                                 Bytes::copy_of(data), read.request_id});
     return true;
@@ -314,7 +320,8 @@ std::size_t FakeCluster::waiting_reads() const {
     return count;
 }
 
-std::vector<SegmentId> FakeCluster::prepare_scale(const std::vector<SegmentId>& old, const std::vector<KeyRange>& ranges) {
+std::vector<SegmentId> FakeCluster::prepare_scale(const std::vector<SegmentId>& old,
+                                                  const std::vector<KeyRange>& ranges) {
     ++epoch_;
     std::vector<SegmentId> made;
     for (const KeyRange& range : ranges) {

@@ -24,14 +24,14 @@ namespace millrace::client::testing {
 
 // What becomes of an append.
 enum class AppendFate : std::uint8_t {
-    kStore,             // stored and acknowledged
-    kStoreSilently,     // stored; the acknowledgement is held back until release()
-    kBreakBefore,       // the connection ends before it is stored
-    kBreakAfter,        // the connection ends after it is stored, before it is acknowledged
-    kRefuseNumber,      // InvalidEventNumber, and the connection ends
-    kWrongHost,         // WrongHost, and the connection ends
-    kTurnAway,          // WrongHost; the connection goes on, and drops this writer's appends until its next set-up
-    kGarble,            // stored; a frame of an unknown type comes instead of the acknowledgement
+    kStore,          // stored and acknowledged
+    kStoreSilently,  // stored; the acknowledgement is held back until release()
+    kBreakBefore,    // the connection ends before it is stored
+    kBreakAfter,     // the connection ends after it is stored, before it is acknowledged
+    kRefuseNumber,   // InvalidEventNumber, and the connection ends
+    kWrongHost,      // WrongHost, and the connection ends
+    kTurnAway,       // WrongHost; the connection goes on, and drops this writer's appends until its next set-up
+    kGarble,         // stored; a frame of an unknown type comes instead of the acknowledgement
 };
 
 struct FakeSegment {

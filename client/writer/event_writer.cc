@@ -51,9 +51,10 @@ public:
     void flush(std::function<void(const Result<void>&)> flushed) override {
         // What is written from here on is not waited for, also when the coroutine begins later.
         const std::uint64_t flush = core_->staging().begin_flush();
-        client_.gate.spawn(client_.runtime.executor, [core = core_, flush, flushed = std::move(flushed)]() -> Task<void> {
-            flushed(co_await core->flush(flush));
-        });
+        client_.gate.spawn(client_.runtime.executor,
+                           [core = core_, flush, flushed = std::move(flushed)]() -> Task<void> {
+                               flushed(co_await core->flush(flush));
+                           });
     }
 
     Result<void> flush() override {

@@ -131,7 +131,7 @@ private:
     std::map<std::uint64_t, std::uint64_t> unsettled_ MR_GUARDED_BY(mutex_);
     std::uint64_t generation_ MR_GUARDED_BY(mutex_) = 1;
     std::uint64_t* current_ MR_GUARDED_BY(mutex_) = nullptr;  // into unsettled_
-    std::optional<Error> refusal_ MR_GUARDED_BY(mutex_);  // no more writes, which is no failure
+    std::optional<Error> refusal_ MR_GUARDED_BY(mutex_);      // no more writes, which is no failure
     std::optional<Error> failure_ MR_GUARDED_BY(mutex_);
     // Blocks to use again, with their memory.
     std::vector<BlockPtr> spare_ MR_GUARDED_BY(mutex_);

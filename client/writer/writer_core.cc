@@ -28,11 +28,12 @@ bool successors_cover(const std::vector<SegmentRange>& successors, const KeyRang
 
 }  // namespace
 
-Task<Result<std::shared_ptr<WriterCore>>> WriterCore::open(ClientCore& client, StreamName stream, WriterOptions options) {
+Task<Result<std::shared_ptr<WriterCore>>> WriterCore::open(ClientCore& client, StreamName stream,
+                                                           WriterOptions options) {
     if (options.memory_bytes < kWriterMemoryMin || options.memory_bytes > kWriterMemoryMax) {
-        co_return Error{ErrorCode::kInvalidArgument, "WriterOptions::memory_bytes is " +
-                                                         std::to_string(options.memory_bytes) +
-                                                         "; it can be 1 MiB to 4 GiB"};
+        co_return Error{
+            ErrorCode::kInvalidArgument,
+            "WriterOptions::memory_bytes is " + std::to_string(options.memory_bytes) + "; it can be 1 MiB to 4 GiB"};
     }
     const std::chrono::milliseconds every = options.note_time_every;
     if (every.count() != 0 && (every < kNoteTimeEveryMin || every > kNoteTimeEveryMax)) {
@@ -77,8 +78,8 @@ Result<bool> WriterCore::try_write(double position, std::string_view payload, Ev
 Result<bool> WriterCore::stage(std::optional<double> position, std::string_view payload,
                                EventWriter::Acknowledged acknowledged, Staging::WhenFull when_full) {
     if (payload.size() > kMaxEventBytes) {
-        return Error{ErrorCode::kTooLarge, "an event of " + std::to_string(payload.size()) +
-                                               " bytes; the largest is " + std::to_string(kMaxEventBytes) + " (8 MiB)"};
+        return Error{ErrorCode::kTooLarge, "an event of " + std::to_string(payload.size()) + " bytes; the largest is " +
+                                               std::to_string(kMaxEventBytes) + " (8 MiB)"};
     }
     MR_TRY(const Staging::Written written, staging_.write(position, payload, std::move(acknowledged), when_full));
     if (!written.taken) return false;
@@ -152,7 +153,8 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
 
     if (gone && sealed.waits_for_acknowledgements()) {
         // Sending them to the successors could store them twice, and dropping them lose them.
-        co_return Error{ErrorCode::kTruncated, name + " was truncated away before it said which of the last events it had stored"};
+        co_return Error{ErrorCode::kTruncated,
+                        name + " was truncated away before it said which of the last events it had stored"};
     }
     if (successors.empty()) {
         // The stream is sealed. Its other segments may still have taken what is on its way to them.
@@ -164,8 +166,8 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
         co_return ok();
     }
     if (!successors_cover(successors, segment.range)) {
-        co_return Error{ErrorCode::kInternal, "the successors that the controller names for " + name +
-                                                  " do not cover its keys"};
+        co_return Error{ErrorCode::kInternal,
+                        "the successors that the controller names for " + name + " do not cover its keys"};
     }
 
     std::erase_if(retired_, [](const auto& writer) { return writer->ended(); });

@@ -32,7 +32,8 @@ public:
     ~WriterCore();
 
     // Any thread. On the executor's own thread it never waits and sends at once.
-    Result<void> write(std::optional<double> position, std::string_view payload, EventWriter::Acknowledged acknowledged);
+    Result<void> write(std::optional<double> position, std::string_view payload,
+                       EventWriter::Acknowledged acknowledged);
     // Never waits. False: there is no room.
     Result<bool> try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged);
     Staging& staging() { return staging_; }
@@ -65,8 +66,8 @@ private:
     // Calls the callbacks and takes the blocks off the account.
     void finish(std::deque<BlockPtr> blocks, const Result<void>& outcome);
     // The segment takes no more events: gives what it has not stored to its successors, or fails it
-    // when there are none. Nothing, or the error that ends the writer. `gone`: it was deleted as well, so that nobody can
-    // say any more what it had stored.
+    // when there are none. Nothing, or the error that ends the writer. `gone`: it was deleted as well, so that nobody
+    // can say any more what it had stored.
     Task<Result<void>> hand_over(SegmentWriter& sealed, bool gone);
     // The writer cannot go on: every outstanding event fails.
     void fail(Error error);

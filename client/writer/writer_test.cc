@@ -63,9 +63,9 @@ TEST(Writer, CallsBackOncePerEventInOrderOfItsKey) {
         for (const std::string key : {"a", "b", "c"}) {
             const std::uint64_t number = w.written[key];
             ASSERT_TRUE(w.write(key, [&called, key, number](const Result<void>& stored) {
-                EXPECT_TRUE(stored.ok());
-                called[key].push_back(number);
-            }).ok());
+                             EXPECT_TRUE(stored.ok());
+                             called[key].push_back(number);
+                         }).ok());
         }
     }
     ASSERT_TRUE(w.flush().ok());
@@ -287,10 +287,13 @@ TEST(Writer, FailsWhatASealedStreamDoesNotTake) {
     w.cluster.seal_stream();
     std::size_t refused = 0;
     for (int i = 0; i < 10; ++i) {
-        ASSERT_TRUE(w.writer->write(routing_position("key" + std::to_string(i)), "late", [&](const Result<void>& stored) {
-            EXPECT_TRUE(!stored.ok() && stored.error().is(ErrorCode::kSealed));
-            ++refused;
-        }).ok());
+        ASSERT_TRUE(w.writer
+                        ->write(routing_position("key" + std::to_string(i)), "late",
+                                [&](const Result<void>& stored) {
+                                    EXPECT_TRUE(!stored.ok() && stored.error().is(ErrorCode::kSealed));
+                                    ++refused;
+                                })
+                        .ok());
     }
     const auto flushed = w.flush();
     ASSERT_FALSE(flushed.ok());
@@ -315,7 +318,8 @@ TEST(Writer, IsRefusedForASealedOrMissingStream) {
     const auto sealed = w.world.run([&] { return WriterCore::open(w.client, kStream, WriterOptions{}); });
     ASSERT_FALSE(sealed.ok());
     EXPECT_TRUE(sealed.error().is(ErrorCode::kSealed));
-    const auto options = w.world.run([&] { return WriterCore::open(w.client, kStream, WriterOptions{.memory_bytes = 5}); });
+    const auto options =
+        w.world.run([&] { return WriterCore::open(w.client, kStream, WriterOptions{.memory_bytes = 5}); });
     ASSERT_FALSE(options.ok());
     EXPECT_TRUE(options.error().is(ErrorCode::kInvalidArgument));
 }
@@ -413,9 +417,9 @@ TEST(Writer, FailsWhatIsOutstandingWhenItIsAbandoned) {
     std::size_t failed = 0;
     for (int i = 0; i < 10; ++i) {
         ASSERT_TRUE(w.write("a", [&](const Result<void>& stored) {
-            EXPECT_TRUE(!stored.ok() && stored.error().is(ErrorCode::kClosed));
-            ++failed;
-        }).ok());
+                         EXPECT_TRUE(!stored.ok() && stored.error().is(ErrorCode::kClosed));
+                         ++failed;
+                     }).ok());
         w.world.run_for(10ms);
     }
     w.world.run([&]() -> Task<bool> {
@@ -471,13 +475,19 @@ TEST_P(WriterChaos, StoresEachEventOnceAndEachKeyInOrder) {
     w.cluster.on_append = [&](const FakeSegment&, const wire::Append&) {
         if (!chaos) return AppendFate::kStore;
         switch (random.between(0, 30)) {
-            case 0: return AppendFate::kBreakBefore;
-            case 1: return AppendFate::kBreakAfter;
-            case 2: return AppendFate::kRefuseNumber;
-            case 3: return AppendFate::kWrongHost;
+            case 0:
+                return AppendFate::kBreakBefore;
+            case 1:
+                return AppendFate::kBreakAfter;
+            case 2:
+                return AppendFate::kRefuseNumber;
+            case 3:
+                return AppendFate::kWrongHost;
             case 4:
-            case 5: return AppendFate::kTurnAway;
-            default: return AppendFate::kStore;
+            case 5:
+                return AppendFate::kTurnAway;
+            default:
+                return AppendFate::kStore;
         }
     };
     w.world.network().options().break_one_in = random.one_in(2) ? 200 : 0;
@@ -510,7 +520,8 @@ TEST_P(WriterChaos, StoresEachEventOnceAndEachKeyInOrder) {
             std::vector<KeyRange> ranges;
             double at = low;
             for (std::size_t part = 1; part <= parts; ++part) {
-                const double next = part == parts ? high : low + (high - low) * static_cast<double>(part) / static_cast<double>(parts);
+                const double next =
+                    part == parts ? high : low + (high - low) * static_cast<double>(part) / static_cast<double>(parts);
                 ranges.push_back({at, next});
                 at = next;
             }

@@ -42,23 +42,37 @@ TEST(Result, DefaultIsAnErrorNotAValue) {
 }
 
 TEST(Error, KeepsItsCauseWhenContextIsAdded) {
-    const Error error =
-        Error{ErrorCode::kIo, "disk said no"}.while_doing("writing batch 7").with_unknown_fate();
+    const Error error = Error{ErrorCode::kIo, "disk said no"}.while_doing("writing batch 7").with_unknown_fate();
     EXPECT_EQ(error.to_string(), "i/o error: writing batch 7: disk said no");
     EXPECT_EQ(error.fate(), Fate::kUnknown);
 }
 
 // Numbers leave the process: they may be retired, never moved.
 TEST(ErrorCode, KeepsItsNumbers) {
-    const std::vector<std::pair<ErrorCode, int>> pinned{
-        {ErrorCode::kInternal, 1},         {ErrorCode::kInvalidArgument, 2},  {ErrorCode::kNotFound, 3},
-        {ErrorCode::kAlreadyExists, 4},    {ErrorCode::kSealed, 5},           {ErrorCode::kTruncated, 6},
-        {ErrorCode::kVersionMismatch, 7},  {ErrorCode::kInvalidEventNumber, 8}, {ErrorCode::kCorrupt, 9},
-        {ErrorCode::kBadRequest, 10},      {ErrorCode::kClosed, 11},          {ErrorCode::kCancelled, 12},
-        {ErrorCode::kTimedOut, 13},        {ErrorCode::kUnavailable, 14},     {ErrorCode::kNoSpace, 15},
-        {ErrorCode::kIo, 16},              {ErrorCode::kTooLarge, 17},        {ErrorCode::kUnsupported, 18},
-        {ErrorCode::kWrongHost, 19},       {ErrorCode::kFenced, 20},          {ErrorCode::kPermissionDenied, 21},
-        {ErrorCode::kUnauthenticated, 22}, {ErrorCode::kInUse, 23},           {ErrorCode::kFailedPrecondition, 24}};
+    const std::vector<std::pair<ErrorCode, int>> pinned{{ErrorCode::kInternal, 1},
+                                                        {ErrorCode::kInvalidArgument, 2},
+                                                        {ErrorCode::kNotFound, 3},
+                                                        {ErrorCode::kAlreadyExists, 4},
+                                                        {ErrorCode::kSealed, 5},
+                                                        {ErrorCode::kTruncated, 6},
+                                                        {ErrorCode::kVersionMismatch, 7},
+                                                        {ErrorCode::kInvalidEventNumber, 8},
+                                                        {ErrorCode::kCorrupt, 9},
+                                                        {ErrorCode::kBadRequest, 10},
+                                                        {ErrorCode::kClosed, 11},
+                                                        {ErrorCode::kCancelled, 12},
+                                                        {ErrorCode::kTimedOut, 13},
+                                                        {ErrorCode::kUnavailable, 14},
+                                                        {ErrorCode::kNoSpace, 15},
+                                                        {ErrorCode::kIo, 16},
+                                                        {ErrorCode::kTooLarge, 17},
+                                                        {ErrorCode::kUnsupported, 18},
+                                                        {ErrorCode::kWrongHost, 19},
+                                                        {ErrorCode::kFenced, 20},
+                                                        {ErrorCode::kPermissionDenied, 21},
+                                                        {ErrorCode::kUnauthenticated, 22},
+                                                        {ErrorCode::kInUse, 23},
+                                                        {ErrorCode::kFailedPrecondition, 24}};
     std::set<std::string_view> names;
     for (const auto& [code, number] : pinned) {
         EXPECT_EQ(static_cast<int>(code), number);
@@ -105,9 +119,7 @@ TEST(BytesDeathTest, SlicingBeyondTheEndStopsTheProcess) {
     EXPECT_DEATH((void)bytes.slice(4, static_cast<std::size_t>(-1)), "check failed");
 }
 
-TEST(Hex, RoundTrips) {
-    EXPECT_EQ(to_hex(from_hex("00 ff 7a")), "00ff7a");
-}
+TEST(Hex, RoundTrips) { EXPECT_EQ(to_hex(from_hex("00 ff 7a")), "00ff7a"); }
 
 TEST(Binary, BigAndLittleEndianDiffer) {
     ByteBuffer big, little;
@@ -209,9 +221,7 @@ TEST(Crc32c, HardwareAgreesWithTheTable) {
     }
 }
 
-TEST(Crc32c, ContinuesFromASeed) {
-    EXPECT_EQ(crc32c(as_bytes("56789"), crc32c(as_bytes("1234"))), 0xE3069283u);
-}
+TEST(Crc32c, ContinuesFromASeed) { EXPECT_EQ(crc32c(as_bytes("56789"), crc32c(as_bytes("1234"))), 0xE3069283u); }
 
 TEST(StrongId, ComparesAndAdvances) {
     using Number = StrongId<std::uint64_t, struct NumberTag>;

@@ -17,10 +17,14 @@ namespace millrace {
 namespace detail {
 template <std::unsigned_integral U>
 constexpr U byte_swap(U v) {
-    if constexpr (sizeof(U) == 1) return v;
-    else if constexpr (sizeof(U) == 2) return __builtin_bswap16(v);
-    else if constexpr (sizeof(U) == 4) return __builtin_bswap32(v);
-    else return __builtin_bswap64(v);
+    if constexpr (sizeof(U) == 1)
+        return v;
+    else if constexpr (sizeof(U) == 2)
+        return __builtin_bswap16(v);
+    else if constexpr (sizeof(U) == 4)
+        return __builtin_bswap32(v);
+    else
+        return __builtin_bswap64(v);
 }
 template <std::endian Order, std::unsigned_integral U>
 constexpr U in_order(U v) {

@@ -34,7 +34,9 @@ class PooledBuffer {
 public:
     PooledBuffer() = default;
     PooledBuffer(PooledBuffer&& other) noexcept
-        : core_{std::move(other.core_)}, data_{std::exchange(other.data_, nullptr)}, size_{std::exchange(other.size_, 0)} {}
+        : core_{std::move(other.core_)},
+          data_{std::exchange(other.data_, nullptr)},
+          size_{std::exchange(other.size_, 0)} {}
     PooledBuffer& operator=(PooledBuffer&& other) noexcept {
         if (this != &other) {
             release();

@@ -14,9 +14,14 @@ namespace {
 constexpr std::size_t kMiB = 1024 * 1024;
 
 TEST(BufferPool, GivesTheSmallestClassThatIsLargeEnough) {
-    for (const auto& [asked, given] : {std::pair<std::size_t, std::size_t>{1, 4096}, {4096, 4096}, {4097, 8192},
-                                       {65'536, 65'536}, {65'537, 131'072}, {16 * kMiB, 16 * kMiB},
-                                       {16 * kMiB + 1, 17 * kMiB}, {17 * kMiB, 17 * kMiB}}) {
+    for (const auto& [asked, given] : {std::pair<std::size_t, std::size_t>{1, 4096},
+                                       {4096, 4096},
+                                       {4097, 8192},
+                                       {65'536, 65'536},
+                                       {65'537, 131'072},
+                                       {16 * kMiB, 16 * kMiB},
+                                       {16 * kMiB + 1, 17 * kMiB},
+                                       {17 * kMiB, 17 * kMiB}}) {
         EXPECT_EQ(BufferPool::class_bytes(asked), given) << asked;
         BufferPool pool;
         EXPECT_EQ(pool.take(asked).size(), given);
@@ -76,7 +81,9 @@ TEST(BufferPool, KeepsNoMoreIdleThanItsBound) {
 
 TEST(BufferPool, RefusesBeyondItsBoundAndFreesIdleMemoryOfOtherSizesFirst) {
     BufferPool pool{BufferPoolOptions{.bytes_max = 64 * 1024}};
-    { const PooledBuffer large = pool.take(64 * 1024); }
+    {
+        const PooledBuffer large = pool.take(64 * 1024);
+    }
     EXPECT_EQ(pool.stats().idle_bytes, 64u * 1024);
     std::vector<PooledBuffer> small;
     for (int i = 0; i < 16; ++i) {

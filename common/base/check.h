@@ -10,8 +10,8 @@ namespace millrace {
 
 }  // namespace millrace
 
-#define MR_CHECK(expression)                                                    \
-    do {                                                                        \
-        if (!(expression)) [[unlikely]]                                         \
-            ::millrace::check_failed(#expression, __FILE__, __LINE__);          \
+#define MR_CHECK(expression)                                           \
+    do {                                                               \
+        if (!(expression)) [[unlikely]]                                \
+            ::millrace::check_failed(#expression, __FILE__, __LINE__); \
     } while (false)

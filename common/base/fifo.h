@@ -65,7 +65,8 @@ public:
 
 private:
     static constexpr std::size_t kLeastCapacity = 16;  // capacities are powers of two
-    static constexpr std::size_t kKeptCapacity = kKeptBytes / sizeof(T) > kLeastCapacity ? kKeptBytes / sizeof(T) : kLeastCapacity;
+    static constexpr std::size_t kKeptCapacity = kKeptBytes / sizeof(T) > kLeastCapacity ? kKeptBytes / sizeof(T)
+                                                                                         : kLeastCapacity;
 
     T* at(std::size_t i) const { return ring_ + ((begin_ + i) & (capacity_ - 1)); }
 

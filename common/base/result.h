@@ -27,9 +27,18 @@ public:
     explicit operator bool() const { return ok(); }
 
     // REQUIRES: ok().
-    T& value() & { MR_CHECK(ok()); return *std::get_if<0>(&state_); }
-    const T& value() const& { MR_CHECK(ok()); return *std::get_if<0>(&state_); }
-    T&& value() && { MR_CHECK(ok()); return std::move(*std::get_if<0>(&state_)); }
+    T& value() & {
+        MR_CHECK(ok());
+        return *std::get_if<0>(&state_);
+    }
+    const T& value() const& {
+        MR_CHECK(ok());
+        return *std::get_if<0>(&state_);
+    }
+    T&& value() && {
+        MR_CHECK(ok());
+        return std::move(*std::get_if<0>(&state_));
+    }
     T& operator*() & { return value(); }
     const T& operator*() const& { return value(); }
     T&& operator*() && { return std::move(*this).value(); }
@@ -37,8 +46,14 @@ public:
     const T* operator->() const { return &value(); }
 
     // REQUIRES: !ok().
-    const Error& error() const& { MR_CHECK(!ok()); return *std::get_if<1>(&state_); }
-    Error&& error() && { MR_CHECK(!ok()); return std::move(*std::get_if<1>(&state_)); }
+    const Error& error() const& {
+        MR_CHECK(!ok());
+        return *std::get_if<1>(&state_);
+    }
+    Error&& error() && {
+        MR_CHECK(!ok());
+        return std::move(*std::get_if<1>(&state_));
+    }
 
 private:
     std::variant<T, Error> state_;
@@ -58,8 +73,14 @@ public:
     explicit operator bool() const { return ok(); }
     void value() const { MR_CHECK(ok()); }
 
-    const Error& error() const& { MR_CHECK(!ok()); return *error_; }
-    Error&& error() && { MR_CHECK(!ok()); return std::move(*error_); }
+    const Error& error() const& {
+        MR_CHECK(!ok());
+        return *error_;
+    }
+    Error&& error() && {
+        MR_CHECK(!ok());
+        return std::move(*error_);
+    }
 
 private:
     struct Success {};
@@ -80,17 +101,20 @@ inline Result<void> ok() { return Result<void>::success(); }
 #define MR_TRY(declaration, ...) MR_TRY_INNER(return, MR_CONCAT(mr_result_, __COUNTER__), declaration, __VA_ARGS__)
 #define MR_CO_TRY(declaration, ...) \
     MR_TRY_INNER(co_return, MR_CONCAT(mr_result_, __COUNTER__), declaration, __VA_ARGS__)
-#define MR_TRY_INNER(leave, temporary, declaration, ...)         \
-    auto temporary = (__VA_ARGS__);                              \
-    if (!temporary) [[unlikely]] leave std::move(temporary).error(); \
+#define MR_TRY_INNER(leave, temporary, declaration, ...) \
+    auto temporary = (__VA_ARGS__);                      \
+    if (!temporary) [[unlikely]]                         \
+        leave std::move(temporary).error();              \
     declaration = std::move(temporary).value()
 
 // The same for results without a value.
-#define MR_TRY_VOID(...)                                                                        \
-    do {                                                                                        \
-        if (auto mr_result = (__VA_ARGS__); !mr_result) [[unlikely]] return std::move(mr_result).error(); \
+#define MR_TRY_VOID(...)                                             \
+    do {                                                             \
+        if (auto mr_result = (__VA_ARGS__); !mr_result) [[unlikely]] \
+            return std::move(mr_result).error();                     \
     } while (false)
-#define MR_CO_TRY_VOID(...)                                                                        \
-    do {                                                                                           \
-        if (auto mr_result = (__VA_ARGS__); !mr_result) [[unlikely]] co_return std::move(mr_result).error(); \
+#define MR_CO_TRY_VOID(...)                                          \
+    do {                                                             \
+        if (auto mr_result = (__VA_ARGS__); !mr_result) [[unlikely]] \
+            co_return std::move(mr_result).error();                  \
     } while (false)

@@ -22,7 +22,8 @@ public:
     UniqueFunction(std::nullptr_t) {}  // NOLINT(google-explicit-constructor)
 
     template <class F>
-        requires(!std::is_same_v<std::decay_t<F>, UniqueFunction> && std::is_invocable_r_v<R, std::decay_t<F>&, Args...>)
+        requires(!std::is_same_v<std::decay_t<F>, UniqueFunction> &&
+                 std::is_invocable_r_v<R, std::decay_t<F>&, Args...>)
     UniqueFunction(F&& f)  // NOLINT(google-explicit-constructor,bugprone-forwarding-reference-overload)
         : target_{std::make_unique<Target<std::decay_t<F>>>(std::forward<F>(f))} {}
 

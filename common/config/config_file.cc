@@ -35,7 +35,8 @@ std::string_view without_comment(std::string_view text) {
 
 bool is_name(std::string_view text) {
     return !text.empty() && std::ranges::all_of(text, [](char c) {
-        return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
+        return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_' ||
+               c == '.';
     });
 }
 
@@ -65,7 +66,8 @@ Result<std::optional<FileEntry>> parse_line(std::string_view text) {
         text, [](char c) { return (static_cast<unsigned char>(c) < 0x20 && c != '\t') || c == 0x7f; });
     if (control) return wrong("a control character; a config file is text");
     const std::size_t equals = text.find('=');
-    if (equals == std::string_view::npos) return wrong("a line should be 'name = value', a comment after '#', or blank");
+    if (equals == std::string_view::npos)
+        return wrong("a line should be 'name = value', a comment after '#', or blank");
     FileEntry entry;
     entry.name = trimmed(text.substr(0, equals));
     if (!is_name(entry.name)) return wrong("the name before '=' should consist of letters, digits and '-'");
@@ -73,13 +75,15 @@ Result<std::optional<FileEntry>> parse_line(std::string_view text) {
     if (right.starts_with('"')) {
         auto value = unquoted(right);
         if (!value) {
-            return wrong(shown(entry.name) + ": a quoted value should end with a quote and nothing after it but a comment; "
-                                      "inside, write \\\" and \\\\");
+            return wrong(shown(entry.name) +
+                         ": a quoted value should end with a quote and nothing after it but a comment; "
+                         "inside, write \\\" and \\\\");
         }
         entry.value = std::move(*value);
     } else {
         entry.value = trimmed(without_comment(right));
-        if (entry.value.empty()) return wrong(shown(entry.name) + ": the value is missing; write \"\" for an empty one");
+        if (entry.value.empty())
+            return wrong(shown(entry.name) + ": the value is missing; write \"\" for an empty one");
     }
     return std::optional<FileEntry>{std::move(entry)};
 }
@@ -107,7 +111,8 @@ Result<std::vector<FileEntry>> parse_config_file(const std::string& path, std::s
         const auto [before, fresh] = lines.emplace(entry.name, number);
         if (!fresh) {
             return Error{ErrorCode::kInvalidArgument, where + ": " + shown(entry.name) + " was set in line " +
-                                                          std::to_string(before->second) + " already; keep one of the two"};
+                                                          std::to_string(before->second) +
+                                                          " already; keep one of the two"};
         }
         entries.push_back(std::move(entry));
     }

@@ -23,7 +23,7 @@ TEST(ConfigFile, HasNamesValuesAndComments) {
                                            "last = one two");
     ASSERT_TRUE(entries.ok()) << entries.error().detail();
     const std::vector<std::tuple<std::string, std::string, std::size_t>> expected{
-        {"cache-bytes", "64MiB", 3}, {"bind", "0.0.0.0", 4},          {"password", "a#b", 5},
+        {"cache-bytes", "64MiB", 3}, {"bind", "0.0.0.0", 4},           {"password", "a#b", 5},
         {"advertise", "", 6},        {"text", " # \"quoted\" \\ ", 7}, {"last", "one two", 8}};
     ASSERT_EQ(entries->size(), expected.size());
     for (std::size_t i = 0; i < expected.size(); ++i) {
@@ -33,7 +33,10 @@ TEST(ConfigFile, HasNamesValuesAndComments) {
 
 TEST(ConfigFile, IsReadWhateverEditorSavedIt) {
     for (const std::string end : {"\n", "\r\n", "\r"}) {
-        const auto entries = parse_config_file("f", "# x" + end + end + "a\xc2\xa0=\xc2\xa0" "1\xc2\xa0" + end + "b = 2");
+        const auto entries = parse_config_file("f", "# x" + end + end +
+                                                        "a\xc2\xa0=\xc2\xa0"
+                                                        "1\xc2\xa0" +
+                                                        end + "b = 2");
         ASSERT_TRUE(entries.ok()) << entries.error().detail();
         ASSERT_EQ(entries->size(), 2u);
         EXPECT_EQ(std::tuple((*entries)[0].name, (*entries)[0].value, (*entries)[0].line), std::tuple("a", "1", 3u));
@@ -50,7 +53,8 @@ TEST(ConfigFile, MayBeEmpty) {
 }
 
 TEST(ConfigFile, NamesTheLineThatIsWrong) {
-    EXPECT_EQ(parse_error_of("a = 1\nwhat\n"), "f.conf:2: a line should be 'name = value', a comment after '#', or blank");
+    EXPECT_EQ(parse_error_of("a = 1\nwhat\n"),
+              "f.conf:2: a line should be 'name = value', a comment after '#', or blank");
     EXPECT_NE(parse_error_of("[section]\n").find("f.conf:1: a line should be"), std::string::npos);
     EXPECT_NE(parse_error_of("= 1\n").find("f.conf:1: the name before '='"), std::string::npos);
     EXPECT_NE(parse_error_of("two words = 1\n").find("f.conf:1: the name"), std::string::npos);

@@ -25,8 +25,10 @@ std::string row(const SettingBase& setting) {
     std::string standard = code(setting.default_text());
     if (setting.required()) standard = "required";
     std::string allowed = setting.allowed();
-    if (allowed.empty()) allowed = setting.type();
-    else if (setting.type() != "word") allowed = setting.type() + ", " + allowed;
+    if (allowed.empty())
+        allowed = setting.type();
+    else if (setting.type() != "word")
+        allowed = setting.type() + ", " + allowed;
     return "| `" + setting.name() + "` | " + standard + " | " + cell(allowed) + " | " + cell(setting.about()) + " |\n";
 }
 

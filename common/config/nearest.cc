@@ -36,7 +36,8 @@ std::string nearest(std::string_view word, const std::vector<std::string>& known
     std::string best;
     std::size_t best_distance = kDistanceMax + 1;
     for (const std::string& candidate : known) {
-        const std::size_t distance = candidate.starts_with(word) && word.size() > 2 ? 1 : edit_distance(word, candidate);
+        const std::size_t distance =
+            candidate.starts_with(word) && word.size() > 2 ? 1 : edit_distance(word, candidate);
         if (distance < best_distance && distance < candidate.size()) {
             best = candidate;
             best_distance = distance;

@@ -69,7 +69,8 @@ Result<std::string> read(std::string_view text, const SettingRules<std::string>&
 }
 
 Result<Choice> read(std::string_view text, const SettingRules<Choice>& rules) {
-    if (std::ranges::find(rules.words, text) == rules.words.end()) return should_be("one of " + joined(rules.words, ", "));
+    if (std::ranges::find(rules.words, text) == rules.words.end())
+        return should_be("one of " + joined(rules.words, ", "));
     return Choice{std::string{text}};
 }
 
@@ -108,10 +109,14 @@ std::string SettingBase::variable() const { return variable_name(name_); }
 
 std::string SettingBase::origin_text() const {
     switch (origin_) {
-        case Origin::kDefault: return "default";
-        case Origin::kFile: return where_;
-        case Origin::kVariable: return variable();
-        case Origin::kFlag: return "flag";
+        case Origin::kDefault:
+            return "default";
+        case Origin::kFile:
+            return where_;
+        case Origin::kVariable:
+            return variable();
+        case Origin::kFlag:
+            return "flag";
     }
     return "default";
 }
@@ -119,10 +124,14 @@ std::string SettingBase::origin_text() const {
 std::string SettingBase::culprit() const {
     const std::string said = secret_ ? std::string{"(secret)"} : shown(given_text_);
     switch (origin_) {
-        case Origin::kDefault: return name_ + " = " + text() + " (default)";
-        case Origin::kFile: return where_ + ": " + name_ + " = " + said;
-        case Origin::kVariable: return variable() + "=" + said;
-        case Origin::kFlag: return flag() + " " + (said.empty() ? "''" : said);
+        case Origin::kDefault:
+            return name_ + " = " + text() + " (default)";
+        case Origin::kFile:
+            return where_ + ": " + name_ + " = " + said;
+        case Origin::kVariable:
+            return variable() + "=" + said;
+        case Origin::kFlag:
+            return flag() + " " + (said.empty() ? "''" : said);
     }
     return name_;
 }
@@ -188,7 +197,8 @@ template <class T>
 Result<void> Setting<T>::assign(std::string_view text) {
     MR_TRY(T value, read(text, rules_));
     if constexpr (kHasBounds<T>) {
-        if ((rules_.min && value < *rules_.min) || (rules_.max && value > *rules_.max)) return should_be(bounds_text(rules_));
+        if ((rules_.min && value < *rules_.min) || (rules_.max && value > *rules_.max))
+            return should_be(bounds_text(rules_));
     }
     value_ = std::move(value);
     return ok();

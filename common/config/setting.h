@@ -106,9 +106,9 @@ template <class T>
 struct SettingRules {
     std::optional<T> min = std::nullopt;  // for ordered types only
     std::optional<T> max = std::nullopt;
-    bool required = false;                // there is no default
-    const char* placeholder = nullptr;    // instead of the type's own
-    bool allow_empty = true;              // for strings only
+    bool required = false;              // there is no default
+    const char* placeholder = nullptr;  // instead of the type's own
+    bool allow_empty = true;            // for strings only
 };
 template <>
 struct SettingRules<Duration> {

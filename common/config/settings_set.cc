@@ -106,8 +106,8 @@ Result<void> SettingsSet::load_file(const Sources& sources, const std::string& p
         } else if (std::ranges::find(sources.other_names, entry.name) == sources.other_names.end()) {
             std::vector<std::string> known = names();
             known.insert(known.end(), sources.other_names.begin(), sources.other_names.end());
-            return wrong_setting(where + ": unknown setting '" + shown(entry.name) + "'." + hint_for(entry.name, known) +
-                                 " 'millrace settings --markdown' lists them.");
+            return wrong_setting(where + ": unknown setting '" + shown(entry.name) + "'." +
+                                 hint_for(entry.name, known) + " 'millrace settings --markdown' lists them.");
         }
     }
     return ok();

@@ -69,8 +69,14 @@ TEST(Settings, HaveTheirDefaults) {
 
 TEST(Settings, ReadEveryType) {
     Sample sample;
-    const auto loaded = sample.load(with({{"cache-bytes", "1GiB"}, {"patience-seconds", "250ms"}, {"port", "0"}, {"fast", "yes"},
-                                  {"bind", "::"}, {"log-level", "warn"}, {"peer", "[::1]:5"}, {"token", "abc"}}));
+    const auto loaded = sample.load(with({{"cache-bytes", "1GiB"},
+                                          {"patience-seconds", "250ms"},
+                                          {"port", "0"},
+                                          {"fast", "yes"},
+                                          {"bind", "::"},
+                                          {"log-level", "warn"},
+                                          {"peer", "[::1]:5"},
+                                          {"token", "abc"}}));
     ASSERT_TRUE(loaded.ok()) << loaded.error().detail();
     EXPECT_EQ(*sample.cache, 1_GiB);
     EXPECT_EQ(*sample.patience, 250ms);
@@ -84,8 +90,11 @@ TEST(Settings, ReadEveryType) {
 
 TEST(Settings, TakeTheStrongestSource) {
     const std::string file = "port = 1\ncache-bytes = 9MiB\nbind = file\n";
-    const std::vector<std::pair<std::string, std::string>> environment{
-        {"MILLRACE_PORT", "2"}, {"MILLRACE_CACHE_BYTES", "10MiB"}, {"MILLRACE_FAST", ""}, {"HOME", "/x"}, {"MILLRACE", "y"}};
+    const std::vector<std::pair<std::string, std::string>> environment{{"MILLRACE_PORT", "2"},
+                                                                       {"MILLRACE_CACHE_BYTES", "10MiB"},
+                                                                       {"MILLRACE_FAST", ""},
+                                                                       {"HOME", "/x"},
+                                                                       {"MILLRACE", "y"}};
     Sample sample;
     ASSERT_TRUE(sample.load(with({{"port", "3"}}, environment, file)).ok());
     EXPECT_EQ(*sample.port, 3u);
@@ -107,7 +116,8 @@ TEST(Settings, NameTheCulpritItsValueAndWhatWouldBeRight) {
     EXPECT_EQ(error_of(with({}, {}, "# x\nfast = perhaps\n")), "m.conf:2: fast = perhaps: it should be true or false");
     EXPECT_EQ(error_of(with({{"patience-seconds", "2h"}})), "--patience-seconds 2h: it should be 1ms to 1h");
     EXPECT_NE(error_of(with({{"peer", "nonsense"}})).find("--peer nonsense: "), std::string::npos);
-    EXPECT_EQ(error_of({}), "--data-dir is required; MILLRACE_DATA_DIR, or 'data-dir = ...' in a config file, will do too");
+    EXPECT_EQ(error_of({}),
+              "--data-dir is required; MILLRACE_DATA_DIR, or 'data-dir = ...' in a config file, will do too");
     // A value that is overruled is looked at all the same: it will matter one day.
     EXPECT_NE(error_of(with({{"port", "3"}}, {}, "port = x\n")).find("m.conf:1: port = x"), std::string::npos);
 }
@@ -166,7 +176,8 @@ TEST(Settings, FindTheConfigFileByFlagOrVariable) {
         return Error{ErrorCode::kNotFound, "cannot open '" + path + "': No such file or directory"};
     };
     Sample missing;
-    EXPECT_EQ(missing.load(sources).error().detail(), "config file: cannot open 'flag.conf': No such file or directory");
+    EXPECT_EQ(missing.load(sources).error().detail(),
+              "config file: cannot open 'flag.conf': No such file or directory");
     sources.read_file = [](const std::string&) -> Result<std::string> { return std::string{"config = other\n"}; };
     Sample nested;
     EXPECT_NE(nested.load(sources).error().detail().find("cannot name another"), std::string::npos);
@@ -174,9 +185,11 @@ TEST(Settings, FindTheConfigFileByFlagOrVariable) {
 
 TEST(Settings, CheckBoundsAcrossSettingsNamingBoth) {
     EXPECT_EQ(error_of(with({{"journal-bytes-max", "1MiB"}}, {{"MILLRACE_CACHE_BYTES", "64MiB"}})),
-              "--journal-bytes-max 1MiB and MILLRACE_CACHE_BYTES=64MiB: the journal should be at least as large as the cache");
+              "--journal-bytes-max 1MiB and MILLRACE_CACHE_BYTES=64MiB: the journal should be at least as large as the "
+              "cache");
     EXPECT_EQ(error_of(with({}, {}, "journal-bytes-max = 1MiB")),
-              "m.conf:1: journal-bytes-max = 1MiB and cache-bytes = 256MiB (default): the journal should be at least as large "
+              "m.conf:1: journal-bytes-max = 1MiB and cache-bytes = 256MiB (default): the journal should be at least "
+              "as large "
               "as the cache");
 }
 
@@ -196,8 +209,10 @@ TEST(Settings, MissingOnesAreFineForLookingAtThem) {
 
 TEST(SettingsPage, ListsThemBySection) {
     const std::string page = to_markdown(Sample{});
-    EXPECT_NE(page.find("| name | default | values | |\n| --- | --- | --- | --- |\n| `config` |  | path | A file of settings |\n\n### Memory\n"),
-              std::string::npos) << page;
+    EXPECT_NE(page.find("| name | default | values | |\n| --- | --- | --- | --- |\n| `config` |  | path | A file of "
+                        "settings |\n\n### Memory\n"),
+              std::string::npos)
+        << page;
     for (const std::string row : {"| `cache-bytes` | `256MiB` | bytes, 8MiB to 64GiB | Kept for readers |\n",
                                   "| `data-dir` | required | path | Where data lies |\n",
                                   "| `patience-seconds` | `10s` | time in seconds, 1ms to 1h | Waits |\n",

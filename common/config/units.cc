@@ -38,7 +38,8 @@ constexpr std::array<TimeSuffix, 7> kTimeSuffixes{{{"d", 86'400'000'000'000},
                                                    {"us", 1'000},
                                                    {"ns", 1}}};
 
-constexpr std::string_view kByteForms = "a whole number of bytes, or one with KiB, MiB, GiB, TiB (KB, MB, GB, TB), such as 64MiB";
+constexpr std::string_view kByteForms =
+    "a whole number of bytes, or one with KiB, MiB, GiB, TiB (KB, MB, GB, TB), such as 64MiB";
 constexpr std::string_view kTimeForms = "a number with ns, us, ms, s, m, h or d, such as 1.5s";
 
 std::string lower(std::string_view text) {
@@ -91,7 +92,8 @@ Result<ByteSize> parse_byte_size(std::string_view text) {
 }
 
 std::string to_string(ByteSize size) {
-    constexpr std::array<std::pair<std::string_view, int>, 4> kUnits{{{"TiB", 40}, {"GiB", 30}, {"MiB", 20}, {"KiB", 10}}};
+    constexpr std::array<std::pair<std::string_view, int>, 4> kUnits{
+        {{"TiB", 40}, {"GiB", 30}, {"MiB", 20}, {"KiB", 10}}};
     for (const auto& [word, shift] : kUnits) {
         const std::uint64_t whole = size.bytes >> shift;
         if (whole > 0 && whole << shift == size.bytes) return std::to_string(whole) + std::string{word};
@@ -103,8 +105,8 @@ std::string_view to_string(TimeUnit unit) { return unit == TimeUnit::kSeconds ? 
 
 Result<Duration> parse_duration(std::string_view text, TimeUnit unit) {
     const auto wrong = [unit] {
-        return Error{ErrorCode::kInvalidArgument, "it should be a number of " + std::string{to_string(unit)} + ", or " +
-                                                      std::string{kTimeForms}};
+        return Error{ErrorCode::kInvalidArgument,
+                     "it should be a number of " + std::string{to_string(unit)} + ", or " + std::string{kTimeForms}};
     };
     const std::string_view whole = take_digits(text);
     std::string_view decimals;

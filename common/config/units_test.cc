@@ -12,10 +12,17 @@ using namespace literals;
 using namespace std::chrono_literals;
 
 TEST(ByteSize, IsReadWithAndWithoutSuffix) {
-    const std::vector<std::pair<std::string, std::uint64_t>> right{
-        {"0", 0},         {"1000", 1000},          {"1B", 1},           {"64MiB", 64ull << 20}, {"64 MiB", 64ull << 20},
-        {"2gib", 2ull << 30}, {"1KiB", 1024},      {"1kb", 1000},       {"3TB", 3'000'000'000'000},
-        {"18446744073709551615", UINT64_MAX},      {"16777215TiB", 16777215ull << 40}};
+    const std::vector<std::pair<std::string, std::uint64_t>> right{{"0", 0},
+                                                                   {"1000", 1000},
+                                                                   {"1B", 1},
+                                                                   {"64MiB", 64ull << 20},
+                                                                   {"64 MiB", 64ull << 20},
+                                                                   {"2gib", 2ull << 30},
+                                                                   {"1KiB", 1024},
+                                                                   {"1kb", 1000},
+                                                                   {"3TB", 3'000'000'000'000},
+                                                                   {"18446744073709551615", UINT64_MAX},
+                                                                   {"16777215TiB", 16777215ull << 40}};
     for (const auto& [text, bytes] : right) {
         const auto size = parse_byte_size(text);
         ASSERT_TRUE(size.ok()) << text;
@@ -24,7 +31,8 @@ TEST(ByteSize, IsReadWithAndWithoutSuffix) {
 }
 
 TEST(ByteSize, IsRefusedWhenAmbiguousOrNoSize) {
-    for (const std::string text : {"", "x", "-1", "+1", "1.5MiB", "64M", "64 M", "64  MiB", "MiB", "1 ", " 1", "0x10", "1e3", "1MiBs"}) {
+    for (const std::string text :
+         {"", "x", "-1", "+1", "1.5MiB", "64M", "64 M", "64  MiB", "MiB", "1 ", " 1", "0x10", "1e3", "1MiBs"}) {
         const auto size = parse_byte_size(text);
         ASSERT_FALSE(size.ok()) << text;
         EXPECT_NE(size.error().detail().find("64MiB"), std::string::npos) << size.error().detail();
@@ -48,8 +56,8 @@ TEST(ByteSize, IsPrintedSoThatItReadsBack) {
 
 TEST(DurationText, IsReadInItsUnitOrItsSuffix) {
     const std::vector<std::pair<std::string, Duration>> right{
-        {"0", 0s}, {"10", 10s}, {"0.5", 500ms}, {"10ms", 10ms}, {"1.5s", 1500ms}, {"2m", 2min}, {"3h", 3h}, {"1d", 24h},
-        {"7us", 7us}, {"9 ns", 9ns}, {"0.0000000019", 1ns}};
+        {"0", 0s},  {"10", 10s}, {"0.5", 500ms}, {"10ms", 10ms}, {"1.5s", 1500ms},     {"2m", 2min},
+        {"3h", 3h}, {"1d", 24h}, {"7us", 7us},   {"9 ns", 9ns},  {"0.0000000019", 1ns}};
     for (const auto& [text, time] : right) {
         const auto duration = parse_duration(text, TimeUnit::kSeconds);
         ASSERT_TRUE(duration.ok()) << text;

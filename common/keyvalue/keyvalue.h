@@ -1,25 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Ordered keys on the local disk: state that is too large for memory, or that one process keeps for itself. An Engine is
-// what the stores of a process share (cache, memory for what is not on disk yet, background work, the rate of writing);
-// a Store is one directory.
+// Ordered keys on the local disk: state that is too large for memory, or that one process keeps for itself. An Engine
+// is what the stores of a process share (cache, memory for what is not on disk yet, background work, the rate of
+// writing); a Store is one directory.
 //
 // Keys and values are bytes; keys sort as unsigned bytes, a shorter key before those it begins.
 //
-// What a crash leaves: the stores's batches in the order of their write(), up to one of them and nothing of those behind
-// it; never a part of a batch. What was durable is always among them:
+// What a crash leaves: the stores's batches in the order of their write(), up to one of them and nothing of those
+// behind it; never a part of a batch. What was durable is always among them:
 // - StoreOptions::log on: a write(kSynced) is durable when it returns, together with all batches before it;
-// - log off: nothing is, until flush() returns. Batches become durable by themselves too, in the background, at any time
+// - log off: nothing is, until flush() returns. Batches become durable by themselves too, in the background, at any
+// time
 //   and always in order.
 //
 // Errors, of every call:
 // - kClosed: close() was called, or the process is over;
 // - kUnavailable: the store has stopped, see Store::stopped();
-// - kIo, kCorrupt (bytes on disk that fail their checks): the detail names the file as far as it is known. Of a read: this
+// - kIo, kCorrupt (bytes on disk that fail their checks): the detail names the file as far as it is known. Of a read:
+// this
 //   read only. Of a write or flush: the store has stopped;
-// - kNoSpace: with Fate::kNotApplied the write was refused while less than StoreOptions::keep_free_bytes were free (one that
-//   makes room: while the reserve was used up as well), and the store goes on; with Fate::kUnknown the disk was full in the
-//   middle of it, and the store has stopped;
+// - kNoSpace: with Fate::kNotApplied the write was refused while less than StoreOptions::keep_free_bytes were free (one
+// that
+//   makes room: while the reserve was used up as well), and the store goes on; with Fate::kUnknown the disk was full in
+//   the middle of it, and the store has stopped;
 // - kTooLarge: above one of the bounds below; kInvalidArgument.
 // Writes fail with Fate::kUnknown whenever the batch may still be there after the next open.
 //
@@ -48,8 +51,8 @@ inline constexpr std::size_t kKeyBytesMax = 64 * 1024;
 inline constexpr std::size_t kValueBytesMax = 16 * 1024 * 1024;
 inline constexpr std::size_t kBatchBytesMax = 256 * 1024 * 1024;
 inline constexpr std::size_t kMultiGetKeysMax = 4096;
-// Batches that wait for their turn in one store; a write beyond is refused with kUnavailable, not applied. The bytes: one
-// batch of any size is always taken when none waits.
+// Batches that wait for their turn in one store; a write beyond is refused with kUnavailable, not applied. The bytes:
+// one batch of any size is always taken when none waits.
 inline constexpr std::size_t kQueuedBatchesMax = 10'000;
 inline constexpr std::size_t kQueuedBytesMax = 64 * 1024 * 1024;
 
@@ -87,8 +90,8 @@ public:
     virtual Task<Result<std::optional<std::string>>> get(std::string key) = 0;
     // In the order of `keys`, all at one point in time. kTooLarge above kMultiGetKeysMax.
     virtual Task<Result<std::vector<std::optional<std::string>>>> multi_get(std::vector<std::string> keys) = 0;
-    // The first rows of [begin, end), all at one point in time; an empty `end` means to the last key. Rows that cannot be
-    // read make it an error: a page is never shorter because of them.
+    // The first rows of [begin, end), all at one point in time; an empty `end` means to the last key. Rows that cannot
+    // be read make it an error: a page is never shorter because of them.
     virtual Task<Result<Page>> scan(std::string begin, std::string end, PageLimit limit = {}) = 0;
 };
 
@@ -106,8 +109,8 @@ public:
         std::string name;
         std::uint64_t size = 0;
         std::uint32_t crc32c = 0;
-        // A file of this name, size and checksum never changes and may be shared by later pins of the same store; others
-        // (few and small) are particular to this pin.
+        // A file of this name, size and checksum never changes and may be shared by later pins of the same store;
+        // others (few and small) are particular to this pin.
         bool shareable = false;
     };
 
@@ -120,8 +123,8 @@ public:
 
 // Of one store, now or since it was opened.
 struct Statistics {
-    std::uint64_t unflushed_bytes = 0;   // in memory, not on disk but in the log
-    std::uint64_t file_bytes = 0;        // of immutable files
+    std::uint64_t unflushed_bytes = 0;  // in memory, not on disk but in the log
+    std::uint64_t file_bytes = 0;       // of immutable files
     std::uint64_t files = 0;
     std::uint64_t keys_about = 0;        // an estimate
     std::uint64_t index_bytes = 0;       // in memory, beside the shared cache: what reading needs of each file
@@ -136,7 +139,8 @@ struct Statistics {
 class Store : public Reader {
 public:
     // Batches take effect, and become durable, in the order of these calls. When it returns the batch is visible to
-    // every later read. An empty batch is a write too (kSynced: all before it is durable). Concurrent synced writes share one sync.
+    // every later read. An empty batch is a write too (kSynced: all before it is durable). Concurrent synced writes
+    // share one sync.
     virtual Task<Result<void>> write(WriteBatch batch, Durability durability, Purpose purpose = Purpose::kOrdinary) = 0;
     // All batches whose write() has returned, and those called before this, are durable.
     virtual Task<Result<void>> flush() = 0;
@@ -151,19 +155,20 @@ public:
 
     virtual Task<Result<Statistics>> statistics() = 0;
 
-    // Why ordinary writes are refused for lack of space; empty when they are not. As of the last write or look_at_space().
+    // Why ordinary writes are refused for lack of space; empty when they are not. As of the last write or
+    // look_at_space().
     virtual std::string lack_of_space() const = 0;
     // Looks at the disk, and fills the reserve up as far as there is space. Writes do the same.
     virtual Task<Result<void>> look_at_space() = 0;
 
-    // Why every later call answers kUnavailable: a write, a flush or background work failed, and only open() can tell what
-    // is on disk. Its code is kIo, kNoSpace or kCorrupt.
+    // Why every later call answers kUnavailable: a write, a flush or background work failed, and only open() can tell
+    // what is on disk. Its code is kIo, kNoSpace or kCorrupt.
     virtual std::optional<Error> stopped() const = 0;
     // Completes when the store stops, or with kClosed.
     virtual Task<Error> failed() = 0;
 
-    // Refuses new calls, completes the running ones, flushes if it has not stopped (who must know whether that went well
-    // calls flush() first), closes the files. Must have completed before destruction. May be called again.
+    // Refuses new calls, completes the running ones, flushes if it has not stopped (who must know whether that went
+    // well calls flush() first), closes the files. Must have completed before destruction. May be called again.
     virtual Task<void> close() = 0;
 };
 
@@ -174,12 +179,13 @@ struct StoreOptions {
     bool log = false;
     // kInvalidArgument for writes; kNotFound when there is no store. Also takes the directory for itself.
     bool read_only = false;
-    // With read_only: writes nothing whatever, and does not take the directory, so that one will do that cannot be written.
-    // Where another process has the store open, its files may go while they are read: an error proves no damage then.
+    // With read_only: writes nothing whatever, and does not take the directory, so that one will do that cannot be
+    // written. Where another process has the store open, its files may go while they are read: an error proves no
+    // damage then.
     bool without_lock = false;
-    // Whether batches may remove ranges; kInvalidArgument otherwise. A store that does without reads faster: where ranges
-    // were removed, a scan reads everything twice, also what was removed, to be sure of the promise above.
-    // A store is opened with the same value each time.
+    // Whether batches may remove ranges; kInvalidArgument otherwise. A store that does without reads faster: where
+    // ranges were removed, a scan reads everything twice, also what was removed, to be sure of the promise above. A
+    // store is opened with the same value each time.
     bool removes_ranges = true;
     // Bytes of one store's newest batches after which it begins to move them to disk.
     std::size_t write_buffer_bytes = 16 * 1024 * 1024;
@@ -187,7 +193,8 @@ struct StoreOptions {
     bool direct_io = true;
     // Free bytes of the file system below which ordinary writes are refused.
     std::uint64_t keep_free_bytes = 16 * 1024 * 1024;
-    // Held on disk for what makes room, and for the store's own files, when others have taken all that is free. 0: nothing is.
+    // Held on disk for what makes room, and for the store's own files, when others have taken all that is free. 0:
+    // nothing is.
     std::uint64_t reserve_bytes = 0;
 };
 
@@ -216,8 +223,8 @@ class Engine {
 public:
     virtual ~Engine() = default;  // after all its stores
 
-    // kInUse names the process that has the directory; kCorrupt names the file; kUnsupported: written by another version or
-    // not by this engine; kNotFound; kNoSpace, kIo, kPermissionDenied. The runtime outlives the store.
+    // kInUse names the process that has the directory; kCorrupt names the file; kUnsupported: written by another
+    // version or not by this engine; kNotFound; kNoSpace, kIo, kPermissionDenied. The runtime outlives the store.
     virtual Task<Result<std::unique_ptr<Store>>> open(Runtime runtime, StoreOptions options) = 0;
     // kAlreadyExists when there is a store in the directory; kInUse.
     virtual Task<Result<std::unique_ptr<Restore>>> restore(Runtime runtime, std::string directory) = 0;

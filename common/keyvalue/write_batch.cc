@@ -9,8 +9,7 @@ namespace millrace::keyvalue {
 void WriteBatch::add(Kind kind, std::string_view key, std::string_view value) {
     MR_CHECK(key.size() <= std::numeric_limits<std::uint32_t>::max());
     MR_CHECK(value.size() <= std::numeric_limits<std::uint32_t>::max());
-    entries_.push_back(
-        {kind, static_cast<std::uint32_t>(key.size()), static_cast<std::uint32_t>(value.size())});
+    entries_.push_back({kind, static_cast<std::uint32_t>(key.size()), static_cast<std::uint32_t>(value.size())});
     memory_.append(as_bytes(key));
     memory_.append(as_bytes(value));
     key_bytes_most_ = std::max(key_bytes_most_, key.size());

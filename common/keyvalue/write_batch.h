@@ -50,7 +50,8 @@ public:
         std::size_t at = 0;
         const std::string_view memory = as_text(memory_.view());
         for (const Entry& entry : entries_) {
-            visit(entry.kind, memory.substr(at, entry.key_bytes), memory.substr(at + entry.key_bytes, entry.value_bytes));
+            visit(entry.kind, memory.substr(at, entry.key_bytes),
+                  memory.substr(at + entry.key_bytes, entry.value_bytes));
             at += std::size_t{entry.key_bytes} + entry.value_bytes;
         }
     }

@@ -33,7 +33,8 @@ Result<void> check_key(std::string_view key) {
 
 Result<void> check_batch(const WriteBatch& batch) {
     if (batch.key_bytes_most() > kKeyBytesMax) return too_large("a key", batch.key_bytes_most(), kKeyBytesMax);
-    if (batch.value_bytes_most() > kValueBytesMax) return too_large("a value", batch.value_bytes_most(), kValueBytesMax);
+    if (batch.value_bytes_most() > kValueBytesMax)
+        return too_large("a value", batch.value_bytes_most(), kValueBytesMax);
     if (weight(batch) > kBatchBytesMax) return too_large("a batch", weight(batch), kBatchBytesMax);
     return ok();
 }
@@ -57,7 +58,8 @@ Task<Result<void>> WriteQueue::write(WriteBatch batch, Durability durability, Pu
     const std::size_t bytes = weight(batch);
     if (!waiting_.empty() && (waiting_.size() >= kQueuedBatchesMax || waiting_bytes_ + bytes > kQueuedBytesMax)) {
         co_return Error{ErrorCode::kUnavailable, std::to_string(waiting_.size()) + " batches of " +
-                                                     std::to_string(waiting_bytes_) + " bytes wait to be written already"};
+                                                     std::to_string(waiting_bytes_) +
+                                                     " bytes wait to be written already"};
     }
     auto mine = std::make_shared<Waiting>();
     mine->batch = std::move(batch);

@@ -19,7 +19,7 @@ class WriteQueue {
 public:
     struct Group {
         std::vector<WriteBatch> batches;
-        bool synced = false;  // at least one of them
+        bool synced = false;                   // at least one of them
         Purpose purpose = Purpose::kOrdinary;  // of each
     };
     // Called with one group at a time; its result is that of each of its writes.
@@ -28,7 +28,8 @@ public:
     WriteQueue(Executor executor, WriteGroup write_group)
         : executor_{std::move(executor)}, write_group_{std::move(write_group)} {}
 
-    // kTooLarge, kUnavailable (too many wait), or what write_group said. The caller waits for all its calls before the end.
+    // kTooLarge, kUnavailable (too many wait), or what write_group said. The caller waits for all its calls before the
+    // end.
     Task<Result<void>> write(WriteBatch batch, Durability durability, Purpose purpose = Purpose::kOrdinary);
     // Completes when all writes called before have returned.
     Task<void> settled();

@@ -11,20 +11,28 @@ const std::string& path_of(const Operation& operation) {
 
 std::string_view to_string(EventKind kind) {
     switch (kind) {
-        case EventKind::kCreated: return "created";
-        case EventKind::kChanged: return "changed";
-        case EventKind::kDeleted: return "deleted";
-        case EventKind::kChildrenChanged: return "children-changed";
-        case EventKind::kSessionLost: return "session-lost";
+        case EventKind::kCreated:
+            return "created";
+        case EventKind::kChanged:
+            return "changed";
+        case EventKind::kDeleted:
+            return "deleted";
+        case EventKind::kChildrenChanged:
+            return "children-changed";
+        case EventKind::kSessionLost:
+            return "session-lost";
     }
     return "unknown";
 }
 
 std::string_view to_string(SessionState state) {
     switch (state) {
-        case SessionState::kConnected: return "connected";
-        case SessionState::kSuspended: return "suspended";
-        case SessionState::kExpired: return "expired";
+        case SessionState::kConnected:
+            return "connected";
+        case SessionState::kSuspended:
+            return "suspended";
+        case SessionState::kExpired:
+            return "expired";
     }
     return "unknown";
 }

@@ -3,26 +3,27 @@
 // The one seam for everything small and fenced: a tree of versioned values, changed by compare-and-set, as seen by one
 // session. Its rules are those of ZooKeeper at its worst, so that code written on it runs on every implementation.
 //
-// Paths: "/a/b", no trailing slash; a parent exists before its child; "/" always exists. "/.mr" and what is below it belongs
-// to implementations. Bounds: a path at most 8 KiB, a value at most 512 KiB, at most 1,000 children a node; a multi at most
-// 1,000 operations and 1,000,000 bytes of paths and values, to which each operation adds 128. Lists have no pages. There are
-// no nodes with numbers made by the server: a creation of unknown fate would have an unknown name too; count with a
-// compare-and-set.
+// Paths: "/a/b", no trailing slash; a parent exists before its child; "/" always exists. "/.mr" and what is below it
+// belongs to implementations. Bounds: a path at most 8 KiB, a value at most 512 KiB, at most 1,000 children a node; a
+// multi at most 1,000 operations and 1,000,000 bytes of paths and values, to which each operation adds 128. Lists have
+// no pages. There are no nodes with numbers made by the server: a creation of unknown fate would have an unknown name
+// too; count with a compare-and-set.
 //
 // Order. Writes of all sessions take effect one after the other, each at once and as a whole, between its call and its
 // completion; those of one session in the order of the calls. A read shows the tree as it was after some write: never
-// before what this session has read in calls that completed before, never before a write of this session that completed,
-// and with Freshness::kLatest never before any write of anybody that completed before the call. Otherwise it may lag behind.
-// Exception: for some seconds after an ensemble has changed its leader, kLatest can miss the newest writes of others. So let a
-// compare-and-set decide; one that rests on the absence of a node creates and removes that node in the same multi.
+// before what this session has read in calls that completed before, never before a write of this session that
+// completed, and with Freshness::kLatest never before any write of anybody that completed before the call. Otherwise it
+// may lag behind. Exception: for some seconds after an ensemble has changed its leader, kLatest can miss the newest
+// writes of others. So let a compare-and-set decide; one that rests on the absence of a node creates and removes that
+// node in the same multi.
 //
 // Unknown outcomes. A write can end with Fate::kUnknown: it took effect, or will until the session is connected again,
-// or never will. Every write carries a nonce, and fate_of() tells of the last ones which it was, for as long as the session
-// lives. SettledStore (settled_store.h) does that, and is what most code should use.
+// or never will. Every write carries a nonce, and fate_of() tells of the last ones which it was, for as long as the
+// session lives. SettledStore (settled_store.h) does that, and is what most code should use.
 //
-// Sessions. kConnected <-> kSuspended -> kExpired. While suspended calls fail with kUnavailable; the ensemble may have given
-// the session up already without its owner knowing. Expired is final: every call fails with kClosed, and the ephemeral nodes
-// of the session are gone, or will be very soon. A session that ends by close() expires.
+// Sessions. kConnected <-> kSuspended -> kExpired. While suspended calls fail with kUnavailable; the ensemble may have
+// given the session up already without its owner knowing. Expired is final: every call fails with kClosed, and the
+// ephemeral nodes of the session are gone, or will be very soon. A session that ends by close() expires.
 //
 // Thread rule: the executor of the session's runtime; calls may overlap.
 #pragma once
@@ -125,10 +126,11 @@ struct ReadOptions {
     // - get():      the node's value changes, or it is deleted;
     // - stat():     the same, or the node is created (a stat of no node succeeds);
     // - children(): a child is created or deleted, or the node itself is deleted.
-    // It is called before any call of this session completes that shows, or follows in the order of writes, what it tells of.
-    // It stays set while the session is suspended; what happened meanwhile is told when the session is connected again.
-    // The kind then is what the difference looks like: a node that was deleted and created again was kChanged, and
-    // one that did not exist, was created and was deleted again has not changed. So: read again, believe what is read.
+    // It is called before any call of this session completes that shows, or follows in the order of writes, what it
+    // tells of. It stays set while the session is suspended; what happened meanwhile is told when the session is
+    // connected again. The kind then is what the difference looks like: a node that was deleted and created again was
+    // kChanged, and one that did not exist, was created and was deleted again has not changed. So: read again, believe
+    // what is read.
     Watcher watcher = {};
 };
 
@@ -139,21 +141,22 @@ class MetadataStore {
 public:
     virtual ~MetadataStore() = default;
 
-    // Reads fail with: kNotFound (get, children); kInvalidArgument: the path; kUnavailable: try again; kClosed: the session
-    // is over; kTooLarge: it has thousands of watches already; kIo, kCorrupt of an embedded store.
+    // Reads fail with: kNotFound (get, children); kInvalidArgument: the path; kUnavailable: try again; kClosed: the
+    // session is over; kTooLarge: it has thousands of watches already; kIo, kCorrupt of an embedded store.
     Task<Result<Node>> get(std::string path, ReadOptions options = {});
     // Empty: no such node.
     Task<Result<std::optional<Stat>>> stat(std::string path, ReadOptions options = {});
     // Names of the children, sorted.
     Task<Result<std::vector<std::string>>> children(std::string path, ReadOptions options = {});
 
-    // All or nothing, durable when it completes. Operations see what those before them did. On failure the detail names the
-    // operation's path. Without operations: nothing, and no change id. `nonce` (none: one is made) has not been used before.
-    // A store whose disk is nearly full goes on with what makes room.
-    // Errors: kNotFound (set, remove, check; or the parent of a create), kAlreadyExists, kVersionMismatch,
-    // kFailedPrecondition (remove of a node with children, create below an ephemeral one), kTooLarge, kInvalidArgument,
-    // kNoSpace, all certainly not applied; kUnavailable and kClosed, of either fate.
-    Task<Result<ChangeId>> multi(std::vector<Operation> operations, Nonce nonce = {}, Purpose purpose = Purpose::kOrdinary);
+    // All or nothing, durable when it completes. Operations see what those before them did. On failure the detail names
+    // the operation's path. Without operations: nothing, and no change id. `nonce` (none: one is made) has not been
+    // used before. A store whose disk is nearly full goes on with what makes room. Errors: kNotFound (set, remove,
+    // check; or the parent of a create), kAlreadyExists, kVersionMismatch, kFailedPrecondition (remove of a node with
+    // children, create below an ephemeral one), kTooLarge, kInvalidArgument, kNoSpace, all certainly not applied;
+    // kUnavailable and kClosed, of either fate.
+    Task<Result<ChangeId>> multi(std::vector<Operation> operations, Nonce nonce = {},
+                                 Purpose purpose = Purpose::kOrdinary);
 
     Task<Result<ChangeId>> create(std::string path, std::string value, Lifetime lifetime = Lifetime::kPersistent);
     Task<Result<ChangeId>> set(std::string path, std::string value, Version expected);
@@ -161,10 +164,10 @@ public:
 
     // Differs from every other nonce of this and other sessions (with chance against it of one to 2^64).
     virtual Nonce new_nonce() = 0;
-    // Of a multi of this session that ended with unknown fate: what became of it for good. Empty: it did not take effect
-    // and never will, so that it can be sent again, with another nonce.
-    // kNotFound: more than kUnsettledMax others ended so since, or the multi did not, or was asked for before;
-    // kUnavailable: ask again; kClosed: the session is over, so nobody can tell any more; kCorrupt.
+    // Of a multi of this session that ended with unknown fate: what became of it for good. Empty: it did not take
+    // effect and never will, so that it can be sent again, with another nonce. kNotFound: more than kUnsettledMax
+    // others ended so since, or the multi did not, or was asked for before; kUnavailable: ask again; kClosed: the
+    // session is over, so nobody can tell any more; kCorrupt.
     virtual Task<Result<std::optional<ChangeId>>> fate_of(Nonce nonce) = 0;
 
     virtual SessionId session() const = 0;

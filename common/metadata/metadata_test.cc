@@ -10,7 +10,8 @@ namespace millrace::metadata {
 namespace {
 
 const HarnessFactory kMemory{"memory", [](std::uint64_t) { return std::make_unique<MemoryHarness>(); }};
-const HarnessFactory kSimulated{"simulated", [](std::uint64_t seed) { return std::make_unique<SimulatedHarness>(seed); }};
+const HarnessFactory kSimulated{"simulated",
+                                [](std::uint64_t seed) { return std::make_unique<SimulatedHarness>(seed); }};
 
 INSTANTIATE_TEST_SUITE_P(Fakes, MetadataConformance, testing::Values(kMemory, kSimulated), factory_name);
 INSTANTIATE_TEST_SUITE_P(Fakes, MetadataHistories, testing::Values(kMemory, kSimulated), factory_name);
@@ -44,8 +45,8 @@ TEST(MemoryMetadataStore, EndsAsToldWhenAFateIsSet) {
 // ---- What becomes of writes of unknown fate ----
 
 // Goal: whatever the ensemble does to connections, a settled write happens once, and its answer is true.
-// Method: sessions on nodes of their own add to one counter by compare-and-set, and each leaves a node per addition; at the
-// end the counter is the number of additions that were said to have succeeded.
+// Method: sessions on nodes of their own add to one counter by compare-and-set, and each leaves a node per addition; at
+// the end the counter is the number of additions that were said to have succeeded.
 class SettledWrites : public sim::SeededTest {};
 
 TEST_P(SettledWrites, HappenOnceOverBrokenConnections) {
@@ -76,8 +77,10 @@ TEST_P(SettledWrites, HappenOnceOverBrokenConnections) {
                         EXPECT_TRUE(node.ok()) << node.error().to_string();
                         if (!node) break;
                         std::vector<Operation> operations;
-                        operations.emplace_back(Set{"/n", std::to_string(std::stoi(node->value) + 1), node->stat.version});
-                        operations.emplace_back(Create{"/done/" + std::to_string(writer) + "-" + std::to_string(i), ""});
+                        operations.emplace_back(
+                            Set{"/n", std::to_string(std::stoi(node->value) + 1), node->stat.version});
+                        operations.emplace_back(
+                            Create{"/done/" + std::to_string(writer) + "-" + std::to_string(i), ""});
                         const Result<ChangeId> result = co_await settled.multi(std::move(operations));
                         if (result) {
                             ++*added;
@@ -149,7 +152,9 @@ TEST(SettledStore, SendsAgainWhatDidNothing) {
     sim::World world{1};
     MemoryMetadataStore store{world.clock()};
     using Outcome = MemoryMetadataStore::Outcome;
-    store.set_fate([](std::uint64_t n) { return n == 0 ? Outcome::kLost : n == 1 ? Outcome::kRefused : Outcome::kNormal; });
+    store.set_fate([](std::uint64_t n) {
+        return n == 0 ? Outcome::kLost : n == 1 ? Outcome::kRefused : Outcome::kNormal;
+    });
     SettledStore settled{store, world.clock()};
     const auto result = world.run([&]() -> Task<Result<ChangeId>> { co_return co_await settled.create("/a", ""); });
     EXPECT_TRUE(result.ok());

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A metadata store whose answers can be believed. Every call is tried again, until the patience of the store is over, while
-// the session is suspended or a call certainly did nothing; a write of unknown fate is settled by its nonce: when it took
-// effect the call succeeds, when it did not it is sent again. So a write takes effect once, or the error says why not.
-// What remains of unknown fate (Error::fate()) is a write that could not be settled in time, or whose session ended.
-// Thread rule: the session's executor. Lifetime: store and clock outlive it and its calls.
+// A metadata store whose answers can be believed. Every call is tried again, until the patience of the store is over,
+// while the session is suspended or a call certainly did nothing; a write of unknown fate is settled by its nonce: when
+// it took effect the call succeeds, when it did not it is sent again. So a write takes effect once, or the error says
+// why not. What remains of unknown fate (Error::fate()) is a write that could not be settled in time, or whose session
+// ended. Thread rule: the session's executor. Lifetime: store and clock outlive it and its calls.
 #pragma once
 
 #include <chrono>

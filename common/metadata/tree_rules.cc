@@ -18,7 +18,8 @@ Result<void> check_version(const std::string& path, Version expected, Version fo
 }
 
 bool is_reserved(std::string_view path) {
-    return path.starts_with(kReservedRoot) && (path.size() == kReservedRoot.size() || path[kReservedRoot.size()] == '/');
+    return path.starts_with(kReservedRoot) &&
+           (path.size() == kReservedRoot.size() || path[kReservedRoot.size()] == '/');
 }
 
 }  // namespace
@@ -29,9 +30,9 @@ Result<void> check_path(std::string_view path) {
     };
     if (path == "/") return ok();
     if (path.size() > kMaxPathBytes) {
-        return Error{ErrorCode::kInvalidArgument, "a path of " + std::to_string(path.size()) + " bytes, beginning with '" +
-                                                      std::string{path.substr(0, 256)} + "'; at most " +
-                                                      std::to_string(kMaxPathBytes)};
+        return Error{ErrorCode::kInvalidArgument, "a path of " + std::to_string(path.size()) +
+                                                      " bytes, beginning with '" + std::string{path.substr(0, 256)} +
+                                                      "'; at most " + std::to_string(kMaxPathBytes)};
     }
     if (path.empty() || path.front() != '/') return refuse("must begin with '/'");
     if (path.back() == '/') return refuse("must not end with '/'");
@@ -51,8 +52,9 @@ Result<void> check_path(std::string_view path) {
 Result<void> check_user_path(std::string_view path) {
     MR_TRY_VOID(check_path(path));
     if (is_reserved(path)) {
-        return Error{ErrorCode::kInvalidArgument, "path '" + std::string{path} + "' is reserved; use a name other than '" +
-                                                      std::string{kReservedRoot} + "'"};
+        return Error{
+            ErrorCode::kInvalidArgument,
+            "path '" + std::string{path} + "' is reserved; use a name other than '" + std::string{kReservedRoot} + "'"};
     }
     return ok();
 }
@@ -143,7 +145,8 @@ Result<void> TreeChanges::create(const Create& create, Multi& multi) {
     MR_TRY(const Change* const parent, find(parent_path, multi));
     if (parent == nullptr) return Error{ErrorCode::kNotFound, "the parent of " + path + " does not exist"};
     if (parent->stat->ephemeral_owner != SessionId{}) {
-        return Error{ErrorCode::kFailedPrecondition, "the parent of " + path + " is ephemeral: it cannot have children"};
+        return Error{ErrorCode::kFailedPrecondition,
+                     "the parent of " + path + " is ephemeral: it cannot have children"};
     }
     // The reserved node is not counted against the users of the root.
     const std::size_t most = kMaxChildren + (parent_path == "/" ? 1 : 0);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a multi may do to a tree, and what watches hear of it, decided without input or output: every implementation whose
-// nodes it keeps itself uses this one set of rules. Pure; any thread.
+// What a multi may do to a tree, and what watches hear of it, decided without input or output: every implementation
+// whose nodes it keeps itself uses this one set of rules. Pure; any thread.
 #pragma once
 
 #include <cstdint>

@@ -49,7 +49,8 @@ std::size_t WriteSlots::pick() {
     std::size_t oldest = kSlots;
     for (std::size_t i = 0; i < kSlots; ++i) {
         if (slots_[i].use == Use::kFree) return i;
-        if (slots_[i].use == Use::kUnsettled && (oldest == kSlots || slots_[i].since < slots_[oldest].since)) oldest = i;
+        if (slots_[i].use == Use::kUnsettled && (oldest == kSlots || slots_[i].since < slots_[oldest].since))
+            oldest = i;
     }
     MR_CHECK(oldest < kSlots);
     return oldest;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a write of unknown fate is recognised with plain operations (docs/formats/metadata-store.md): every multi of a session
-// also sets one of the session's slots, ephemeral nodes that nobody else writes, to its nonce. As long as a slot is not used
-// again it tells whether the last multi that was to set it took effect, also one that left no other trace.
-// Who uses it makes the nodes when the session begins, and reads a slot with Freshness::kLatest in the same session.
-// Pure bookkeeping. Thread rule: the session's executor.
+// How a write of unknown fate is recognised with plain operations (docs/formats/metadata-store.md): every multi of a
+// session also sets one of the session's slots, ephemeral nodes that nobody else writes, to its nonce. As long as a
+// slot is not used again it tells whether the last multi that was to set it took effect, also one that left no other
+// trace. Who uses it makes the nodes when the session begins, and reads a slot with Freshness::kLatest in the same
+// session. Pure bookkeeping. Thread rule: the session's executor.
 #pragma once
 
 #include <array>

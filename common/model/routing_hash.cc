@@ -36,8 +36,7 @@ std::uint64_t avalanche(std::uint64_t k) {
 
 class Murmur3 {
 public:
-    explicit Murmur3(std::int32_t seed)
-        : h1_{static_cast<std::uint64_t>(static_cast<std::int64_t>(seed))}, h2_{h1_} {}
+    explicit Murmur3(std::int32_t seed) : h1_{static_cast<std::uint64_t>(static_cast<std::int64_t>(seed))}, h2_{h1_} {}
 
     // Takes the whole blocks at the front of `bytes` and returns how many bytes that was.
     std::size_t take_blocks(ByteView bytes) {

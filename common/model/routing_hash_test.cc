@@ -68,7 +68,8 @@ TEST(PositionOfHash, StaysBelowOne) {
 // The text is widened in pieces; wherever the pieces end, the result is that of the whole.
 TEST(RoutingHash, DoesNotDependOnHowALongKeyIsCut) {
     for (std::size_t ascii = 0; ascii < 1100; ++ascii) {
-        const std::string key = std::string(ascii, 'x') + "\xF0\x9F\x98\x80" + "\xC3\xA9" + std::string(ascii % 37, 'y');
+        const std::string key =
+            std::string(ascii, 'x') + "\xF0\x9F\x98\x80" + "\xC3\xA9" + std::string(ascii % 37, 'y');
         ByteBuffer utf16;
         const auto put = [&utf16](std::uint16_t unit) {
             utf16.push_back(static_cast<std::byte>(unit & 0xFF));
@@ -83,11 +84,13 @@ TEST(RoutingHash, DoesNotDependOnHowALongKeyIsCut) {
 
 TEST(RoutingHash, TakesEachInvalidByteAsReplacementCharacter) {
     const std::string replacement = "\xEF\xBF\xBD";
-    const auto same = [](const std::string& a, const std::string& b) { return routing_key_hash(a) == routing_key_hash(b); };
+    const auto same = [](const std::string& a, const std::string& b) {
+        return routing_key_hash(a) == routing_key_hash(b);
+    };
     EXPECT_TRUE(same("\xFF", replacement));
     EXPECT_TRUE(same("a\x80z", "a" + replacement + "z"));
-    EXPECT_TRUE(same("\xC3", replacement));                                   // cut short
-    EXPECT_TRUE(same("\xC0\x80", replacement + replacement));                 // overlong
+    EXPECT_TRUE(same("\xC3", replacement));                                      // cut short
+    EXPECT_TRUE(same("\xC0\x80", replacement + replacement));                    // overlong
     EXPECT_TRUE(same("\xED\xA0\x80", replacement + replacement + replacement));  // a surrogate
     EXPECT_TRUE(same("\xF4\x90\x80\x80", replacement + replacement + replacement + replacement));
 }

@@ -37,14 +37,13 @@ Error bad_name(std::string_view what, std::string_view name, const std::string& 
 
 Result<void> check_name(std::string_view what, std::string_view name, std::size_t longest, bool may_be_internal) {
     if (name.empty()) {
-        return Error{ErrorCode::kInvalidArgument,
-                     std::string{what} + " has an empty name; names are 1 to " + std::to_string(longest) +
-                         " characters of A-Z a-z 0-9 . -"};
+        return Error{ErrorCode::kInvalidArgument, std::string{what} + " has an empty name; names are 1 to " +
+                                                      std::to_string(longest) + " characters of A-Z a-z 0-9 . -"};
     }
     if (name.size() > longest) {
-        return bad_name(what, name,
-                        "has " + std::to_string(name.size()) + " characters; at most " + std::to_string(longest) +
-                            " are allowed");
+        return bad_name(
+            what, name,
+            "has " + std::to_string(name.size()) + " characters; at most " + std::to_string(longest) + " are allowed");
     }
     const std::size_t first = may_be_internal && name.front() == '_' ? 1 : 0;
     if (first == name.size()) return bad_name(what, name, "has nothing after its '_'");
@@ -118,9 +117,9 @@ Result<ParsedSegmentName> parse_segment_name(std::string_view name) {
     const std::string_view last = name.substr(second + 1);
     const std::size_t mark = last.find(kEpochMark);
     const std::optional<std::int32_t> number = canonical_number(last.substr(0, mark));
-    const std::optional<std::int32_t> epoch =
-        mark == std::string_view::npos ? std::optional<std::int32_t>{0}
-                                       : canonical_number(last.substr(mark + kEpochMark.size()));
+    const std::optional<std::int32_t> epoch = mark == std::string_view::npos
+                                                  ? std::optional<std::int32_t>{0}
+                                                  : canonical_number(last.substr(mark + kEpochMark.size()));
     if (!number || !epoch) {
         return bad_name("segment", name, "does not end in NUMBER.#epoch.EPOCH with plain numbers below 2147483648");
     }

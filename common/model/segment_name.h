@@ -18,8 +18,9 @@ struct SegmentId {
     std::int64_t value = 0;
 
     static SegmentId of(std::int32_t number, StreamEpoch epoch) {
-        return {static_cast<std::int64_t>((static_cast<std::uint64_t>(static_cast<std::uint32_t>(epoch.number())) << 32) |
-                                          static_cast<std::uint32_t>(number))};
+        return {
+            static_cast<std::int64_t>((static_cast<std::uint64_t>(static_cast<std::uint32_t>(epoch.number())) << 32) |
+                                      static_cast<std::uint32_t>(number))};
     }
     std::int32_t number() const { return static_cast<std::int32_t>(value & 0xFFFFFFFF); }
     StreamEpoch epoch() const { return StreamEpoch{static_cast<std::int32_t>(value >> 32)}; }

@@ -36,11 +36,27 @@ TEST(SegmentName, ParsesTheOldFormAndInternalStreams) {
 }
 
 TEST(SegmentName, RefusesEverythingElse) {
-    for (const std::string_view name :
-         {"", "/", "//", "a/b", "a/b/", "a/b/c", "a/b/1/2", "a/b/-1.#epoch.0", "a/b/01.#epoch.0", "a/b/1.#epoch.",
-          "a/b/1.#epoch.00", "a/b/1.#epoch.-1", "a/b/1.#epoch.2x", "a/b/2147483648.#epoch.0", "a/b/1.epoch.0",
-          "a/b/+1", "/b/1.#epoch.0", "a//1.#epoch.0", "a/b c/1.#epoch.0", "a/__b/1.#epoch.0",
-          "a/b/5.#epoch.3#transaction.00000003000000000000000000abcdef"}) {
+    for (const std::string_view name : {"",
+                                        "/",
+                                        "//",
+                                        "a/b",
+                                        "a/b/",
+                                        "a/b/c",
+                                        "a/b/1/2",
+                                        "a/b/-1.#epoch.0",
+                                        "a/b/01.#epoch.0",
+                                        "a/b/1.#epoch.",
+                                        "a/b/1.#epoch.00",
+                                        "a/b/1.#epoch.-1",
+                                        "a/b/1.#epoch.2x",
+                                        "a/b/2147483648.#epoch.0",
+                                        "a/b/1.epoch.0",
+                                        "a/b/+1",
+                                        "/b/1.#epoch.0",
+                                        "a//1.#epoch.0",
+                                        "a/b c/1.#epoch.0",
+                                        "a/__b/1.#epoch.0",
+                                        "a/b/5.#epoch.3#transaction.00000003000000000000000000abcdef"}) {
         const auto parsed = parse_segment_name(name);
         ASSERT_FALSE(parsed) << name;
         EXPECT_TRUE(parsed.error().is(ErrorCode::kInvalidArgument)) << name;
@@ -113,8 +129,9 @@ INSTANTIATE_TEST_SUITE_P(Published, ContainerHash,
 TEST(ContainerOf, IsTheSameForAllEpochsTransactionsAndTransientsOfASegment) {
     const std::string id = "0123456789abcdef0123456789abcdef";
     const std::uint32_t slot = 0x2f24fa0e019c1719 & 0xFFF;
-    for (const std::string& suffix : {std::string{".#epoch.0"}, std::string{".#epoch.2147483647"},
-                                     ".#epoch.7#transaction." + id, ".#epoch.7#transient." + id, "#transaction." + id}) {
+    for (const std::string& suffix :
+         {std::string{".#epoch.0"}, std::string{".#epoch.2147483647"}, ".#epoch.7#transaction." + id,
+          ".#epoch.7#transient." + id, "#transaction." + id}) {
         EXPECT_EQ(hash_slot_of("scope/stream/0" + suffix), slot) << suffix;
     }
 }

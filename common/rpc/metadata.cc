@@ -15,7 +15,8 @@ bool is_key(std::string_view key) {
     for (const char c : key) {
         if (!is_key_character(c)) return false;
     }
-    for (const std::string_view taken : {"connection", "content-type", "host", "te", "transfer-encoding", "user-agent"}) {
+    for (const std::string_view taken :
+         {"connection", "content-type", "host", "te", "transfer-encoding", "user-agent"}) {
         if (key == taken) return false;
     }
     return !key.empty() && !key.starts_with("grpc-") && !key.ends_with("-bin");
@@ -34,8 +35,10 @@ Result<void> check_metadata(const Metadata& metadata) {
     std::size_t bytes = 0;
     for (const auto& [key, value] : metadata) {
         if (!is_key(key)) {
-            return Error{ErrorCode::kInvalidArgument, "'" + key + "' cannot be a key of metadata: a-z 0-9 - _ . without grpc- "
-                                                      "at the begin and -bin at the end, and no header of HTTP's own"};
+            return Error{ErrorCode::kInvalidArgument,
+                         "'" + key +
+                             "' cannot be a key of metadata: a-z 0-9 - _ . without grpc- "
+                             "at the begin and -bin at the end, and no header of HTTP's own"};
         }
         if (!is_value(value)) {
             return Error{ErrorCode::kInvalidArgument,
@@ -44,9 +47,9 @@ Result<void> check_metadata(const Metadata& metadata) {
         bytes += key.size() + value.size() + kBytesPerMetadataPair;
     }
     if (bytes > kMaxMetadataBytes) {
-        return Error{ErrorCode::kTooLarge, "metadata of " + std::to_string(bytes) + " bytes, " +
-                                               std::to_string(kBytesPerMetadataPair) + " for each pair included; at most " +
-                                               std::to_string(kMaxMetadataBytes) + " go with a call"};
+        return Error{ErrorCode::kTooLarge,
+                     "metadata of " + std::to_string(bytes) + " bytes, " + std::to_string(kBytesPerMetadataPair) +
+                         " for each pair included; at most " + std::to_string(kMaxMetadataBytes) + " go with a call"};
     }
     return ok();
 }

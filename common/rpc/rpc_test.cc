@@ -28,7 +28,8 @@ TEST(RpcStatus, IsNeverOkForAnError) {
 TEST(RpcMetadata, TakesOnlyWhatTheProtocolCarries) {
     EXPECT_TRUE(check_metadata({}).ok());
     EXPECT_TRUE(check_metadata({{"authorization", "Basic YTpi"}, {"x-1_2.3", ""}}).ok());
-    for (const std::string key : {"", "Authorization", "a b", "grpc-timeout", "x-bin", "te", "content-type", ":path", "\xc3\xa9", "a\n"}) {
+    for (const std::string key :
+         {"", "Authorization", "a b", "grpc-timeout", "x-bin", "te", "content-type", ":path", "\xc3\xa9", "a\n"}) {
         EXPECT_TRUE(check_metadata({{key, "v"}}).error().is(ErrorCode::kInvalidArgument)) << key;
     }
     for (const std::string value : {" a", "a ", "a\r\nb: c", "\xc3\xa9", "\x7f"}) {

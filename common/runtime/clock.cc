@@ -9,9 +9,8 @@ namespace millrace {
 
 Task<void> sleep_until(Clock& clock, MonotonicTime when) {
     const Executor home = co_await this_executor();
-    co_await suspend([&clock, &home, when](UniqueFunction<void()> resume) {
-        clock.schedule(when, home, std::move(resume));
-    });
+    co_await suspend(
+        [&clock, &home, when](UniqueFunction<void()> resume) { clock.schedule(when, home, std::move(resume)); });
 }
 
 Task<void> sleep_for(Clock& clock, std::chrono::nanoseconds duration) {

@@ -20,12 +20,13 @@ Task<R> on(Executor other, F start) {
     std::optional<R> result;
     co_await suspend([&](UniqueFunction<void()> resume) {
         // `result` lives in the awaiting frame, which stays as it is until resume().
-        spawn(other, [&result, start = std::optional<F>{std::move(start)},
-                      resume = std::move(resume)]() mutable -> Task<void> {
-            result.emplace(co_await (*start)());
-            start.reset();
-            resume();
-        });
+        spawn(
+            other,
+            [&result, start = std::optional<F>{std::move(start)}, resume = std::move(resume)]() mutable -> Task<void> {
+                result.emplace(co_await (*start)());
+                start.reset();
+                resume();
+            });
     });
     co_return std::move(*result);
 }

@@ -23,8 +23,8 @@ namespace millrace {
 enum class OpenMode : std::uint8_t {
     kReadOnly,
     kReadWrite,
-    kCreate,      // read-write; created when absent
-    kCreateNew,   // read-write; kAlreadyExists when present
+    kCreate,     // read-write; created when absent
+    kCreateNew,  // read-write; kAlreadyExists when present
 };
 
 struct OpenOptions {

@@ -142,7 +142,9 @@ MemoryBudget::Grant MemoryBudget::try_take(std::size_t bytes, std::size_t at_mos
 }
 
 Task<Result<MemoryBudget::Grant>> MemoryBudget::take(std::size_t bytes, Clock& clock, Deadline deadline, Wait& wait) {
-    const auto what = [&] { return std::to_string(bytes) + " bytes of a budget of " + std::to_string(core_->bytes_max()); };
+    const auto what = [&] {
+        return std::to_string(bytes) + " bytes of a budget of " + std::to_string(core_->bytes_max());
+    };
     if (bytes > core_->bytes_max()) co_return Error{ErrorCode::kTooLarge, what() + " can never be had"};
     if (wait.cancelled_) co_return Error{ErrorCode::kCancelled, "waiting for " + what() + " was given up"};
     auto waiter = std::make_shared<Waiter>();
@@ -168,12 +170,14 @@ Task<Result<MemoryBudget::Grant>> MemoryBudget::take(std::size_t bytes, Clock& c
     if (timer) clock.cancel(*timer);
     wait.waiter_ = nullptr;
     switch (waiter->outcome) {
-        case Waiter::Outcome::kGranted: co_return std::move(waiter->grant);
+        case Waiter::Outcome::kGranted:
+            co_return std::move(waiter->grant);
         case Waiter::Outcome::kTimedOut:
             co_return Error{ErrorCode::kTimedOut,
                             what() + " were not free in time; " + std::to_string(core_->taken()) + " are taken"};
         case Waiter::Outcome::kCancelled:
-        case Waiter::Outcome::kWaits: break;
+        case Waiter::Outcome::kWaits:
+            break;
     }
     co_return Error{ErrorCode::kCancelled, "waiting for " + what() + " was given up"};
 }

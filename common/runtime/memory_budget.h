@@ -76,9 +76,9 @@ public:
 
     std::size_t bytes_max() const;
     std::size_t taken() const;
-    std::size_t most_taken() const;   // the peak of taken()
-    std::size_t waiting() const;      // calls of take() that wait now
-    std::uint64_t waits() const;      // total calls that had to wait
+    std::size_t most_taken() const;  // the peak of taken()
+    std::size_t waiting() const;     // calls of take() that wait now
+    std::uint64_t waits() const;     // total calls that had to wait
 
 private:
     std::shared_ptr<Core> core_;

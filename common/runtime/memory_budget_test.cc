@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include <boost/asio/io_context.hpp>
 #include <gtest/gtest.h>
+#include <boost/asio/io_context.hpp>
 
 #include "common/runtime/executor.h"
 
@@ -170,7 +170,7 @@ TEST_F(MemoryBudgetTest, EndsACancelledWaitAndThoseThatComeLater) {
 TEST_F(MemoryBudgetTest, KeepsCountWhenAGrantAndACancelMeet) {
     Call& first = take(100);
     Call& second = take(50);
-    first.result.reset();   // grants to the second, which has not run yet
+    first.result.reset();  // grants to the second, which has not run yet
     second.wait.cancel();
     settle();
     ASSERT_TRUE(second.result && second.result->ok());

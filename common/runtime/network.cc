@@ -18,8 +18,7 @@ Error bad_endpoint(std::string_view text, std::string_view why) {
     std::string shown{text.substr(0, 300)};
     std::replace_if(
         shown.begin(), shown.end(), [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7f; }, '?');
-    return Error{ErrorCode::kInvalidArgument,
-                 "'" + shown + "' is not HOST:PORT: " + std::string{why}};
+    return Error{ErrorCode::kInvalidArgument, "'" + shown + "' is not HOST:PORT: " + std::string{why}};
 }
 
 bool legal_in_host(char c, bool bracketed) {
@@ -65,8 +64,8 @@ Result<Endpoint> Endpoint::parse(std::string_view text, bool allow_port_zero) {
     const auto [parsed_to, error] = std::from_chars(port_text.data(), port_end, port);
     const std::uint16_t lowest = allow_port_zero ? 0 : 1;
     if (port_text.empty() || error != std::errc{} || parsed_to != port_end || port < lowest) {
-        return bad_endpoint(text, allow_port_zero ? "the port is a number from 0 to 65535"
-                                                  : "the port is a number from 1 to 65535");
+        return bad_endpoint(
+            text, allow_port_zero ? "the port is a number from 0 to 65535" : "the port is a number from 1 to 65535");
     }
     return Endpoint{std::string{host}, port};
 }

@@ -29,10 +29,9 @@ inline constinit thread_local SimulationHook* simulation_hook = nullptr;
 
 }  // namespace millrace
 
-#define MR_RARE(name) \
-    (::millrace::simulation_hook != nullptr && ::millrace::simulation_hook->rare("" name))
-#define MR_PROBE(name)                                                                                \
-    do {                                                                                              \
-        if (::millrace::simulation_hook != nullptr) [[unlikely]]                                      \
-            ::millrace::simulation_hook->probe("" name);                                              \
+#define MR_RARE(name) (::millrace::simulation_hook != nullptr && ::millrace::simulation_hook->rare("" name))
+#define MR_PROBE(name)                                           \
+    do {                                                         \
+        if (::millrace::simulation_hook != nullptr) [[unlikely]] \
+            ::millrace::simulation_hook->probe("" name);         \
     } while (false)

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include <boost/asio/io_context.hpp>
 #include <gtest/gtest.h>
+#include <boost/asio/io_context.hpp>
 
 #include "common/runtime/blocking_pool.h"
 #include "common/runtime/crossing.h"
@@ -180,9 +180,8 @@ TEST_F(SignalTest, WaitUntilTellsNotifyFromTimeout) {
     Signal signal;
     std::vector<bool> results;
     for (int i = 0; i < 2; ++i) {
-        spawn(executor_, [&, this]() -> Task<void> {
-            results.push_back(co_await signal.wait_until(clock_, clock_.now() + 1s));
-        });
+        spawn(executor_,
+              [&, this]() -> Task<void> { results.push_back(co_await signal.wait_until(clock_, clock_.now() + 1s)); });
     }
     settle();
     signal.notify_one();
@@ -229,9 +228,8 @@ TEST_F(SignalTest, NotifyAfterTheTimerFiredWakesNobodyTwice) {
 TEST_F(SignalTest, DeadlineThatNeverComesNeedsNoTimer) {
     Signal signal;
     bool notified = false;
-    spawn(executor_, [&, this]() -> Task<void> {
-        notified = co_await signal.wait_until(clock_, MonotonicTime::max());
-    });
+    spawn(executor_,
+          [&, this]() -> Task<void> { notified = co_await signal.wait_until(clock_, MonotonicTime::max()); });
     settle();
     EXPECT_EQ(clock_.pending(), 0u);
     signal.notify_all();
@@ -245,8 +243,10 @@ TEST_F(SignalTest, DestructorDestroysWaitersWithoutResuming) {
     auto signal = std::make_unique<Signal>();
     for (const bool timed : {false, true}) {
         spawn(executor_, [&, this, timed, s = signal.get(), note = NoteOnDestruction{destroyed}]() -> Task<void> {
-            if (timed) co_await s->wait_until(clock_, clock_.now() + 1s);
-            else co_await s->wait();
+            if (timed)
+                co_await s->wait_until(clock_, clock_.now() + 1s);
+            else
+                co_await s->wait();
             resumed = true;
         });
     }
@@ -452,9 +452,8 @@ TEST_F(CrossingTest, BlockingWorkReturnsItsResult) {
     };
     LaterPool pool;
     std::unique_ptr<int> result;
-    spawn(executor_, [&]() -> Task<void> {
-        result = co_await run_blocking(pool, [] { return std::make_unique<int>(5); });
-    });
+    spawn(executor_,
+          [&]() -> Task<void> { result = co_await run_blocking(pool, [] { return std::make_unique<int>(5); }); });
     settle();
     ASSERT_EQ(pool.work_.size(), 1u);
     EXPECT_EQ(result, nullptr);

@@ -27,8 +27,8 @@ void post_wake_up(Handler handler, bool notified) {
 }
 
 Task<bool> completed_by(auto initiation) {
-    return boost::asio::async_initiate<const boost::asio::use_awaitable_t<>, void(bool)>(
-        std::move(initiation), boost::asio::use_awaitable);
+    return boost::asio::async_initiate<const boost::asio::use_awaitable_t<>, void(bool)>(std::move(initiation),
+                                                                                         boost::asio::use_awaitable);
 }
 
 }  // namespace
@@ -42,9 +42,8 @@ Signal::~Signal() {
 
 Task<void> Signal::wait() {
     co_await completed_by([this](auto handler) {
-        waiters_.emplace_back([handler = std::move(handler)](bool notified) mutable {
-            post_wake_up(std::move(handler), notified);
-        });
+        waiters_.emplace_back(
+            [handler = std::move(handler)](bool notified) mutable { post_wake_up(std::move(handler), notified); });
     });
 }
 

@@ -69,8 +69,8 @@ TEST(SeededRandom, FillsEveryByteOfOddLengths) {
 }
 
 TEST(Endpoint, ParsesAndPrints) {
-    for (const std::string text : {"localhost:9090", "127.0.0.1:1", "store-0.millrace_net:65535", "[::1]:80",
-                                   "[fe80::1%eth0]:12345"}) {
+    for (const std::string text :
+         {"localhost:9090", "127.0.0.1:1", "store-0.millrace_net:65535", "[::1]:80", "[fe80::1%eth0]:12345"}) {
         const auto parsed = Endpoint::parse(text);
         ASSERT_TRUE(parsed.ok()) << text;
         EXPECT_EQ(parsed->to_string(), text);

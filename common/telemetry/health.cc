@@ -9,18 +9,25 @@ namespace millrace::telemetry {
 
 std::string_view to_string(HealthState state) {
     switch (state) {
-        case HealthState::kStarting: return "starting";
-        case HealthState::kServing: return "serving";
-        case HealthState::kDegraded: return "degraded";
-        case HealthState::kStopping: return "stopping";
-        case HealthState::kFailed: return "failed";
+        case HealthState::kStarting:
+            return "starting";
+        case HealthState::kServing:
+            return "serving";
+        case HealthState::kDegraded:
+            return "degraded";
+        case HealthState::kStopping:
+            return "stopping";
+        case HealthState::kFailed:
+            return "failed";
     }
     return "failed";
 }
 
 void Health::degraded(const std::string& part, std::string reason) {
-    if (reason.empty()) degraded_.erase(part);
-    else degraded_[part] = std::move(reason);
+    if (reason.empty())
+        degraded_.erase(part);
+    else
+        degraded_[part] = std::move(reason);
 }
 
 void Health::failed(const std::string& part, std::string reason) { failed_.emplace(part, std::move(reason)); }

@@ -57,15 +57,18 @@ TEST(ProbePages, AnswerAsPravegasServersDo) {
             EXPECT_EQ(response.content_type, "application/json");
             return std::pair{response.status, response.body};
         };
-        const auto verdict = [](bool good) { return std::pair<int, std::string>{good ? 200 : 503, good ? "true" : "false"}; };
+        const auto verdict = [](bool good) {
+            return std::pair<int, std::string>{good ? 200 : 503, good ? "true" : "false"};
+        };
         const auto text = [](bool good) { return std::string{good ? "true" : "false"}; };
         EXPECT_EQ(page("/v1/health/liveness"), verdict(alive)) << status;
         EXPECT_EQ(page("/v1/health/readiness"), verdict(ready)) << status;
         EXPECT_EQ(page("/v1/health/status"), (std::pair{200, '"' + std::string{status} + '"'}));
         EXPECT_EQ(page("/v1/health/details"), (std::pair{200, details}));
-        EXPECT_EQ(page("/v1/health"), (std::pair{200, R"({"name":"","status":")" + std::string{status} + R"(","readiness":)" +
-                                                          text(ready) + R"(,"liveness":)" + text(alive) + R"(,"details":)" + details +
-                                                          R"(,"children":{}})"}));
+        EXPECT_EQ(
+            page("/v1/health"),
+            (std::pair{200, R"({"name":"","status":")" + std::string{status} + R"(","readiness":)" + text(ready) +
+                                R"(,"liveness":)" + text(alive) + R"(,"details":)" + details + R"(,"children":{}})"}));
         EXPECT_EQ(pages.at("/ping")().status, 200);
         EXPECT_EQ(pages.at("/ping")().body, "");
     };

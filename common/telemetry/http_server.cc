@@ -199,9 +199,9 @@ private:
     }
 
     Reply too_large() const {
-        return Reply{refusal(http::status::request_header_fields_too_large,
-                             "request line and headers are limited to " + std::to_string(options_.request_bytes_max) +
-                                 " bytes")};
+        return Reply{refusal(
+            http::status::request_header_fields_too_large,
+            "request line and headers are limited to " + std::to_string(options_.request_bytes_max) + " bytes")};
     }
 
     Task<void> linger(ByteStream& stream) {
@@ -223,7 +223,7 @@ private:
     HttpMetrics metrics_;
     std::uint64_t last_id_ = 0;
     std::map<std::uint64_t, Place> places_;  // the oldest first; at most connections_max
-    Signal changed_;  // a connection ended, or closing began
+    Signal changed_;                         // a connection ended, or closing began
     Gate gate_;
 };
 

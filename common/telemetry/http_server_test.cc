@@ -109,7 +109,8 @@ TEST_F(HttpServerTest, ShowsHealthAndMetrics) {
 
     counter("millrace_test_shown_total", "Shown.").add(7);
     const std::string page = ask("GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n");
-    EXPECT_NE(page.find("\n# TYPE millrace_test_shown_total counter\nmillrace_test_shown_total 7\n"), std::string::npos) << page;
+    EXPECT_NE(page.find("\n# TYPE millrace_test_shown_total counter\nmillrace_test_shown_total 7\n"), std::string::npos)
+        << page;
     EXPECT_NE(page.find("\nmillrace_telemetry_http_responses_total{class=\"5xx\"} "), std::string::npos) << page;
 }
 
@@ -160,7 +161,7 @@ TEST_F(HttpServerTest, GarbageIsABadRequest) {
 TEST_F(HttpServerTest, OversizedHeadersAreRefused) {
     start();
     for (const std::string& request : {"GET /health HTTP/1.1\r\nX: " + std::string(100 * 1024, 'x') + "\r\n\r\n",
-                                      "GET /" + std::string(100 * 1024, 'y') + " HTTP/1.1\r\n\r\n"}) {
+                                       "GET /" + std::string(100 * 1024, 'y') + " HTTP/1.1\r\n\r\n"}) {
         const std::string answer = ask(request);
         EXPECT_TRUE(answer.starts_with("HTTP/1.1 431 ")) << answer;
     }
@@ -195,9 +196,8 @@ TEST_F(HttpServerTest, ConnectionsBeyondTheLimitWaitForAPlace) {
         for (int i = 0; i < 2; ++i) idle.push_back(co_await connect());
         Gate gate;
         std::string got;
-        gate.spawn(shard_.executor(), [&]() -> Task<void> {
-            got = co_await exchange("GET /health HTTP/1.1\r\nHost: x\r\n\r\n");
-        });
+        gate.spawn(shard_.executor(),
+                   [&]() -> Task<void> { got = co_await exchange("GET /health HTTP/1.1\r\nHost: x\r\n\r\n"); });
         idle.clear();
         co_await gate.close();
         co_return got;
@@ -229,7 +229,8 @@ TEST_F(HttpServerTest, CloseWhileSomebodyWaitsForAPlace) {
         auto third = co_await connect();
         co_await server_->close();
         server_.reset();
-        const std::string left = co_await read_to_end(*first) + co_await read_to_end(*second) + co_await read_to_end(*third);
+        const std::string left =
+            co_await read_to_end(*first) + co_await read_to_end(*second) + co_await read_to_end(*third);
         co_return left.empty();
     });
     EXPECT_TRUE(ended);
@@ -238,9 +239,11 @@ TEST_F(HttpServerTest, CloseWhileSomebodyWaitsForAPlace) {
 TEST_F(HttpServerTest, SmugglingAndFloodsAreRefusedOrIgnored) {
     start();
     // Bodies by any announcement; the second request of a connection is not answered.
-    EXPECT_TRUE(ask("GET /health HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n").starts_with("HTTP/1.1 400 "));
+    EXPECT_TRUE(ask("GET /health HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n")
+                    .starts_with("HTTP/1.1 400 "));
     EXPECT_TRUE(ask("GET /health HTTP/1.1\r\nContent-Length: -1\r\n\r\n").starts_with("HTTP/1.1 400 "));
-    EXPECT_TRUE(ask("GET /health HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n").starts_with("HTTP/1.1 400 "));
+    EXPECT_TRUE(
+        ask("GET /health HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n").starts_with("HTTP/1.1 400 "));
     std::string pipelined;
     for (int i = 0; i < 100; ++i) pipelined += "GET /health HTTP/1.1\r\nHost: x\r\n\r\n";
     const std::string answer = ask(pipelined);

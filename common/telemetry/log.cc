@@ -24,10 +24,14 @@ namespace {
 
 spdlog::level::level_enum spdlog_level(Level level) {
     switch (level) {
-        case Level::kDebug: return spdlog::level::debug;
-        case Level::kInfo: return spdlog::level::info;
-        case Level::kWarn: return spdlog::level::warn;
-        case Level::kError: return spdlog::level::err;
+        case Level::kDebug:
+            return spdlog::level::debug;
+        case Level::kInfo:
+            return spdlog::level::info;
+        case Level::kWarn:
+            return spdlog::level::warn;
+        case Level::kError:
+            return spdlog::level::err;
     }
     return spdlog::level::err;
 }
@@ -81,8 +85,8 @@ Log& process_log() {
     return *instance;
 }
 
-// abort() is how a broken invariant ends the process: the lines before it are those that matter most. Everything here is
-// async-signal-safe. A stderr that is stuck gets a fifth of a second.
+// abort() is how a broken invariant ends the process: the lines before it are those that matter most. Everything here
+// is async-signal-safe. A stderr that is stuck gets a fifth of a second.
 LogQueue* queue_at_abort = nullptr;
 void wait_for_lines_at_abort(int) {
     for (int i = 0; i < 100 && !queue_at_abort->idle(); ++i) {

@@ -88,13 +88,13 @@ void set_log_observer(Observer observer);
 
 }  // namespace millrace::log_line
 
-#define MR_LOG_AT(logger, level_, event_, ...)                                                                 \
-    do {                                                                                                       \
-        if (::millrace::log_line::enabled(::millrace::log_line::Level::level_)) {                              \
-            static constinit ::millrace::log_line::Site mr_site{.level = ::millrace::log_line::Level::level_,  \
-                                                                .event = event_};                              \
-            ::millrace::log_line::write(mr_site, logger, {__VA_ARGS__});                                       \
-        }                                                                                                      \
+#define MR_LOG_AT(logger, level_, event_, ...)                                                                \
+    do {                                                                                                      \
+        if (::millrace::log_line::enabled(::millrace::log_line::Level::level_)) {                             \
+            static constinit ::millrace::log_line::Site mr_site{.level = ::millrace::log_line::Level::level_, \
+                                                                .event = event_};                             \
+            ::millrace::log_line::write(mr_site, logger, {__VA_ARGS__});                                      \
+        }                                                                                                     \
     } while (false)
 #define MR_LOG_WITH(logger, level_, event_, ...) MR_LOG_AT(&(logger), level_, event_, __VA_ARGS__)
 #define MR_LOG_DEBUG(event_, ...) MR_LOG_AT(nullptr, kDebug, event_, __VA_ARGS__)

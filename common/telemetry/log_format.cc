@@ -13,8 +13,8 @@ bool is_control(char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x
 
 bool needs_quotes(std::string_view value) {
     return value.empty() || std::any_of(value.begin(), value.end(), [](char c) {
-        return is_control(c) || c == ' ' || c == '"' || c == '\\' || c == '=';
-    });
+               return is_control(c) || c == ' ' || c == '"' || c == '\\' || c == '=';
+           });
 }
 
 void append_quoted(std::string& line, std::string_view value) {
@@ -45,10 +45,14 @@ void append_quoted(std::string& line, std::string_view value) {
 
 std::string_view to_string(Level level) {
     switch (level) {
-        case Level::kDebug: return "debug";
-        case Level::kInfo: return "info";
-        case Level::kWarn: return "warn";
-        case Level::kError: return "error";
+        case Level::kDebug:
+            return "debug";
+        case Level::kInfo:
+            return "info";
+        case Level::kWarn:
+            return "warn";
+        case Level::kError:
+            return "error";
     }
     return "error";
 }
@@ -59,8 +63,10 @@ Field::Field(std::string_view k, double v) : key{k} {
 }
 
 bool is_secret_key(std::string_view key) {
-    constexpr std::array<std::string_view, 6> kWords{"password", "passwd", "token", "secret", "credential", "authorization"};
-    return std::ranges::any_of(kWords, [key](std::string_view word) { return key.find(word) != std::string_view::npos; });
+    constexpr std::array<std::string_view, 6> kWords{"password", "passwd",     "token",
+                                                     "secret",   "credential", "authorization"};
+    return std::ranges::any_of(kWords,
+                               [key](std::string_view word) { return key.find(word) != std::string_view::npos; });
 }
 
 void append_fields(std::string& line, std::initializer_list<Field> fields) {
@@ -74,8 +80,10 @@ void append_fields(std::string& line, std::initializer_list<Field> fields) {
         if (is_secret_key(field.key)) value = "***";
         const bool cut = value.size() > kValueBytesMax;
         value = value.substr(0, kValueBytesMax);
-        if (needs_quotes(value)) append_quoted(line, value);
-        else line += value;
+        if (needs_quotes(value))
+            append_quoted(line, value);
+        else
+            line += value;
         if (cut) line += "...";
     }
 }

@@ -43,8 +43,9 @@ void LogQueue::report_ended_periods(std::int64_t wall_ns) {
         site->listed = false;
         if (site->dropped > 0) {
             const std::uint64_t dropped = std::exchange(site->dropped, 0);
-            enqueue({site->level, wall_ns,
-                     format(site->level, "repeated lines dropped", {{"event", site->event}, {"lines_dropped", dropped}})});
+            enqueue(
+                {site->level, wall_ns,
+                 format(site->level, "repeated lines dropped", {{"event", site->event}, {"lines_dropped", dropped}})});
         }
         return true;
     });

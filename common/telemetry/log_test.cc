@@ -68,13 +68,19 @@ TEST(LogLine, LinesOfManyThreadsStayWhole) {
 
 TEST(LogLine, HasEveryTypeOfValue) {
     const Error error{ErrorCode::kNoSpace, "disk full"};
-    EXPECT_EQ(log_line::format(Level::kInfo, "x", {{"a", true}, {"b", 0.25}, {"c", error}, {"d", std::uint64_t{1} << 63}, {"e", -5}}),
+    EXPECT_EQ(log_line::format(Level::kInfo, "x",
+                               {{"a", true}, {"b", 0.25}, {"c", error}, {"d", std::uint64_t{1} << 63}, {"e", -5}}),
               "info x a=true b=0.25 c=\"no space: disk full\" d=9223372036854775808 e=-5");
 }
 
 TEST(LogLine, NeverShowsSecrets) {
-    EXPECT_EQ(log_line::format(Level::kInfo, "x", {{"token", "abc"}, {"delegation_token", "def"}, {"user_password", "ghi"},
-                                                   {"secret", ""}, {"authorization", "Basic x"}, {"stream", "t"}}),
+    EXPECT_EQ(log_line::format(Level::kInfo, "x",
+                               {{"token", "abc"},
+                                {"delegation_token", "def"},
+                                {"user_password", "ghi"},
+                                {"secret", ""},
+                                {"authorization", "Basic x"},
+                                {"stream", "t"}}),
               "info x token=*** delegation_token=*** user_password=*** secret=*** authorization=*** stream=t");
 }
 
@@ -84,7 +90,8 @@ TEST(LogLine, IsBounded) {
     EXPECT_LT(one.size(), 5000u);
     EXPECT_TRUE(one.ends_with("... b=1"));
     const std::string many = log_line::format(
-        Level::kInfo, "x", {{"a", huge}, {"b", huge}, {"c", huge}, {"d", huge}, {"e", huge}, {"f", std::string(5000, '\n')}});
+        Level::kInfo, "x",
+        {{"a", huge}, {"b", huge}, {"c", huge}, {"d", huge}, {"e", huge}, {"f", std::string(5000, '\n')}});
     EXPECT_EQ(many.size(), log_line::kLineBytesMax);
     EXPECT_TRUE(many.ends_with("..."));
 }

@@ -49,9 +49,12 @@ enum class Kind : std::uint8_t { kCounter, kGauge, kSampledCounter, kHistogram }
 std::string_view type_word(Kind kind) {
     switch (kind) {
         case Kind::kCounter:
-        case Kind::kSampledCounter: return "counter";
-        case Kind::kGauge: return "gauge";
-        case Kind::kHistogram: return "histogram";
+        case Kind::kSampledCounter:
+            return "counter";
+        case Kind::kGauge:
+            return "gauge";
+        case Kind::kHistogram:
+            return "histogram";
     }
     return "untyped";
 }
@@ -82,7 +85,8 @@ Registry& registry() {
 
 bool is_metric_name(std::string_view name) {
     const bool ours = name.starts_with("millrace_") || name.starts_with("process_");
-    return ours && std::ranges::all_of(name, [](char c) { return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_'; });
+    return ours && std::ranges::all_of(
+                       name, [](char c) { return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_'; });
 }
 
 // REQUIRES: the registry's lock is held.
@@ -124,10 +128,14 @@ void append_number(std::string& page, double value) {
 
 void append_escaped(std::string& page, std::string_view text, bool quotes) {
     for (const char c : text) {
-        if (c == '\\') page += "\\\\";
-        else if (c == '\n') page += "\\n";
-        else if (c == '"' && quotes) page += "\\\"";
-        else page += c;
+        if (c == '\\')
+            page += "\\\\";
+        else if (c == '\n')
+            page += "\\n";
+        else if (c == '"' && quotes)
+            page += "\\\"";
+        else
+            page += c;
     }
 }
 
@@ -179,7 +187,8 @@ void append_histogram(std::string& page, const std::string& name, const Labels& 
 
 void append_series(std::string& page, const std::string& name, const Labels& labels, const Series& series) {
     if (series.counter) append_count(page, name, "", label_text(labels), series.counter->value());
-    if (series.gauge && !std::isnan(series.gauge->value())) append_line(page, name, "", label_text(labels), series.gauge->value());
+    if (series.gauge && !std::isnan(series.gauge->value()))
+        append_line(page, name, "", label_text(labels), series.gauge->value());
     if (series.histogram) append_histogram(page, name, labels, *series.histogram);
 }
 
@@ -226,7 +235,8 @@ Histogram::Snapshot Histogram::snapshot() const {
     Snapshot now;
     now.counts.resize(bounds_.size() + 1);
     cells_.for_each([&now](const Cell& cell) {
-        for (std::size_t i = 0; i < now.counts.size(); ++i) now.counts[i] += cell.counts[i].load(std::memory_order_relaxed);
+        for (std::size_t i = 0; i < now.counts.size(); ++i)
+            now.counts[i] += cell.counts[i].load(std::memory_order_relaxed);
         now.sum += cell.sum.load(std::memory_order_relaxed);
     });
     return now;

@@ -130,8 +130,8 @@ std::string render();
 
 struct MetricAbout {
     std::string name;
-    std::string type;                  // "counter", "gauge", "histogram"
-    std::vector<std::string> labels;   // names
+    std::string type;                 // "counter", "gauge", "histogram"
+    std::vector<std::string> labels;  // names
     std::string help;
 };
 // Every family that was made so far, sorted by name.

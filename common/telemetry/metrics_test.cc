@@ -41,7 +41,8 @@ TEST(Metrics, RenderInPrometheusText) {
 
 TEST(Metrics, SameNameAndLabelsAreTheSameObject) {
     EXPECT_EQ(&telemetry::gauge("millrace_test_same_count", "x"), &telemetry::gauge("millrace_test_same_count", "x"));
-    EXPECT_NE(&telemetry::gauge("millrace_test_same_count", "x", {{"a", "b"}}), &telemetry::gauge("millrace_test_same_count", "x"));
+    EXPECT_NE(&telemetry::gauge("millrace_test_same_count", "x", {{"a", "b"}}),
+              &telemetry::gauge("millrace_test_same_count", "x"));
 }
 
 TEST(Metrics, CountsFromManyThreads) {
@@ -113,7 +114,8 @@ TEST(Metrics, ArePrintedWhileOthersCountAndComeAndGo) {
 
 TEST(Metrics, BucketsTakeTheirUpperBound) {
     telemetry::Histogram histogram{{1, 2, 4}};
-    for (const double value : {0.0, 1.0, 1.5, 2.0, 4.0, 4.1, std::numeric_limits<double>::infinity()}) histogram.observe(value);
+    for (const double value : {0.0, 1.0, 1.5, 2.0, 4.0, 4.1, std::numeric_limits<double>::infinity()})
+        histogram.observe(value);
     EXPECT_EQ(histogram.snapshot().counts, (std::vector<std::uint64_t>{2, 2, 1, 2}));
     EXPECT_EQ(telemetry::size_bounds().front(), 64);
     EXPECT_EQ(telemetry::size_bounds().back(), 64.0 * 1024 * 1024);
@@ -143,8 +145,10 @@ TEST(Metrics, CountErrorsByCode) {
     errors.count(ErrorCode::kNoSpace);
     errors.count(ErrorCode::kFailedPrecondition);
     const std::string text = telemetry::render();
-    EXPECT_NE(text.find("millrace_test_errors_total{call=\"create\",code=\"no_space\"} 2\n"), std::string::npos) << text;
-    EXPECT_NE(text.find("millrace_test_errors_total{call=\"create\",code=\"failed_precondition\"} 1\n"), std::string::npos);
+    EXPECT_NE(text.find("millrace_test_errors_total{call=\"create\",code=\"no_space\"} 2\n"), std::string::npos)
+        << text;
+    EXPECT_NE(text.find("millrace_test_errors_total{call=\"create\",code=\"failed_precondition\"} 1\n"),
+              std::string::npos);
     EXPECT_EQ(text.find("code=\"sealed\""), std::string::npos);
 }
 

@@ -19,11 +19,15 @@ bool lives(HealthState state) { return state != HealthState::kFailed; }
 
 std::string_view pravega_status(HealthState state) {
     switch (state) {
-        case HealthState::kStarting: return "STARTING";
+        case HealthState::kStarting:
+            return "STARTING";
         case HealthState::kServing:
-        case HealthState::kDegraded: return "UP";
-        case HealthState::kStopping: return "DOWN";
-        case HealthState::kFailed: return "FAILED";
+        case HealthState::kDegraded:
+            return "UP";
+        case HealthState::kStopping:
+            return "DOWN";
+        case HealthState::kFailed:
+            return "FAILED";
     }
     return "FAILED";
 }
@@ -36,7 +40,8 @@ Json details(const Health& health) {
 
 HttpResponse page(const Json& value, bool good = true) {
     // A reason may name a file whose name is not UTF-8.
-    return {.status = good ? 200 : 503, .content_type = "application/json",
+    return {.status = good ? 200 : 503,
+            .content_type = "application/json",
             .body = value.dump(-1, ' ', false, Json::error_handler_t::replace)};
 }
 

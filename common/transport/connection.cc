@@ -31,8 +31,10 @@ Connection::Connection(Runtime runtime, std::unique_ptr<ByteStream> stream, Conn
     }
     stream_->allow_stall(options_.write_limit);
     watch_.heard_at = watch_.keep_alive_at = opened_at_;
-    if (options_.first_frame_limit.count() > 0) watch_soon();
-    else watch_later();
+    if (options_.first_frame_limit.count() > 0)
+        watch_soon();
+    else
+        watch_later();
 }
 
 Connection::~Connection() {
@@ -111,15 +113,16 @@ Task<bool> Connection::ensure_room() {
         waiting_for_budget_ = true;
         auto grant = co_await options_.resources->received->take(
             needed, runtime_.clock,
-            options_.budget_limit.count() > 0 ? Deadline::after(runtime_.clock, options_.budget_limit) : Deadline::never(),
+            options_.budget_limit.count() > 0 ? Deadline::after(runtime_.clock, options_.budget_limit)
+                                              : Deadline::never(),
             budget_wait_);
         waiting_for_budget_ = false;
         if (over_) co_return false;
         if (!grant) {
             MR_PROBE("transport.no_memory");
-            end(EndReason::kNoMemory, Error{ErrorCode::kTimedOut, "no memory for a frame of " +
-                                                                      std::to_string(in_.frame_bytes()) + " bytes from " +
-                                                                      peer_ + ": " + grant.error().detail()});
+            end(EndReason::kNoMemory,
+                Error{ErrorCode::kTimedOut, "no memory for a frame of " + std::to_string(in_.frame_bytes()) +
+                                                " bytes from " + peer_ + ": " + grant.error().detail()});
             co_return false;
         }
         in_.give_room(std::move(grant).value());
@@ -245,8 +248,10 @@ Task<Result<void>> Connection::drained(std::size_t at_most) {
     const auto pass = gate_.enter();
     if (!pass) co_return reason_it_is_over();
     while (!over_ && !has_drained(at_most)) {
-        if (crowded()) co_await options_.resources->queued_less.wait();
-        else co_await drained_.wait();
+        if (crowded())
+            co_await options_.resources->queued_less.wait();
+        else
+            co_await drained_.wait();
     }
     if (over_) co_return reason_it_is_over();
     co_return ok();
@@ -290,8 +295,10 @@ Task<void> Connection::close_after_drain(Deadline deadline) {
             end(EndReason::kClosedHere, Error{ErrorCode::kClosed, "the connection with " + peer_ + " is closed"});
         });
         while (!over_) {
-            if (receiving_) co_await drained_.wait();
-            else (void)co_await receive_run();
+            if (receiving_)
+                co_await drained_.wait();
+            else
+                (void)co_await receive_run();
         }
         runtime_.clock.cancel(timer);
     }

@@ -174,7 +174,7 @@ private:
 
     SendQueue queue_;
     std::uint64_t written_bytes_ = 0;  // ever
-    bool writing_ = false;  // the loop runs
+    bool writing_ = false;             // the loop runs
     bool flush_posted_ = false;
     bool draining_ = false;
     bool writes_ended_ = false;

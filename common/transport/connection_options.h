@@ -24,19 +24,19 @@ inline constexpr std::size_t kBaseReceiveBytes = 16 * 1024;
 
 // Why a connection ended. The first reason counts.
 enum class EndReason : std::uint8_t {
-    kClosedHere,          // close(), or drained and closed
-    kByOwner,             // shut(): what the frames said, not how they came
-    kPeerEnded,           // in order, between frames
-    kPeerEndedInFrame,    //
-    kBroken,              // by the network or by the peer's reset
-    kBadLength,           // a header announced less than nothing or too much
-    kNothingCame,         // no frame's header within first_frame_limit
-    kFrameStalled,        // the rest of a frame, or what the owner waits for, came too slowly
-    kWriteStalled,        // the peer took nothing of what waits for it
-    kSendQueueFull,       // more was sent than may wait for a peer that does not read
-    kSilent,              // nothing came within silence_limit
-    kNoMemory,            // a frame waited too long for the process's budget of received bytes
-    kTooSlowForMemory,    // it held budget that others waited for, and its bytes came too slowly
+    kClosedHere,        // close(), or drained and closed
+    kByOwner,           // shut(): what the frames said, not how they came
+    kPeerEnded,         // in order, between frames
+    kPeerEndedInFrame,  //
+    kBroken,            // by the network or by the peer's reset
+    kBadLength,         // a header announced less than nothing or too much
+    kNothingCame,       // no frame's header within first_frame_limit
+    kFrameStalled,      // the rest of a frame, or what the owner waits for, came too slowly
+    kWriteStalled,      // the peer took nothing of what waits for it
+    kSendQueueFull,     // more was sent than may wait for a peer that does not read
+    kSilent,            // nothing came within silence_limit
+    kNoMemory,          // a frame waited too long for the process's budget of received bytes
+    kTooSlowForMemory,  // it held budget that others waited for, and its bytes came too slowly
 };
 inline constexpr std::size_t kEndReasons = 13;
 // "peer_ended", for metrics.

@@ -86,8 +86,8 @@ TEST(Connection, KeepsFramesIntactHoweverBytesArrive) {
         std::size_t buffer;
         bool keep;
     };
-    for (const Way& way : {Way{1, 64, true}, Way{1, 4096, false}, Way{7, 64, true}, Way{0, 200, true}, Way{0, 5000, true},
-                           Way{0, 5000, false}, Way{100'000, 256 * 1024, true}}) {
+    for (const Way& way : {Way{1, 64, true}, Way{1, 4096, false}, Way{7, 64, true}, Way{0, 200, true},
+                           Way{0, 5000, true}, Way{0, 5000, false}, Way{100'000, 256 * 1024, true}}) {
         run([way](Runtime runtime) -> Task<void> {
             Ends ends{runtime, ConnectionOptions{.receive_buffer_bytes = way.buffer}};
             Dice dice{way.portion + way.buffer};
@@ -198,8 +198,12 @@ TEST(Connection, ReceivesTheLargestFrame) {
 // What takes long to put together, perhaps for ever, keeps only others from putting together as much.
 TEST(Connection, ReservationsHoldUpReservationsOnly) {
     run([](Runtime runtime) -> Task<void> {
-        ConnectionResources resources{
-            .received = nullptr, .pool = BufferPool{}, .counters = {}, .queued_bytes_max = 1000, .reserved_bytes = 0, .queued_less = {}};
+        ConnectionResources resources{.received = nullptr,
+                                      .pool = BufferPool{},
+                                      .counters = {},
+                                      .queued_bytes_max = 1000,
+                                      .reserved_bytes = 0,
+                                      .queued_less = {}};
         ConnectionOptions options;
         options.resources = &resources;
         Ends ends{runtime, options};
@@ -210,10 +214,10 @@ TEST(Connection, ReservationsHoldUpReservationsOnly) {
             EXPECT_TRUE(resources.full());
             EXPECT_TRUE(ends.connection.has_drained(0));
             EXPECT_TRUE(co_await ends.connection.drained(0));
-            waiting.spawn(runtime.executor, [&]() -> Task<void> {
-                prepared = (co_await ends.connection.room_to_prepare()).ok();
-            });
-            while (resources.queued_less.waiting() == 0 && !prepared) co_await sleep_for(runtime.clock, std::chrono::milliseconds{1});
+            waiting.spawn(runtime.executor,
+                          [&]() -> Task<void> { prepared = (co_await ends.connection.room_to_prepare()).ok(); });
+            while (resources.queued_less.waiting() == 0 && !prepared)
+                co_await sleep_for(runtime.clock, std::chrono::milliseconds{1});
             EXPECT_FALSE(prepared);
         }
         co_await waiting.close();
@@ -475,7 +479,8 @@ TEST(Connection, SendsWhatIsEncodedInPlace) {
         EXPECT_TRUE(co_await ends.connection.drained(0));
         EXPECT_TRUE(ends.peer->taken == expected);
         co_await ends.connection.close();
-        ends.connection.send_encoded([](ByteBuffer&) { ADD_FAILURE() << "nothing is encoded for a closed connection"; });
+        ends.connection.send_encoded(
+            [](ByteBuffer&) { ADD_FAILURE() << "nothing is encoded for a closed connection"; });
     });
 }
 

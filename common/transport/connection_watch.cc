@@ -76,9 +76,9 @@ bool Connection::look_at_receiving(MonotonicTime now) {
         pending = true;
         if (now - opened_at_ >= options_.first_frame_limit) {
             MR_PROBE("transport.nothing_came");
-            end(EndReason::kNothingCame, Error{ErrorCode::kTimedOut, peer_ + " began no frame within " +
-                                                                         seconds(options_.first_frame_limit) +
-                                                                         " of connecting"});
+            end(EndReason::kNothingCame,
+                Error{ErrorCode::kTimedOut,
+                      peer_ + " began no frame within " + seconds(options_.first_frame_limit) + " of connecting"});
             return false;
         }
     }
@@ -90,7 +90,8 @@ bool Connection::look_at_receiving(MonotonicTime now) {
         if (!moved && options_.frame_limit.count() > 0 && now - watch_.frame_since >= options_.frame_limit) {
             MR_PROBE("transport.frame_stalled");
             end(EndReason::kFrameStalled,
-                Error{ErrorCode::kTimedOut, peer_ + " sent " + std::to_string(received_bytes_ - watch_.frame_bytes_seen) +
+                Error{ErrorCode::kTimedOut, peer_ + " sent " +
+                                                std::to_string(received_bytes_ - watch_.frame_bytes_seen) +
                                                 " bytes in " + seconds(options_.frame_limit) + " inside a frame"});
             return false;
         }
@@ -117,8 +118,9 @@ bool Connection::look_at_receiving(MonotonicTime now) {
         }
         if (options_.frame_limit.count() > 0 && now - more_expected_since_ >= options_.frame_limit) {
             MR_PROBE("transport.more_stalled");
-            end(EndReason::kFrameStalled, Error{ErrorCode::kTimedOut, peer_ + " left " + more_expected_ +
-                                                                          " incomplete for " + seconds(options_.frame_limit)});
+            end(EndReason::kFrameStalled,
+                Error{ErrorCode::kTimedOut,
+                      peer_ + " left " + more_expected_ + " incomplete for " + seconds(options_.frame_limit)});
         }
     }
     return pending;
@@ -134,7 +136,8 @@ bool Connection::look_at_memory(MonotonicTime now) {
     const auto held = now - since;
     if (held < kPressureGrace) return true;
     const std::uint64_t came = large ? received_bytes_ - large_bytes_seen_ : 0;
-    const auto held_ms = static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(held).count());
+    const auto held_ms =
+        static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(held).count());
     if (came * 1000 / held_ms >= kPressureBytesPerSecond) return true;
     MR_PROBE("transport.too_slow_for_memory");
     end(EndReason::kTooSlowForMemory,
@@ -154,12 +157,14 @@ bool Connection::look_at_sending(MonotonicTime now) {
         watch_.crowded_written = written_bytes_;
     } else if (const auto held = now - *watch_.crowded_since; held >= kPressureGrace) {
         const std::uint64_t took = written_bytes_ - watch_.crowded_written;
-        const auto held_ms = static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(held).count());
+        const auto held_ms =
+            static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(held).count());
         if (took * 1000 / held_ms < kPressureBytesPerSecond) {
             MR_PROBE("transport.too_slow_to_read");
             end(EndReason::kWriteStalled,
-                Error{ErrorCode::kTimedOut, peer_ + " took " + std::to_string(took) + " bytes in " + seconds(held) + " while " +
-                                                std::to_string(queue_.bytes()) + " wait for it, and others wait for memory"});
+                Error{ErrorCode::kTimedOut, peer_ + " took " + std::to_string(took) + " bytes in " + seconds(held) +
+                                                " while " + std::to_string(queue_.bytes()) +
+                                                " wait for it, and others wait for memory"});
             return false;
         }
         watch_.crowded_since = now;
@@ -184,8 +189,9 @@ bool Connection::look_at_silence(MonotonicTime now) {
     }
     if (options_.silence_limit.count() > 0 && now - watch_.heard_at >= options_.silence_limit) {
         MR_PROBE("transport.silent");
-        end(EndReason::kSilent, Error{ErrorCode::kUnavailable,
-                                      peer_ + " has been silent for " + seconds(options_.silence_limit), Fate::kUnknown});
+        end(EndReason::kSilent,
+            Error{ErrorCode::kUnavailable, peer_ + " has been silent for " + seconds(options_.silence_limit),
+                  Fate::kUnknown});
         return false;
     }
     if (options_.keep_alive_every.count() > 0 && now - watch_.keep_alive_at >= options_.keep_alive_every) {

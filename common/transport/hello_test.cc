@@ -55,11 +55,10 @@ TEST(ClientHello, EndsTheConnectionOnAnythingElse) {
         std::string_view bytes;
         ErrorCode code;
     };
-    for (const Case& wrong : {Case{"ffffff81 00000008 00000011 00000011", ErrorCode::kUnsupported},
-                              Case{"00000064 00000000", ErrorCode::kBadRequest},
-                              Case{"ffffff81 00000004 00000010", ErrorCode::kBadRequest},
-                              Case{"ffffff81 ffffffff", ErrorCode::kBadRequest},
-                              Case{"", ErrorCode::kUnavailable}}) {
+    for (const Case& wrong :
+         {Case{"ffffff81 00000008 00000011 00000011", ErrorCode::kUnsupported},
+          Case{"00000064 00000000", ErrorCode::kBadRequest}, Case{"ffffff81 00000004 00000010", ErrorCode::kBadRequest},
+          Case{"ffffff81 ffffffff", ErrorCode::kBadRequest}, Case{"", ErrorCode::kUnavailable}}) {
         testing::run([wrong](Runtime runtime) -> Task<void> {
             Greeting greeting{runtime};
             if (!wrong.bytes.empty()) greeting.peer->arrive(from_hex(wrong.bytes));
@@ -75,8 +74,8 @@ TEST(ClientHello, EndsTheConnectionOnAnythingElse) {
 TEST(ClientHello, GivesUpAtItsDeadline) {
     testing::run([](Runtime runtime) -> Task<void> {
         Greeting greeting{runtime};
-        auto rest = co_await client_hello(greeting.connection,
-                                          Deadline::after(runtime.clock, std::chrono::milliseconds{2}));
+        auto rest =
+            co_await client_hello(greeting.connection, Deadline::after(runtime.clock, std::chrono::milliseconds{2}));
         EXPECT_TRUE(!rest && rest.error().is(ErrorCode::kTimedOut));
         co_await greeting.connection.close();
     });

@@ -427,10 +427,9 @@ TEST_P(HostilePeers, HalfReceivedFramesOfThousandsStayWithinTheBudget) {
     ASSERT_TRUE(ended_within(kPeers + 2, 1s));
     EXPECT_LE(server.budget().most_taken(), kBudget);
     EXPECT_GT(server.counters().ended_by(EndReason::kTooSlowForMemory), 0u);
-    const std::uint64_t by_reason = server.counters().ended_by(EndReason::kTooSlowForMemory) +
-                                    server.counters().ended_by(EndReason::kNoMemory) +
-                                    server.counters().ended_by(EndReason::kFrameStalled) +
-                                    server.counters().ended_by(EndReason::kPeerEnded);
+    const std::uint64_t by_reason =
+        server.counters().ended_by(EndReason::kTooSlowForMemory) + server.counters().ended_by(EndReason::kNoMemory) +
+        server.counters().ended_by(EndReason::kFrameStalled) + server.counters().ended_by(EndReason::kPeerEnded);
     EXPECT_EQ(by_reason, kPeers + 2);
     EXPECT_EQ(server.budget().taken(), 0u);
 }
@@ -487,9 +486,8 @@ TEST_P(HostilePeers, KeepAlivesKeepAQuietConnectionAndTellASilentOne) {
     std::unique_ptr<Connection> client;
     std::optional<Error> over;
     world_.run([&]() -> Task<void> {
-        client = std::make_unique<Connection>(
-            peer_node_.runtime(), std::move(co_await stream_to_server()).value(),
-            ConnectionOptions{.keep_alive_every = 10s, .silence_limit = 60s});
+        client = std::make_unique<Connection>(peer_node_.runtime(), std::move(co_await stream_to_server()).value(),
+                                              ConnectionOptions{.keep_alive_every = 10s, .silence_limit = 60s});
     });
     world_.spawn([&]() -> Task<void> {
         for (;;) {

@@ -25,7 +25,8 @@ ByteBuffer& SendQueue::begin_append() {
     if (small_.size() >= kSmallSendsBytes) seal();
     if (small_.capacity() == 0) small_ = std::exchange(spare_, {});
     // Where more than a few come at once, the memory need not grow step by step.
-    if (small_.size() > kSmallSendBytes && small_.capacity() < kSmallSendsBytes) small_.reserve(kSmallSendsBytes + kSmallSendBytes);
+    if (small_.size() > kSmallSendBytes && small_.capacity() < kSmallSendsBytes)
+        small_.reserve(kSmallSendsBytes + kSmallSendBytes);
     small_before_ = small_.size();
     return small_;
 }

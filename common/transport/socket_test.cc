@@ -198,9 +198,7 @@ TEST(Sockets, HoldHalfReceivedFramesWithinTheBudget) {
             options.resources = &resources;
             Connection& connection = *served.emplace_back(
                 std::make_unique<Connection>(runtime, (co_await listener->accept()).value(), options));
-            gate.spawn(runtime.executor, [&connection]() -> Task<void> {
-                (void)co_await connection.receive();
-            });
+            gate.spawn(runtime.executor, [&connection]() -> Task<void> { (void)co_await connection.receive(); });
             gate.spawn(runtime.executor, [&stream = *hogs.back(), view = part.view()]() -> Task<void> {
                 (void)co_await stream.write(std::span{&view, 1});
             });

@@ -40,8 +40,8 @@ Result<void> add_tail(const Bytes& tail, const AppendBlockEnd& end, AppendData& 
 
 Result<void> check_number(const WriterId& writer, FrameType type, std::int64_t number, std::int64_t last) {
     if (number >= last) return ok();
-    return bad_append(writer, to_string(type) + " with event number " + std::to_string(number) + " after " +
-                                  std::to_string(last));
+    return bad_append(
+        writer, to_string(type) + " with event number " + std::to_string(number) + " after " + std::to_string(last));
 }
 
 }  // namespace
@@ -63,8 +63,8 @@ Result<std::shared_ptr<const AppendWriter>> AppendAssembler::setup_append(const 
                                                  std::to_string(kMaxSegmentNameBytes) + " are allowed");
     }
     if (writers_.size() >= kMaxWriters && !writers_.contains(message.writer_id)) {
-        return bad_append(message.writer_id, "SetupAppend of more than " + std::to_string(kMaxWriters) +
-                                                 " writers on one connection");
+        return bad_append(message.writer_id,
+                          "SetupAppend of more than " + std::to_string(kMaxWriters) + " writers on one connection");
     }
     auto writer = std::make_shared<const AppendWriter>(AppendWriter{message.writer_id, message.segment});
     writers_.insert_or_assign(message.writer_id, State{writer, 0});
@@ -82,8 +82,8 @@ Result<void> AppendAssembler::append_block(AppendBlock message) {
 Result<Append> AppendAssembler::append_block_end(AppendBlockEnd message) {
     MR_TRY(State* const state, state_of(message.writer_id, FrameType::kAppendBlockEnd));
     if (message.num_events <= 0) {
-        return bad_append(message.writer_id,
-                          "AppendBlockEnd with " + std::to_string(message.num_events) + " events; at least 1 is needed");
+        return bad_append(message.writer_id, "AppendBlockEnd with " + std::to_string(message.num_events) +
+                                                 " events; at least 1 is needed");
     }
     MR_TRY_VOID(check_number(message.writer_id, FrameType::kAppendBlockEnd, message.last_event_number,
                              state->last_event_number));
@@ -98,10 +98,9 @@ Result<Append> AppendAssembler::append_block_end(AppendBlockEnd message) {
         }
         const Bytes& block = block_->data;
         if (message.size_of_whole_events < 0 || static_cast<std::size_t>(message.size_of_whole_events) > block.size()) {
-            return bad_append(message.writer_id, "AppendBlockEnd counts " +
-                                                     std::to_string(message.size_of_whole_events) +
-                                                     " bytes of whole events in a block of " +
-                                                     std::to_string(block.size()));
+            return bad_append(message.writer_id,
+                              "AppendBlockEnd counts " + std::to_string(message.size_of_whole_events) +
+                                  " bytes of whole events in a block of " + std::to_string(block.size()));
         }
         const auto whole = static_cast<std::size_t>(message.size_of_whole_events);
         if (whole == block.size()) {

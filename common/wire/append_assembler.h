@@ -100,7 +100,7 @@ private:
     Result<Append> conditional(const Message& message, Bytes data);
 
     std::unordered_map<WriterId, State> writers_;  // they stay where they are
-    State* recent_ = nullptr;  // of the last frame: a writer's frames mostly follow each other
+    State* recent_ = nullptr;                      // of the last frame: a writer's frames mostly follow each other
     std::optional<AppendBlock> block_;
 };
 

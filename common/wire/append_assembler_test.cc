@@ -65,13 +65,15 @@ TEST(AppendAssembler, MakesTheSameBytesOfEveryForm) {
           "00000000 00000006 776f726c6421 ffffffff 00000005 0000000000",
           "00000004 0000002c 112233445566778899aabbccddeeff00 0000001b 00000000 00000002 0000000000000002"
           "0000000100000000"},
-         1, kFlow1},
+         1,
+         kFlow1},
         {"split",
          {"00000003 0000002e 112233445566778899aabbccddeeff00 00000000 00000005 68656c6c6f"
           "fffffffe 00000009 00000000 00000006 77",
           "00000004 00000031 112233445566778899aabbccddeeff00 0000000d 00000005 6f726c6421 00000002"
           "0000000000000002 0000000100000000"},
-         1, kFlow1},
+         1,
+         kFlow1},
         {"one by one",
          {"00000003 0000001d 112233445566778899aabbccddeeff00 00000000 00000005 68656c6c6f",
           "00000004 0000002c 112233445566778899aabbccddeeff00 0000000d 00000000 00000001 0000000000000001"
@@ -79,11 +81,13 @@ TEST(AppendAssembler, MakesTheSameBytesOfEveryForm) {
           "00000003 0000001e 112233445566778899aabbccddeeff00 00000000 00000006 776f726c6421",
           "00000004 0000002c 112233445566778899aabbccddeeff00 0000000e 00000000 00000001 0000000000000002"
           "0000000100000000"},
-         2, kFlow1},
+         2,
+         kFlow1},
         {"without a block",
          {"00000004 00000047 112233445566778899aabbccddeeff00 0000001b 0000001b 00000000 00000005 68656c6c6f"
           "00000000 00000006 776f726c6421 00000002 0000000000000002 0000000000000008"},
-         1, 8},
+         1,
+         8},
     };
     for (const Form& form : forms) {
         AppendAssembler assembler = set_up();
@@ -128,8 +132,8 @@ TEST(AppendAssembler, JoinsAnEventSplitAtEveryByte) {
         encode(PartialEvent{Bytes::copy_of(second.view().first(split))}, block);
         AppendAssembler assembler = set_up();
         ASSERT_TRUE(assembler.append_block({writer(), Bytes{std::move(block)}}));
-        const auto append = assembler.append_block_end({writer(), static_cast<std::int32_t>(first.size()),
-                                                        Bytes::copy_of(second.view().subspan(split)), 2, 2, 1});
+        const auto append = assembler.append_block_end(
+            {writer(), static_cast<std::int32_t>(first.size()), Bytes::copy_of(second.view().subspan(split)), 2, 2, 1});
         ASSERT_TRUE(append) << split << ": " << append.error().to_string();
         EXPECT_EQ(append->data.size(), both.size());
         EXPECT_EQ(append->data.joined(), Bytes{both}) << split;
@@ -149,7 +153,8 @@ TEST(AppendAssembler, DoesNotCopyWhatLiesTogether) {
 TEST(AppendAssembler, IgnoresDataOfTheEndWhenTheBlockIsFull) {
     AppendAssembler assembler = set_up();
     ASSERT_TRUE(assembler.append_block({writer(), hex_bytes("0102")}));
-    EXPECT_EQ(to_hex(assembler.append_block_end({writer(), 2, hex_bytes("03"), 1, 1, 1}).value().data.joined()), "0102");
+    EXPECT_EQ(to_hex(assembler.append_block_end({writer(), 2, hex_bytes("03"), 1, 1, 1}).value().data.joined()),
+              "0102");
 }
 
 TEST(AppendAssembler, IgnoresTheCountOfWholeEventsWithoutABlock) {
@@ -244,7 +249,8 @@ TEST(AppendAssembler, TakesConditionalAppendsAsTheyAre) {
 // is assembled, what was cut is a frame that is not there yet.
 TEST(AppendAssembler, DoesNotDependOnWhereReceivedBytesEnd) {
     ByteBuffer all;
-    encode(AppendBlock{writer(), hex_bytes("00000000 00000005 68656c6c6f fffffffe 00000009 00000000 00000006 77")}, all);
+    encode(AppendBlock{writer(), hex_bytes("00000000 00000005 68656c6c6f fffffffe 00000009 00000000 00000006 77")},
+           all);
     encode(AppendBlockEnd{writer(), 13, Bytes::copy_of("orld!"), 2, 2, 1}, all);
     encode(KeepAlive{}, all);
     encode(AppendBlockEnd{writer(), 0, hex_bytes("00000000 00000000"), 1, 3, 1}, all);

@@ -14,9 +14,12 @@ namespace {
 
 template <class E>
 constexpr std::size_t least_bytes_of() {
-    if constexpr (std::is_same_v<E, std::string>) return 2;
-    else if constexpr (std::is_integral_v<E>) return sizeof(E);
-    else return E::kLeastBytes;
+    if constexpr (std::is_same_v<E, std::string>)
+        return 2;
+    else if constexpr (std::is_integral_v<E>)
+        return sizeof(E);
+    else
+        return E::kLeastBytes;
 }
 
 // With `kExplains` it notes where a failure was and what was due.
@@ -56,8 +59,10 @@ public:
     void operator()(const char* name, Bytes& data) {
         begin(name, "a length of 0 or more in 4 bytes and so many bytes");
         const std::int32_t size = reader_.i32();
-        if (size < 0) reader_.fail();
-        else slice(static_cast<std::size_t>(size), data);
+        if (size < 0)
+            reader_.fail();
+        else
+            slice(static_cast<std::size_t>(size), data);
     }
     void rest(const char*, Bytes& data) { slice(reader_.remaining(), data); }
     void zeros(const char*, std::int32_t& length) { length = static_cast<std::int32_t>(reader_.rest().size()); }
@@ -67,8 +72,10 @@ public:
         BigEndianReader ahead = reader_;
         const std::int32_t type = ahead.i32();
         const std::int32_t size = ahead.i32();
-        if (type != 0 || size < 0) reader_.fail();
-        else slice(8 + static_cast<std::size_t>(size), data);
+        if (type != 0 || size < 0)
+            reader_.fail();
+        else
+            slice(8 + static_cast<std::size_t>(size), data);
     }
 
     template <class E>
@@ -84,8 +91,10 @@ public:
         items.resize(static_cast<std::size_t>(count));
         for (E& item : items) {
             if (reader_.failed()) return;
-            if constexpr (requires { E::walk(*this, item); }) E::walk(*this, item);
-            else (*this)(name, item);
+            if constexpr (requires { E::walk(*this, item); })
+                E::walk(*this, item);
+            else
+                (*this)(name, item);
         }
     }
     // The size in front of keys and values says again what follows; it must not exceed what is there.
@@ -107,8 +116,10 @@ public:
         const auto there = static_cast<std::int64_t>(reader_.remaining());
         const std::int32_t whole = reader_.i32();
         const std::int32_t size = reader_.i32();
-        if (size < 0 || whole > there) reader_.fail();
-        else slice(static_cast<std::size_t>(size), value);
+        if (size < 0 || whole > there)
+            reader_.fail();
+        else
+            slice(static_cast<std::size_t>(size), value);
     }
     void unused_blob() {
         Bytes unused;
@@ -169,7 +180,8 @@ bool read_into(T& message, ByteView payload, const Bytes& memory) {
 template <class T>
 Result<Message> decode_any(ByteView payload, const Bytes& memory) {
     Result<Message> result{Message{std::in_place_type<T>}};
-    if (!read_into(*std::get_if<T>(&result.value()), payload, memory)) [[unlikely]] return malformed<T>(payload, memory);
+    if (!read_into(*std::get_if<T>(&result.value()), payload, memory)) [[unlikely]]
+        return malformed<T>(payload, memory);
     return result;
 }
 
@@ -178,10 +190,12 @@ Result<Message> decode_any(ByteView payload, const Bytes& memory) {
 template <class M>
 Result<M> decode_as(ByteView payload, const Bytes& memory) {
     Result<M> result{M{}};
-    if (!read_into(result.value(), payload, memory)) [[unlikely]] return malformed<M>(payload, memory);
+    if (!read_into(result.value(), payload, memory)) [[unlikely]]
+        return malformed<M>(payload, memory);
     return result;
 }
-#define MR_WIRE_DECODE_AS(name, code, sender) template Result<name> decode_as<name>(ByteView payload, const Bytes& memory);
+#define MR_WIRE_DECODE_AS(name, code, sender) \
+    template Result<name> decode_as<name>(ByteView payload, const Bytes& memory);
 MR_WIRE_MESSAGES(MR_WIRE_DECODE_AS)
 #undef MR_WIRE_DECODE_AS
 
@@ -192,7 +206,8 @@ Result<Message> decode(FrameType type, ByteView payload, const Bytes& memory) {
         case FrameType::kEvent:
             return Error{ErrorCode::kBadRequest, "Event came as a frame of its own; it belongs into an AppendBlock"};
 #define MR_WIRE_DECODE(name, code, sender) \
-    case FrameType::k##name: return decode_any<name>(payload, memory);
+    case FrameType::k##name:               \
+        return decode_any<name>(payload, memory);
             MR_WIRE_MESSAGES(MR_WIRE_DECODE)
 #undef MR_WIRE_DECODE
     }

@@ -41,8 +41,10 @@ public:
         std::string text = "[" + std::to_string(items.size());
         for (std::size_t i = 0; i < std::min(kShownElements, items.size()); ++i) {
             Describer element;
-            if constexpr (requires { E::walk(element, items[i]); }) E::walk(element, items[i]);
-            else element("", items[i]);
+            if constexpr (requires { E::walk(element, items[i]); })
+                E::walk(element, items[i]);
+            else
+                element("", items[i]);
             text += (i == 0 ? ": {" : ", {") + element.text_ + "}";
         }
         if (items.size() > kShownElements) text += ", ...";
@@ -77,10 +79,14 @@ std::string quoted(std::string_view text) {
     while (shown < text.size() && shown > 0 && (static_cast<unsigned char>(text[shown]) & 0xC0) == 0x80) --shown;
     for (const char c : text.substr(0, shown)) {
         const auto byte = static_cast<unsigned char>(c);
-        if (c == '"' || c == '\\') out.append(1, '\\').append(1, c);
-        else if (c == '\n') out += "\\n";
-        else if (byte < 0x20 || byte == 0x7F) out.append("\\x").append(1, kDigits[byte >> 4]).append(1, kDigits[byte & 15]);
-        else out += c;
+        if (c == '"' || c == '\\')
+            out.append(1, '\\').append(1, c);
+        else if (c == '\n')
+            out += "\\n";
+        else if (byte < 0x20 || byte == 0x7F)
+            out.append("\\x").append(1, kDigits[byte >> 4]).append(1, kDigits[byte & 15]);
+        else
+            out += c;
     }
     out += '"';
     if (shown < text.size()) out += "... (" + bytes_count(text.size()) + ")";

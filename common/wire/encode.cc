@@ -25,8 +25,10 @@ public:
         MR_CHECK(items.size() <= most);
         self()(name, static_cast<std::int32_t>(items.size()));
         for (const E& item : items) {
-            if constexpr (requires { E::walk(self(), item); }) E::walk(self(), item);
-            else self()(name, item);
+            if constexpr (requires { E::walk(self(), item); })
+                E::walk(self(), item);
+            else
+                self()(name, item);
         }
     }
     void event(const char* name, const Bytes& event) {
@@ -105,8 +107,10 @@ public:
         rest(name, data);
     }
     void rest(const char*, const Bytes& data) {
-        if (data.size() < shared_from_) raw(data);
-        else shared_->push_back({at_, &data});
+        if (data.size() < shared_from_)
+            raw(data);
+        else
+            shared_->push_back({at_, &data});
     }
     void zeros(const char*, std::int32_t length) {
         std::memset(at_, 0, static_cast<std::size_t>(length));
@@ -191,8 +195,8 @@ std::vector<Bytes> encode_in_pieces(const T& message) {
     return pieces;
 }
 
-#define MR_WIRE_ENCODE(name, code, sender)            \
-    template void encode(const name&, ByteBuffer&);   \
+#define MR_WIRE_ENCODE(name, code, sender)          \
+    template void encode(const name&, ByteBuffer&); \
     template std::vector<Bytes> encode_in_pieces(const name&);
 MR_WIRE_MESSAGES(MR_WIRE_ENCODE)
 #undef MR_WIRE_ENCODE
@@ -205,7 +209,8 @@ std::vector<Bytes> encode_in_pieces(const Message& message) {
     return std::visit([](const auto& alternative) { return encode_in_pieces(alternative); }, message);
 }
 
-void encode_segment_read_around(const SegmentRead& message, std::size_t data_bytes, ByteBuffer& before, ByteBuffer& after) {
+void encode_segment_read_around(const SegmentRead& message, std::size_t data_bytes, ByteBuffer& before,
+                                ByteBuffer& after) {
     constexpr std::size_t kFixedBytes = 8 + 1 + 1 + 4;  // offset, both flags, the data's length
     constexpr std::size_t kRequestIdBytes = 8;
     const std::size_t begin = before.size();

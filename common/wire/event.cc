@@ -81,9 +81,9 @@ Result<std::size_t> EventSplitter::payload_bytes_of(ByteView header) {
         return *failed_;
     }
     if (static_cast<std::size_t>(length) > max_payload_bytes_) {
-        failed_ = Error{ErrorCode::kTooLarge, "the event at byte " + where + " has " + std::to_string(length) +
-                                                  " bytes; at most " + std::to_string(max_payload_bytes_) +
-                                                  " are allowed"};
+        failed_ =
+            Error{ErrorCode::kTooLarge, "the event at byte " + where + " has " + std::to_string(length) +
+                                            " bytes; at most " + std::to_string(max_payload_bytes_) + " are allowed"};
         return *failed_;
     }
     return static_cast<std::size_t>(length);

@@ -46,7 +46,7 @@ private:
 
     const std::size_t max_payload_bytes_;
     std::uint64_t consumed_bytes_ = 0;
-    ByteBuffer header_;   // of an event that is not complete; then its payload so far
+    ByteBuffer header_;  // of an event that is not complete; then its payload so far
     ByteBuffer payload_;
     std::size_t payload_due_ = 0;  // known once the header is whole
     std::optional<Error> failed_;

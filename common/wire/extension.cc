@@ -21,7 +21,8 @@ std::uint32_t checksum_of(FrameType type, ByteView header, ByteView body) {
 }
 
 Error corrupt(FrameType type, const std::string& what) {
-    return Error{ErrorCode::kCorrupt, "extension frame " + std::to_string(static_cast<std::int32_t>(type)) + ": " + what};
+    return Error{ErrorCode::kCorrupt,
+                 "extension frame " + std::to_string(static_cast<std::int32_t>(type)) + ": " + what};
 }
 
 }  // namespace
@@ -49,7 +50,8 @@ Result<ExtensionFrame> decode_extension(const Frame& frame, std::uint16_t known_
     const std::uint32_t checksum = in.u32();
     // Another envelope may have its checksum elsewhere.
     if (envelope != kEnvelopeVersion) {
-        return Error{ErrorCode::kUnsupported, "extension frame " + std::to_string(static_cast<std::int32_t>(frame.type)) +
+        return Error{ErrorCode::kUnsupported, "extension frame " +
+                                                  std::to_string(static_cast<std::int32_t>(frame.type)) +
                                                   " has envelope version " + std::to_string(envelope) +
                                                   "; this program knows " + std::to_string(kEnvelopeVersion)};
     }
@@ -58,17 +60,20 @@ Result<ExtensionFrame> decode_extension(const Frame& frame, std::uint16_t known_
         return corrupt(frame.type, "its header announces " + std::to_string(body_bytes) + " bytes where " +
                                        std::to_string(extension.body.size()) + " follow");
     }
-    if (checksum != checksum_of(frame.type, header, extension.body)) return corrupt(frame.type, "its checksum does not fit");
+    if (checksum != checksum_of(frame.type, header, extension.body))
+        return corrupt(frame.type, "its checksum does not fit");
     if ((flags & ~kReplyFlag) != 0 || reserved != 0 || extension.least_version < 1 ||
         extension.least_version > extension.version) {
         return corrupt(frame.type, "its header has flags " + std::to_string(flags) + ", reserved " +
-                                       std::to_string(reserved) + " and versions " + std::to_string(extension.least_version) +
-                                       " to " + std::to_string(extension.version));
+                                       std::to_string(reserved) + " and versions " +
+                                       std::to_string(extension.least_version) + " to " +
+                                       std::to_string(extension.version));
     }
     if (extension.least_version > known_version) {
-        return Error{ErrorCode::kUnsupported, "extension frame " + std::to_string(static_cast<std::int32_t>(frame.type)) +
-                                                  " needs a reader of version " + std::to_string(extension.least_version) +
-                                                  "; this program knows " + std::to_string(known_version)};
+        return Error{ErrorCode::kUnsupported,
+                     "extension frame " + std::to_string(static_cast<std::int32_t>(frame.type)) +
+                         " needs a reader of version " + std::to_string(extension.least_version) +
+                         "; this program knows " + std::to_string(known_version)};
     }
     extension.is_reply = (flags & kReplyFlag) != 0;
     return extension;

@@ -36,8 +36,18 @@ Frame with_true_checksum(FrameType type, ByteBuffer payload) {
 TEST(ExtensionFrame, HasItsGoldenBytes) {
     const ExtensionFrame frame{kSomeExtension, true, 3, 2, 7, Bytes::copy_of("body")};
     // The checksum is from another implementation of CRC-32C.
-    const std::string hex = "4d520001" "0000001c" "01" "01" "0003" "0002" "0000" "0000000000000007" "00000004"
-                            "8e529afe" "626f6479";
+    const std::string hex =
+        "4d520001"
+        "0000001c"
+        "01"
+        "01"
+        "0003"
+        "0002"
+        "0000"
+        "0000000000000007"
+        "00000004"
+        "8e529afe"
+        "626f6479";
     EXPECT_EQ(to_hex(extension_bytes(frame)), hex);
     EXPECT_EQ(decode_extension(frame_of(from_hex(hex)), 3).value(), frame);
 }

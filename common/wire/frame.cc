@@ -5,9 +5,11 @@ namespace millrace::wire {
 
 std::string to_string(FrameType type) {
     switch (type) {
-        case FrameType::kEvent: return "Event";
+        case FrameType::kEvent:
+            return "Event";
 #define MR_WIRE_NAME(name, code, sender) \
-    case FrameType::k##name: return #name;
+    case FrameType::k##name:             \
+        return #name;
             MR_WIRE_MESSAGES(MR_WIRE_NAME)
 #undef MR_WIRE_NAME
     }

@@ -81,9 +81,10 @@ std::vector<Bytes> encode_in_pieces(const Message& message);
 template <MessageType T>
 std::vector<Bytes> encode_in_pieces(const T& message);
 
-// For large payloads: everything before and everything after the data, so that its `data_bytes` bytes are sent from where
-// they lie. What the message has as data is not looked at.
-void encode_segment_read_around(const SegmentRead& message, std::size_t data_bytes, ByteBuffer& before, ByteBuffer& after);
+// For large payloads: everything before and everything after the data, so that its `data_bytes` bytes are sent from
+// where they lie. What the message has as data is not looked at.
+void encode_segment_read_around(const SegmentRead& message, std::size_t data_bytes, ByteBuffer& before,
+                                ByteBuffer& after);
 // Everything before the data of an AppendBlock; `data_bytes` bytes follow and nothing else.
 void encode_append_block_before(const WriterId& writer, std::size_t data_bytes, ByteBuffer& before);
 

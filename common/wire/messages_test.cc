@@ -97,7 +97,8 @@ TEST(Messages, TakeMissingTrailingFieldsAsTheirDefaults) {
     expect(appended, 24, DataAppended{golden_writer(), 5, -1, -1, -1});
     expect(ReadSegment{"s", 1, 2, "t", 3}, 8, ReadSegment{"s", 1, 2, "t", -1});
     expect(SegmentRead{"s", 1, true, true, data, 3}, 8, SegmentRead{"s", 1, true, true, data, -1});
-    expect(StreamSegmentInfo{1, "s", true, true, true, 2, 3, 4}, 8, StreamSegmentInfo{1, "s", true, true, true, 2, 3, 0});
+    expect(StreamSegmentInfo{1, "s", true, true, true, 2, 3, 4}, 8,
+           StreamSegmentInfo{1, "s", true, true, true, 2, 3, 0});
     expect(CreateSegment{1, "s", 2, 1, "t", 3}, 8, CreateSegment{1, "s", 2, 1, "t", 0});
     expect(WrongHost{1, "s", "h", "abc"}, 5, WrongHost{1, "s", "h", ""});
     expect(SegmentIsSealed{1, "s", "abc", 2}, 8, SegmentIsSealed{1, "s", "abc", -1});
@@ -120,7 +121,8 @@ TEST(Messages, TakeMissingTrailingFieldsAsTheirDefaults) {
     expect(CreateTableSegment{1, "s", "t", true, 2, 3}, 8, CreateTableSegment{1, "s", "t", true, 2, 0});
     expect(CreateTableSegment{1, "s", "t", true, 2, 3}, 12, CreateTableSegment{1, "s", "t", true, 0, 0});
     expect(CreateTableSegment{1, "s", "t", true, 2, 3}, 13, CreateTableSegment{1, "s", "t", false, 0, 0});
-    expect(UpdateTableEntries{1, "s", "t", {{{data, 2}, data}}, 3}, 8, UpdateTableEntries{1, "s", "t", {{{data, 2}, data}}, -1});
+    expect(UpdateTableEntries{1, "s", "t", {{{data, 2}, data}}, 3}, 8,
+           UpdateTableEntries{1, "s", "t", {{{data, 2}, data}}, -1});
     expect(RemoveTableKeys{1, "s", "t", {{data, 2}}, 3}, 8, RemoveTableKeys{1, "s", "t", {{data, 2}}, -1});
     const TableIteratorArgs args{data, data, data};
     expect(ReadTableKeys{1, "s", "t", 2, args}, 7, ReadTableKeys{1, "s", "t", 2, {data, data, {}}});
@@ -154,8 +156,10 @@ public:
     void list(const char* name, const std::vector<E>& items, std::size_t = SIZE_MAX) {
         bytes_ += 4;
         for (const E& item : items) {
-            if constexpr (requires { E::walk(*this, item); }) E::walk(*this, item);
-            else (*this)(name, item);
+            if constexpr (requires { E::walk(*this, item); })
+                E::walk(*this, item);
+            else
+                (*this)(name, item);
         }
     }
     void table_key(const Bytes& key, std::int64_t) { bytes_ += 8 + (key.empty() ? 0 : key.size() + 8); }
@@ -251,8 +255,10 @@ TEST(Messages, AreDecodedAlikeWhereTheirTypeIsKnown) {
                     const auto any = decode(Frame{frame.type, part});
                     const auto known = decode_as<M>(part.view(), part);
                     ASSERT_EQ(any.ok(), known.ok());
-                    if (any) ASSERT_EQ(*any, Message{*known});
-                    else ASSERT_EQ(any.error().to_string(), known.error().to_string());
+                    if (any)
+                        ASSERT_EQ(*any, Message{*known});
+                    else
+                        ASSERT_EQ(any.error().to_string(), known.error().to_string());
                 }
             },
             message);
@@ -295,7 +301,8 @@ TEST(Messages, RefuseAnAnnouncedLengthBeyondThePayload) {
     // A blob of 2 GiB - 1, of a negative length, and a string of 65,535 bytes, none of them there.
     for (const std::string_view hex :
          {"00000004 00000018 112233445566778899aabbccddeeff00 00000000 7fffffff",
-          "00000004 00000018 112233445566778899aabbccddeeff00 00000000 ffffffff", "00000015 0000000a 0000000000000001 ffff",
+          "00000004 00000018 112233445566778899aabbccddeeff00 00000000 ffffffff",
+          "00000015 0000000a 0000000000000001 ffff",
           // Counts of 2 Gi - 1, -1 and one too many, of names, versions, keys and entries.
           "0000005a 00000013 0000000000000001 000173 7fffffff 00000000", "0000004b 0000000c 0000000000000001 ffffffff",
           "0000004b 00000014 0000000000000001 00000002 0000000000000000",
@@ -309,7 +316,8 @@ TEST(Messages, RefuseAnAnnouncedLengthBeyondThePayload) {
           // An event of another type, of a negative length, and one that is not all there.
           "00000005 00000028 112233445566778899aabbccddeeff00 0000000000000001 0000000000000000 00000001 00000000",
           "00000005 00000028 112233445566778899aabbccddeeff00 0000000000000001 0000000000000000 00000000 ffffffff",
-          "00000005 00000029 112233445566778899aabbccddeeff00 0000000000000001 0000000000000000 00000000 00000002 61"}) {
+          "00000005 00000029 112233445566778899aabbccddeeff00 0000000000000001 0000000000000000 00000000 00000002 "
+          "61"}) {
         const ByteBuffer bytes = from_hex(hex);
         const auto type = read_frame_header(bytes.view().first(kFrameHeaderBytes)).type;
         const auto decoded = decode(Frame{type, Bytes::copy_of(bytes.view().subspan(kFrameHeaderBytes))});
@@ -334,15 +342,18 @@ TEST(Messages, RefuseMoreNamesThanAMergeMayHave) {
 TEST(Messages, SayWhereAFrameIsMalformed) {
     const auto error = [](std::string_view hex) {
         const ByteBuffer bytes = from_hex(hex);
-        return decode(Frame{read_frame_header(bytes.view().first(8)).type, Bytes::copy_of(bytes.view().subspan(8))}).error();
+        return decode(Frame{read_frame_header(bytes.view().first(8)).type, Bytes::copy_of(bytes.view().subspan(8))})
+            .error();
     };
-    EXPECT_EQ(error("00000001 00000010 0000000100000000 1122334455667788").detail(),
-              "SetupAppend is cut short or malformed: writer_id should start at byte 8 with 16 bytes; 8 are left of 16");
+    EXPECT_EQ(
+        error("00000001 00000010 0000000100000000 1122334455667788").detail(),
+        "SetupAppend is cut short or malformed: writer_id should start at byte 8 with 16 bytes; 8 are left of 16");
     EXPECT_THAT(error("0000005a 00000013 0000000000000001 000173 7fffffff 00000000").detail(),
                 ::testing::HasSubstr("sources should start at byte 11"));
     EXPECT_THAT(error("0000005b 00000013 0000000000000001 000173 00000001 00017a 00000000000000").detail(),
                 ::testing::HasSubstr("new_target_write_offset should start at byte 18 with 8 bytes; 7 are left of 25"));
-    EXPECT_THAT(error("00000015 00000010 0000000000000001 0001ff").detail(), ::testing::HasSubstr("segment should start at byte 8"));
+    EXPECT_THAT(error("00000015 00000010 0000000000000001 0001ff").detail(),
+                ::testing::HasSubstr("segment should start at byte 8"));
 }
 
 // The size in front says the same as the length behind it; only what is there matters.
@@ -358,12 +369,16 @@ TEST(TableKey, NeedsNoTrueSizeInFront) {
 
 TEST(TableKey, HasNeitherBytesNorVersionWhenItIsEmpty) {
     const ReadTable message{1, "s", "", {{{}, kNoTableKeyVersion}}};
-    EXPECT_EQ(to_hex(frame_bytes(message)), "0000004e000000190000000000000001000173000000000001" "0000000c" "00000000");
+    EXPECT_EQ(to_hex(frame_bytes(message)),
+              "0000004e000000190000000000000001000173000000000001"
+              "0000000c"
+              "00000000");
     EXPECT_EQ(decode(frame_of(frame_bytes(message))).value(), Message{message});
 }
 
 TEST(Messages, RefuseTypesThatAreUnknownOrNeverStandAlone) {
-    for (const std::int32_t code : {6, 13, 14, 22, 27, 43, 54, 62, 72, 73, 92, 99, 101, -7, -128, 0x4D520001, INT32_MAX, INT32_MIN}) {
+    for (const std::int32_t code :
+         {6, 13, 14, 22, 27, 43, 54, 62, 72, 73, 92, 99, 101, -7, -128, 0x4D520001, INT32_MAX, INT32_MIN}) {
         const auto decoded = decode(Frame{static_cast<FrameType>(code), {}});
         ASSERT_FALSE(decoded);
         EXPECT_TRUE(decoded.error().is(ErrorCode::kUnsupported)) << code;
@@ -410,13 +425,15 @@ TEST(Messages, ShareLargePayloadsInPieces) {
 }
 
 TEST(Messages, AreDescribedWithoutTheirTokens) {
-    EXPECT_EQ(describe(SetupAppend{7, golden_writer(), "s/t/0", "hush"}),
-              "request_id=7 writer_id=112233445566778899aabbccddeeff00 segment=\"s/t/0\" delegation_token=<token, 4 bytes>");
+    EXPECT_EQ(
+        describe(SetupAppend{7, golden_writer(), "s/t/0", "hush"}),
+        "request_id=7 writer_id=112233445566778899aabbccddeeff00 segment=\"s/t/0\" delegation_token=<token, 4 bytes>");
     EXPECT_EQ(describe(KeepAlive{}), "");
     EXPECT_EQ(describe(AppendBlock{golden_writer(), golden_bytes("000102030405060708090a0b0c0d0e0f10")}),
               "writer_id=112233445566778899aabbccddeeff00 data=<17 bytes 000102030405060708090a0b0c0d0e0f...>");
     EXPECT_EQ(describe(ErrorMessage{1, "a\n\"\x01", std::string(300, 'x'), -1}),
-              "request_id=1 segment=\"a\\n\\\"\\x01\" message=\"" + std::string(200, 'x') + "\"... (300 bytes) error_code=-1");
+              "request_id=1 segment=\"a\\n\\\"\\x01\" message=\"" + std::string(200, 'x') +
+                  "\"... (300 bytes) error_code=-1");
     EXPECT_EQ(describe(TableRead{1, "s", {{{Bytes::copy_of("k"), -1}, {}}}}),
               "request_id=1 segment=\"s\" entries=[1: {key=<1 byte 6b> version=-1 value=<0 bytes>}]");
     EXPECT_EQ(describe(TableEntriesUpdated{1, std::vector<std::int64_t>(9)}),
@@ -431,7 +448,8 @@ TEST(Messages, AreDescribedWithoutTheirTokens) {
                     EXPECT_THAT(describe(message), ::testing::HasSubstr("<token, 9 bytes>"));
                     EXPECT_THAT(describe(message), ::testing::Not(::testing::HasSubstr("hush")));
                 } else {
-                    EXPECT_FALSE(kIsRequest<T> && !is_admin(T::kType) && requires { message.segment; }) << to_string(T::kType);
+                    EXPECT_FALSE(kIsRequest<T> && !is_admin(T::kType) && requires { message.segment; })
+                        << to_string(T::kType);
                 }
             },
             random_message(kind, dice));
@@ -448,7 +466,8 @@ TEST(Messages, AreAppendedToWhatIsThere) {
 TEST(SegmentRead, IsTheSameInPieces) {
     Dice dice{7};
     for (int i = 0; i < 100; ++i) {
-        const SegmentRead message{"s/t/" + std::to_string(i), i * 7, i % 2 == 0, i % 3 == 0, dice.bytes(dice.below(99)), i};
+        const SegmentRead message{"s/t/" + std::to_string(i), i * 7, i % 2 == 0, i % 3 == 0,
+                                  dice.bytes(dice.below(99)), i};
         ByteBuffer before, after;
         encode_segment_read_around(message, message.data.size(), before, after);
         before.append(message.data);

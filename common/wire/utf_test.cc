@@ -19,7 +19,9 @@ std::string utf_hex(std::string_view text) {
 }
 
 // Decodes from memory of exactly that size.
-bool from_utf_hex(std::string_view hex, std::string& text) { return decode_utf(Bytes::copy_of(from_hex(hex).view()), text); }
+bool from_utf_hex(std::string_view hex, std::string& text) {
+    return decode_utf(Bytes::copy_of(from_hex(hex).view()), text);
+}
 
 TEST(Utf, EncodesModifiedUtf8) {
     const std::string text = std::string{"a\xC3\xA9"} + '\0' + "\xE2\x82\xAC\xF0\x9F\x98\x80";
@@ -48,7 +50,9 @@ TEST(Utf, FindsOddBytesAtEveryPlaceInAString) {
 TEST(Utf, TakesFourByteFormsOfOrdinaryUtf8) {
     std::string text;
     ASSERT_TRUE(from_utf_hex("61f09f988062", text));
-    EXPECT_EQ(text, "a\xF0\x9F\x98\x80" "b");
+    EXPECT_EQ(text,
+              "a\xF0\x9F\x98\x80"
+              "b");
 }
 
 TEST(Utf, TurnsHalfSurrogatePairsIntoReplacementCharacters) {

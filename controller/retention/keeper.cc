@@ -43,7 +43,8 @@ void thin_out(const AgeClock& clock, const RetentionPolicy& policy, std::vector<
     for (const auto& reader : readers) segments += static_cast<std::size_t>(reader.cut().segments_size());
     for (const RetentionCutRecord& cut : cuts) segments += static_cast<std::size_t>(cut.cut().segments_size());
     while (cuts.size() > 2 && (cuts.size() > kCutsMax || segments > kCutSegmentsMax)) {
-        const auto missed = cuts.begin() + static_cast<std::ptrdiff_t>(stream::least_missed(policy, marks_of(clock, cuts)));
+        const auto missed =
+            cuts.begin() + static_cast<std::ptrdiff_t>(stream::least_missed(policy, marks_of(clock, cuts)));
         segments -= static_cast<std::size_t>(missed->cut().segments_size());
         cuts.erase(missed);
     }
@@ -90,8 +91,8 @@ Task<Result<Keeper::KeptFor>> Keeper::keep(StreamName name) {
     co_return kept;
 }
 
-Task<Result<Keeper::KeptFor>> Keeper::keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
-                                                  SharedSubscribers subscribers) {
+Task<Result<Keeper::KeptFor>> Keeper::keep_listed(StreamName name, store::StoredRetention set,
+                                                  store::SharedStream stream, SharedSubscribers subscribers) {
     const RetentionPolicy policy = *store::retention_policy(stream->record.config());
     const std::uint64_t nonce = stream->record.nonce();
     auto cuts = std::make_shared<Cuts>();
@@ -114,10 +115,11 @@ Task<Result<Keeper::KeptFor>> Keeper::keep_listed(StreamName name, store::Stored
     if (policy.by == RetentionPolicy::By::kSize || stream::worth_a_cut(policy, newest_mark, end)) {
         MR_CO_TRY(Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, newest));
         if (tail.lies_before_since) {
-            // As after a restart from a copy that was made in the midst of work. At a place behind the end no truncation would
-            // ever succeed, and what readers have read there is not what will be written there.
+            // As after a restart from a copy that was made in the midst of work. At a place behind the end no
+            // truncation would ever succeed, and what readers have read there is not what will be written there.
             MR_LOG_WARN("stream is shorter than it was: its retention begins anew", {"stream", name.to_string()});
-            const Result<void> begun = co_await store_.update_retention(name, std::move(set), store::no_cuts(stream->record));
+            const Result<void> begun =
+                co_await store_.update_retention(name, std::move(set), store::no_cuts(stream->record));
             if (!begun && !meant_another(begun.error())) co_return begun.error();
             co_return KeptFor{};
         }
@@ -164,7 +166,8 @@ Task<Result<std::size_t>> Keeper::count(StreamName name, store::SharedStream str
     std::size_t count = cuts->size();
     while (count > 0) {
         const std::size_t half = count / 2;
-        MR_CO_TRY(const stream::Cut cut, co_await store::accepted_cut(store_, name, stream, (*cuts)[first + half].cut()));
+        MR_CO_TRY(const stream::Cut cut,
+                  co_await store::accepted_cut(store_, name, stream, (*cuts)[first + half].cut()));
         if (is_true(cut)) {
             first += half + 1;
             count -= half + 1;
@@ -175,13 +178,15 @@ Task<Result<std::size_t>> Keeper::count(StreamName name, store::SharedStream str
     co_return first;
 }
 
-Task<Result<std::size_t>> Keeper::before_head(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts) {
+Task<Result<std::size_t>> Keeper::before_head(StreamName name, store::SharedStream stream,
+                                              std::shared_ptr<const Cuts> cuts) {
     if (stream->record.head().segments_size() == 0) co_return std::size_t{0};
     MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, stream, stream->record.head()));
     co_return co_await count(name, stream, cuts, [&head](const stream::Cut& cut) { return !cut.at_or_after(head); });
 }
 
-Task<Result<Keeper::Read>> Keeper::read_by_all(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
+Task<Result<Keeper::Read>> Keeper::read_by_all(StreamName name, store::SharedStream stream,
+                                               std::shared_ptr<const Cuts> cuts,
                                                std::vector<records::SubscriberCutRecord> readers,
                                                SharedSubscribers subscribers) {
     Read all{.cuts = cuts->size(), .slowest = {}};
@@ -192,7 +197,8 @@ Task<Result<Keeper::Read>> Keeper::read_by_all(StreamName name, store::SharedStr
         std::size_t read = 0;
         if (at.segments_size() > 0) {
             const Result<stream::Cut> cut = co_await store::find_cut(store_, name, stream, at);
-            // A cut that the stream does not have is one of an earlier stream of the name: nothing was read of this one.
+            // A cut that the stream does not have is one of an earlier stream of the name: nothing was read of this
+            // one.
             if (!cut && !cut.error().is(ErrorCode::kInvalidArgument)) co_return cut.error();
             if (cut) {
                 MR_CO_TRY(read, co_await count(name, stream, cuts,
@@ -215,7 +221,8 @@ Task<Result<void>> Keeper::begin_truncation(StreamName name, std::uint64_t nonce
     const StreamRecord& record = stream->record;
     // Whatever is going on, the next period comes.
     // Who was told that more stays from now on has it.
-    if (record.nonce() != nonce || !store::has_retention(record) || *store::retention_policy(record.config()) != policy) co_return ok();
+    if (record.nonce() != nonce || !store::has_retention(record) || *store::retention_policy(record.config()) != policy)
+        co_return ok();
     if (record.state() != StreamRecord::ACTIVE || record.intent_case() != StreamRecord::INTENT_NOT_SET) co_return ok();
     if (same_place(record.head(), cut)) co_return ok();
     const auto shared = std::make_shared<const store::StoredStream>(*stream);

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Retention of one stream: records a cut at its end when the stream has got on enough, and begins a truncation at a recorded
-// cut when the policy says so. What subscribers have not read stays, up to the policy's upper limit. The truncation itself is
-// the workflow that every truncation is (controller/workflow).
-// A crash between any two steps leaves what the next call goes on from: cuts that the head has passed are found by that.
-// Thread rule: one executor. Lifetime: store, segments, engine and clock outlive it and its calls.
+// Retention of one stream: records a cut at its end when the stream has got on enough, and begins a truncation at a
+// recorded cut when the policy says so. What subscribers have not read stays, up to the policy's upper limit. The
+// truncation itself is the workflow that every truncation is (controller/workflow). A crash between any two steps
+// leaves what the next call goes on from: cuts that the head has passed are found by that. Thread rule: one executor.
+// Lifetime: store, segments, engine and clock outlive it and its calls.
 #pragma once
 
 #include <cstddef>
@@ -36,7 +36,8 @@ public:
     // A reader group for which events stay that would go otherwise.
     using KeptFor = std::optional<stream::ReaderGroupName>;
 
-    // A stream that is gone, has no policy any more, or was changed meanwhile is none of its business until the next time.
+    // A stream that is gone, has no policy any more, or was changed meanwhile is none of its business until the next
+    // time.
     Task<Result<KeptFor>> keep(StreamName name);
 
 private:
@@ -54,7 +55,8 @@ private:
     // How many of the cuts it is true for: the first ones.
     Task<Result<std::size_t>> count(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
                                     std::function<bool(const stream::Cut&)> is_true);
-    Task<Result<std::size_t>> before_head(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts);
+    Task<Result<std::size_t>> before_head(StreamName name, store::SharedStream stream,
+                                          std::shared_ptr<const Cuts> cuts);
     Task<Result<Read>> read_by_all(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
                                    std::vector<records::SubscriberCutRecord> readers, SharedSubscribers subscribers);
     // Unless the policy or the subscribers changed.

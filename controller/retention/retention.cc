@@ -56,8 +56,10 @@ Task<Result<void>> Retention::keep_all(std::shared_ptr<Tally> tally) {
     for (const std::string& part : parts) {
         // Parts come in the same order each time: one that cannot be read is none of the others' business.
         const Result<std::vector<StreamName>> more = co_await store_.retention_streams(part);
-        if (more) waiting.insert(waiting.end(), more->begin(), more->end());
-        else if (listed) listed = more.error();
+        if (more)
+            waiting.insert(waiting.end(), more->begin(), more->end());
+        else if (listed)
+            listed = more.error();
         if (stopped_) co_return ok();
         if (waiting.size() >= kNamesAtOnce) co_await keep_some(std::exchange(waiting, {}), tally);
     }
@@ -107,8 +109,8 @@ void Retention::tell(const Tally& tally, const Result<void>& listed) {
 
 void Retention::tell_kept(const StreamName& stream, const stream::ReaderGroupName& group) {
     if (!told_kept_.insert(stream).second) return;
-    MR_LOG_INFO("events stay longer than their policy asks for: a reader group has not read them", {"stream", stream.to_string()},
-                {"group", group.to_string()});
+    MR_LOG_INFO("events stay longer than their policy asks for: a reader group has not read them",
+                {"stream", stream.to_string()}, {"group", group.to_string()});
 }
 
 void Retention::stop() {

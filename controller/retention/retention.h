@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sees to the retention of every stream that has a policy, once in a period, many streams at once. A stream that fails is
-// counted and waits for the next period; the others do not notice. What is in the way is said once in a while.
-// By which clock events age, and what a wrong wall clock does to them (nothing): age_clock.h.
-// Thread rule: one executor. Lifetime: close() must have completed before destruction.
+// Sees to the retention of every stream that has a policy, once in a period, many streams at once. A stream that fails
+// is counted and waits for the next period; the others do not notice. What is in the way is said once in a while. By
+// which clock events age, and what a wrong wall clock does to them (nothing): age_clock.h. Thread rule: one executor.
+// Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -21,7 +21,10 @@ namespace millrace::controller::retention {
 class Retention {
 public:
     Retention(Runtime runtime, store::StreamStore& store, segments::Segments& segments, workflow::Engine& engine)
-        : runtime_{runtime}, store_{store}, age_clock_{runtime, store}, keeper_{runtime, store, segments, engine, age_clock_} {}
+        : runtime_{runtime},
+          store_{store},
+          age_clock_{runtime, store},
+          keeper_{runtime, store, segments, engine, age_clock_} {}
 
     // The first round begins at once, the others a period after the one before, or when that has ended.
     void start(std::chrono::nanoseconds period);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Rounds of retention over streams whose segments grow as tests say. What a crash leaves of one: workflow/crash_walk_test.cc;
-// which cut is chosen: stream/retention_test.cc; clocks that are wrong: age_clock_test.cc.
+// Rounds of retention over streams whose segments grow as tests say. What a crash leaves of one:
+// workflow/crash_walk_test.cc; which cut is chosen: stream/retention_test.cc; clocks that are wrong: age_clock_test.cc.
 #include "controller/retention/retention.h"
 
 #include <gtest/gtest.h>
@@ -28,8 +28,8 @@ TEST_F(RetentionRounds, TruncateBySize) {
         write(kName, 1, 30);
         write(kOther, 0, 100);
         round();
-        const std::int64_t left = segment(kName, 0).length - segment(kName, 0).start + segment(kName, 1).length -
-                                  segment(kName, 1).start;
+        const std::int64_t left =
+            segment(kName, 0).length - segment(kName, 0).start + segment(kName, 1).length - segment(kName, 1).start;
         EXPECT_EQ(left, 100 * std::min(i + 1, 10)) << i;
     }
     EXPECT_EQ(cluster_.head(kName), (Cluster::Offsets{{0, 90 * 70}, {1, 90 * 30}}));
@@ -182,9 +182,12 @@ TEST_F(RetentionRounds, CutsOfAnEarlierStreamOfTheNameMeanNothing) {
     ASSERT_EQ(cluster_.remove(kName), pb::DeleteStreamStatus::SUCCESS);
     create(config(kName, 1, pb::RetentionPolicy::SIZE, 100));
     // As if it had been on its way all the time.
-    ASSERT_TRUE(cluster_.world().run([&]() -> Task<Result<metadata::ChangeId>> {
-        return cluster_.metadata.set(store::retention_path(kName).node, late.SerializeAsString(), metadata::Version{0});
-    }).ok());
+    ASSERT_TRUE(cluster_.world()
+                    .run([&]() -> Task<Result<metadata::ChangeId>> {
+                        return cluster_.metadata.set(store::retention_path(kName).node, late.SerializeAsString(),
+                                                     metadata::Version{0});
+                    })
+                    .ok());
     write(kName, 1, 10);
     round();
     ASSERT_EQ(cuts(kName), 1);
@@ -271,7 +274,8 @@ TEST_F(RetentionRounds, APolicyComesAndGoesAndChanges) {
     EXPECT_EQ(segment(kName, 0).start, 1000);
     // A policy that asks for nothing is none, in both spellings.
     for (const std::int64_t most : {std::int64_t{0}, INT64_MAX}) {
-        ASSERT_EQ(cluster_.update(config(kName, 1, pb::RetentionPolicy::SIZE, 0, most)), pb::UpdateStreamStatus::SUCCESS);
+        ASSERT_EQ(cluster_.update(config(kName, 1, pb::RetentionPolicy::SIZE, 0, most)),
+                  pb::UpdateStreamStatus::SUCCESS);
         EXPECT_EQ(cluster_.retention_set(kName), std::nullopt);
         EXPECT_EQ(audit(cluster_), std::vector<std::string>{});
     }

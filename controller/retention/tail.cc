@@ -66,7 +66,8 @@ Task<Result<Tail>> find_tail(store::StreamStore& store, segments::Segments& segm
         }
         // What came and went between the two.
         for (++epoch; epoch < current.epoch.number(); ++epoch) {
-            MR_CO_TRY(const std::vector<stream::Segment> created, co_await store::created_in_epoch(store, name, stream, epoch));
+            MR_CO_TRY(const std::vector<stream::Segment> created,
+                      co_await store::created_in_epoch(store, name, stream, epoch));
             for (const stream::Segment& segment : created) (*measures)[segment_name(name, segment.id)].id = segment.id;
         }
     }

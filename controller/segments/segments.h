@@ -30,7 +30,8 @@ public:
 
     virtual Task<Result<void>> create(std::string segment, CreateOptions options, Deadline deadline) = 0;
     virtual Task<Result<void>> seal(std::string segment, Deadline deadline) = 0;
-    // What lies before `offset` goes. An offset that the segment does not have, and one that is gone already, change nothing.
+    // What lies before `offset` goes. An offset that the segment does not have, and one that is gone already, change
+    // nothing.
     virtual Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) = 0;
     virtual Task<Result<void>> remove(std::string segment, Deadline deadline) = 0;
 

@@ -24,8 +24,10 @@ std::optional<wire::RequestId> request_id_of(const wire::Message& message) {
     if (std::holds_alternative<wire::KeepAlive>(message)) return kPingId;
     return std::visit(
         [](const auto& m) -> std::optional<wire::RequestId> {
-            if constexpr (requires { m.request_id; }) return m.request_id;
-            else return std::nullopt;
+            if constexpr (requires { m.request_id; })
+                return m.request_id;
+            else
+                return std::nullopt;
         },
         message);
 }
@@ -124,7 +126,8 @@ Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline de
     if (result) co_return std::move(*result);
     // A store that does not answer one request in time is not asked more on the same connection.
     to->waiting.erase(id);
-    Error late{ErrorCode::kTimedOut, "the segment store " + store_.to_string() + " did not answer in time", Fate::kUnknown};
+    Error late{ErrorCode::kTimedOut, "the segment store " + store_.to_string() + " did not answer in time",
+               Fate::kUnknown};
     if (link_ == to) link_.reset();
     to->connection.shut(late);
     co_return late;
@@ -137,7 +140,8 @@ Task<Result<std::shared_ptr<WireSegments::Link>>> WireSegments::link(Deadline de
         if (!connecting_) break;
         // Another call is connecting; share its outcome.
         if (!co_await connected_.wait_until(runtime_.clock, deadline.when())) {
-            co_return Error{ErrorCode::kTimedOut, "the segment store " + store_.to_string() + " cannot be reached in time"};
+            co_return Error{ErrorCode::kTimedOut,
+                            "the segment store " + store_.to_string() + " cannot be reached in time"};
         }
     }
     connecting_ = true;
@@ -187,10 +191,11 @@ Task<void> WireSegments::read_replies(std::shared_ptr<Link> link) {
         }
     }
     if (link_ == link) link_.reset();
-    link->fail(closed_ ? no_longer(store_)
-                       : Error{ErrorCode::kUnavailable,
-                               "the connection to the segment store " + store_.to_string() + " broke: " + over->detail(),
-                               Fate::kUnknown});
+    link->fail(closed_
+                   ? no_longer(store_)
+                   : Error{ErrorCode::kUnavailable,
+                           "the connection to the segment store " + store_.to_string() + " broke: " + over->detail(),
+                           Fate::kUnknown});
     co_await link->connection.close();
 }
 

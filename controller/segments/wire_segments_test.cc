@@ -16,8 +16,8 @@ using namespace std::chrono_literals;
 class WireSegmentsTest : public testing::Test {
 protected:
     WireSegmentsTest() {
-        const Result<Endpoint> at = world_.run(
-            [this]() -> Task<Result<Endpoint>> { co_return co_await store_.listen({"store", 12345}); });
+        const Result<Endpoint> at =
+            world_.run([this]() -> Task<Result<Endpoint>> { co_return co_await store_.listen({"store", 12345}); });
         MR_CHECK(at.ok());
         segments_ = std::make_unique<WireSegments>(controller_.runtime(), *at);
     }
@@ -35,7 +35,8 @@ protected:
         });
     }
     Result<void> seal(std::string segment) {
-        return world_.run([this, segment]() -> Task<Result<void>> { co_return co_await segments_->seal(segment, in(5s)); });
+        return world_.run(
+            [this, segment]() -> Task<Result<void>> { co_return co_await segments_->seal(segment, in(5s)); });
     }
     Result<void> truncate(std::string segment, std::int64_t offset) {
         return world_.run([this, segment, offset]() -> Task<Result<void>> {
@@ -47,7 +48,8 @@ protected:
             [this, segment]() -> Task<Result<std::int64_t>> { co_return co_await segments_->length(segment, in(5s)); });
     }
     Result<void> remove(std::string segment) {
-        return world_.run([this, segment]() -> Task<Result<void>> { co_return co_await segments_->remove(segment, in(5s)); });
+        return world_.run(
+            [this, segment]() -> Task<Result<void>> { co_return co_await segments_->remove(segment, in(5s)); });
     }
 
     sim::World world_{1};
@@ -86,7 +88,8 @@ TEST_F(WireSegmentsTest, ManyCallsShareOneConnection) {
         Gate gate;
         for (int i = 0; i < 100; ++i) {
             gate.spawn(world_.executor(), [&, i, this]() -> Task<void> {
-                const Result<void> made = co_await segments_->create("s/x/" + std::to_string(i) + ".#epoch.0", {}, in(5s));
+                const Result<void> made =
+                    co_await segments_->create("s/x/" + std::to_string(i) + ".#epoch.0", {}, in(5s));
                 if (made) ++succeeded;
             });
         }
@@ -163,9 +166,8 @@ TEST_F(WireSegmentsTest, ClosingEndsWhatIsOutstanding) {
     Result<void> result;
     world_.run([&, this]() -> Task<void> {
         Gate gate;
-        gate.spawn(world_.executor(), [&, this]() -> Task<void> {
-            result = co_await segments_->create("s/x/0.#epoch.0", {}, in(1h));
-        });
+        gate.spawn(world_.executor(),
+                   [&, this]() -> Task<void> { result = co_await segments_->create("s/x/0.#epoch.0", {}, in(1h)); });
         while (store_.requests == 0) co_await sleep_for(world_.clock(), 1ms);
         co_await segments_->close();
         co_await gate.close();

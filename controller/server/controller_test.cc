@@ -68,8 +68,9 @@ protected:
 
     void start() {
         const Result<bool> started = run([this]() -> Task<Result<bool>> {
-            MR_CO_TRY(metadata_, co_await metadata::EmbeddedMetadataStore::open(
-                                     runtime_.bundle(), keyvalue::make_rocksdb_engine(), {.directory = directory_ / "metadata"}));
+            MR_CO_TRY(metadata_,
+                      co_await metadata::EmbeddedMetadataStore::open(runtime_.bundle(), keyvalue::make_rocksdb_engine(),
+                                                                     {.directory = directory_ / "metadata"}));
             MR_CO_TRY(controller_,
                       co_await Controller::start(runtime_.bundle(), *rpc_, *metadata_, options({"127.0.0.1", 0})));
             channel_ = rpc_->channel(controller_->local());
@@ -91,9 +92,10 @@ protected:
 
     template <class Reply, class Request>
     Result<Reply> call(std::string_view method, const Request& request) {
-        const Result<std::string> body =
-            run([this, path = proto::controller_method(method), bytes = request.SerializeAsString()]()
-                    -> Task<Result<std::string>> { co_return co_await channel_->call(path, bytes, after(60s)); });
+        const Result<std::string> body = run([this, path = proto::controller_method(method),
+                                              bytes = request.SerializeAsString()]() -> Task<Result<std::string>> {
+            co_return co_await channel_->call(path, bytes, after(60s));
+        });
         if (!body) return body.error();
         Reply reply;
         if (!reply.ParseFromString(*body)) return Error{ErrorCode::kCorrupt, "not a reply"};
@@ -115,7 +117,8 @@ protected:
         pb::ScopeInfo scope;
         scope.set_scope("s");
         ASSERT_EQ(call<pb::CreateScopeStatus>("createScope", scope)->status(), pb::CreateScopeStatus::SUCCESS);
-        ASSERT_EQ(call<pb::CreateStreamStatus>("createStream", config(segments))->status(), pb::CreateStreamStatus::SUCCESS);
+        ASSERT_EQ(call<pb::CreateStreamStatus>("createStream", config(segments))->status(),
+                  pb::CreateStreamStatus::SUCCESS);
     }
     std::vector<std::int64_t> current() {
         std::vector<std::int64_t> ids;

@@ -80,7 +80,8 @@ TEST_F(Conversations, AWriterThatMeetsASealAsksForTheSuccessorsAlone) {
     EXPECT_EQ(cluster.current(kTalked), (Ids{0, 1}));
     const auto started = cluster.scale(kTalked, {0}, {{0.0, 0.2}, {0.2, 0.5}});
     ASSERT_TRUE(started.ok());
-    ASSERT_TRUE(cluster.run_until([&] { return cluster.check_scale(kTalked, started->epoch()) == pb::ScaleStatusResponse::SUCCESS; }));
+    ASSERT_TRUE(cluster.run_until(
+        [&] { return cluster.check_scale(kTalked, started->epoch()) == pb::ScaleStatusResponse::SUCCESS; }));
     const std::int64_t left = SegmentId::of(2, StreamEpoch{1}).value;
     const std::int64_t right = SegmentId::of(3, StreamEpoch{1}).value;
     EXPECT_EQ(cluster.successors(kTalked, 0), std::to_string(left) + "<-0 " + std::to_string(right) + "<-0");
@@ -109,7 +110,8 @@ TEST_F(Conversations, AReaderLearnsOfEverySegmentThatASuccessorContinues) {
     ASSERT_EQ(cluster.update(config), pb::UpdateStreamStatus::SUCCESS);
     const Ids merged = cluster.current(kTalked);
     ASSERT_EQ(merged.size(), 1u);
-    for (const std::int64_t segment : {0, 1}) EXPECT_EQ(cluster.successors(kTalked, segment), std::to_string(merged[0]) + "<-0,1");
+    for (const std::int64_t segment : {0, 1})
+        EXPECT_EQ(cluster.successors(kTalked, segment), std::to_string(merged[0]) + "<-0,1");
 }
 
 TEST_F(Conversations, AStreamsInfoIsItsConfigurationItsHeadAndItsTail) {
@@ -117,7 +119,8 @@ TEST_F(Conversations, AStreamsInfoIsItsConfigurationItsHeadAndItsTail) {
     ASSERT_EQ(cluster.scale(kTalked, {0}, {{0.0, 0.5}})->status(), pb::ScaleResponse::STARTED);
     ASSERT_TRUE(cluster.settle());
     const std::int64_t replaced = SegmentId::of(2, StreamEpoch{1}).value;
-    EXPECT_EQ(cluster.ask(&Service::get_stream_configuration, Cluster::info(kTalked)).scalingpolicy().minnumsegments(), 2);
+    EXPECT_EQ(cluster.ask(&Service::get_stream_configuration, Cluster::info(kTalked)).scalingpolicy().minnumsegments(),
+              2);
     EXPECT_EQ(cluster.head(kTalked), (Cluster::Offsets{{0, 0}, {1, 0}}));
     EXPECT_EQ(cluster.current(kTalked), (Ids{replaced, 1})) << "it asks the store for their lengths";
     // That no segment is current is how it knows that the stream is sealed.
@@ -128,7 +131,8 @@ TEST_F(Conversations, AStreamsInfoIsItsConfigurationItsHeadAndItsTail) {
 
 TEST_F(Conversations, ABatchReadsWhatLiesBetweenHeadAndTail) {
     cluster.create(kTalked, 2);
-    ASSERT_EQ(cluster.scale(kTalked, {0, 1}, {{0.0, 0.3}, {0.3, 0.6}, {0.6, 1.0}})->status(), pb::ScaleResponse::STARTED);
+    ASSERT_EQ(cluster.scale(kTalked, {0, 1}, {{0.0, 0.3}, {0.3, 0.6}, {0.6, 1.0}})->status(),
+              pb::ScaleResponse::STARTED);
     ASSERT_TRUE(cluster.settle());
     for (auto& [name, segment] : cluster.segments.segments) segment.length = 100;
     const Ids tail = cluster.current(kTalked);

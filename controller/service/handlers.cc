@@ -18,12 +18,13 @@ rpc::Handler handler(Service& service, Task<Result<Reply>> (Service::*call)(Requ
         const std::size_t size = request.body.size();
         // The message may be here for minutes; its bytes need not.
         if (!message.ParseFromString(std::exchange(request.body, {}))) {
-            co_return Error{ErrorCode::kInvalidArgument,
-                            request.method + " needs a " + Request::descriptor()->name() + ", which these " +
-                                std::to_string(size) + " bytes are not"};
+            co_return Error{ErrorCode::kInvalidArgument, request.method + " needs a " + Request::descriptor()->name() +
+                                                             ", which these " + std::to_string(size) +
+                                                             " bytes are not"};
         }
         Result<Reply> reply = co_await (service.*call)(std::move(message));
-        // The call will be refused until there is space: another status than that of a server which is busy for a moment.
+        // The call will be refused until there is space: another status than that of a server which is busy for a
+        // moment.
         if (!reply && reply.error().is(ErrorCode::kNoSpace) && reply.error().fate() == Fate::kNotApplied) {
             co_return Error{ErrorCode::kFailedPrecondition, reply.error().detail()};
         }
@@ -35,8 +36,8 @@ rpc::Handler handler(Service& service, Task<Result<Reply>> (Service::*call)(Requ
 }  // namespace
 
 std::map<std::string, rpc::Handler> handlers(Service& service) {
-    // Text that is not UTF-8 is refused like other bytes that are not the message. The library would also write a line to
-    // stderr for each, which anybody could fill a disk with.
+    // Text that is not UTF-8 is refused like other bytes that are not the message. The library would also write a line
+    // to stderr for each, which anybody could fill a disk with.
     google::protobuf::SetLogHandler(nullptr);
     std::map<std::string, rpc::Handler> all;
     const auto add = [&](std::string_view name, auto call) {
@@ -83,7 +84,8 @@ rpc::Handler otherwise() {
     return [](rpc::Request request) -> Task<Result<std::string>> {
         const proto::ControllerMethod* const method = proto::find_controller_method(request.method);
         if (method == nullptr) {
-            co_return Error{ErrorCode::kUnsupported, "there is no call " + request.method + " in the controller's protocol"};
+            co_return Error{ErrorCode::kUnsupported,
+                            "there is no call " + request.method + " in the controller's protocol"};
         }
         co_return Error{ErrorCode::kUnsupported,
                         "this version of the controller does not offer the call " + std::string{method->name}};

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: whatever a metadata ensemble does to connections, reads and events, every call is answered with the truth, and once.
-// Method: callers take streams of their own through their lives on the simulated ensemble at its worst (sessions live). Each
-// knows what every answer must be, because nobody else touches its stream.
+// Goal: whatever a metadata ensemble does to connections, reads and events, every call is answered with the truth, and
+// once. Method: callers take streams of their own through their lives on the simulated ensemble at its worst (sessions
+// live). Each knows what every answer must be, because nobody else touches its stream.
 #include <gtest/gtest.h>
 
 #include <memory>
@@ -61,7 +61,8 @@ protected:
             tag.mutable_scope()->set_scope(name.scope);
             tag.set_tag(name.stream);
             const auto tagged = co_await service.list_streams_in_scope_for_tag(tag);
-            EXPECT_TRUE(tagged && tagged->streams_size() == 1 && tagged->streams(0).stream() == name.stream) << name.to_string();
+            EXPECT_TRUE(tagged && tagged->streams_size() == 1 && tagged->streams(0).stream() == name.stream)
+                << name.to_string();
             const auto current = co_await service.get_current_segments(service::to_info(name));
             EXPECT_TRUE(current && current->segmentranges_size() == 1);
             if (!current || current->segmentranges_size() != 1) co_return;
@@ -75,8 +76,10 @@ protected:
                 const auto checked = co_await service.check_scale(asked);
                 EXPECT_TRUE(checked.ok());
                 status = checked->status();
-                if (status == pb::ScaleStatusResponse::IN_PROGRESS) co_await sleep_for(clock, std::chrono::milliseconds{20});
-                else if (status != pb::ScaleStatusResponse::SUCCESS) co_return ADD_FAILURE() << "scale status " << status;
+                if (status == pb::ScaleStatusResponse::IN_PROGRESS)
+                    co_await sleep_for(clock, std::chrono::milliseconds{20});
+                else if (status != pb::ScaleStatusResponse::SUCCESS)
+                    co_return ADD_FAILURE() << "scale status " << status;
             }
             pb::StreamCut cut;
             *cut.mutable_streaminfo() = service::to_info(name);
@@ -88,7 +91,8 @@ protected:
             wanted.mutable_scalingpolicy()->set_minnumsegments(2);
             const auto updated = co_await service.update_stream(wanted);
             EXPECT_TRUE(updated && updated->status() == pb::UpdateStreamStatus::SUCCESS) << name.to_string();
-            const auto marks = co_await service.get_current_segments(service::to_info({name.scope, "_MARK" + name.stream}));
+            const auto marks =
+                co_await service.get_current_segments(service::to_info({name.scope, "_MARK" + name.stream}));
             EXPECT_TRUE(marks && marks->segmentranges_size() == 1) << name.to_string();
             pb::ReaderGroupConfiguration group;
             group.set_scope(name.scope);

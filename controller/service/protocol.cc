@@ -110,11 +110,13 @@ Result<records::ConfigRecord> to_config(const pb::StreamConfig& config) {
         return bad_config(std::to_string(config.tags().tag_size()) + " tags; at most " + std::to_string(kTagsMax));
     }
     for (const std::string& tag : config.tags().tag()) {
-        if (tag.size() > kTagBytesMax) return bad_config("a tag of " + std::to_string(tag.size()) + " bytes; at most 255");
+        if (tag.size() > kTagBytesMax)
+            return bad_config("a tag of " + std::to_string(tag.size()) + " bytes; at most 255");
         record.add_tags(tag);
     }
     if (config.rolloversizebytes() < 0) {
-        return bad_config("rolloverSizeBytes is " + std::to_string(config.rolloversizebytes()) + "; it cannot be negative");
+        return bad_config("rolloverSizeBytes is " + std::to_string(config.rolloversizebytes()) +
+                          "; it cannot be negative");
     }
     if (config.timestampaggregationtimeout() < 0) return bad_config("timestampAggregationTimeout cannot be negative");
     record.set_rollover_bytes(config.rolloversizebytes());

@@ -28,7 +28,8 @@ protected:
         cluster.create(kGrouped, 2);
     }
     static pb::ReaderGroupConfiguration config() {
-        return Cluster::group_config("g", {Cluster::cut(kGrouped, {}), Cluster::cut({"s", "later"}, {{0, 7}, {1, -1}})});
+        return Cluster::group_config("g",
+                                     {Cluster::cut(kGrouped, {}), Cluster::cut({"s", "later"}, {{0, 7}, {1, -1}})});
     }
     static pb::ReaderGroupConfiguration config_with(const std::string& id, std::int64_t generation) {
         pb::ReaderGroupConfiguration made = config();

@@ -96,7 +96,8 @@ Task<Result<pb::StreamsInScopeResponse>> Service::list_streams_in_scope(pb::Stre
     co_return reply;
 }
 
-Task<Result<pb::StreamsInScopeResponse>> Service::list_streams_in_scope_for_tag(pb::StreamsInScopeWithTagRequest request) {
+Task<Result<pb::StreamsInScopeResponse>> Service::list_streams_in_scope_for_tag(
+    pb::StreamsInScopeWithTagRequest request) {
     pb::StreamsInScopeRequest all;
     *all.mutable_scope() = request.scope();
     *all.mutable_continuationtoken() = request.continuationtoken();
@@ -120,7 +121,8 @@ Task<Result<bool>> Service::has_tag(StreamName name, std::string tag) {
     if (!stream && stream.error().is(ErrorCode::kNotFound)) co_return false;  // deleted meanwhile
     if (!stream && stream.error().is(ErrorCode::kCorrupt)) {
         // What is wrong with one stream keeps nobody from the others.
-        MR_LOG_WARN("stream is not looked at for its tags", {"stream", name.to_string()}, {"reason", stream.error().to_string()});
+        MR_LOG_WARN("stream is not looked at for its tags", {"stream", name.to_string()},
+                    {"reason", stream.error().to_string()});
         co_return false;
     }
     if (!stream) co_return stream.error();

@@ -83,8 +83,8 @@ Task<Result<std::optional<std::int32_t>>> Service::sealed_in(StreamName name,
                                                              std::shared_ptr<const store::StoredStream> stream,
                                                              SegmentId segment) {
     const std::int32_t current = current_epoch(stream->record);
-    const Error unknown{ErrorCode::kNotFound, "stream '" + name.to_string() + "' never had a segment " +
-                                                  std::to_string(segment.value)};
+    const Error unknown{ErrorCode::kNotFound,
+                        "stream '" + name.to_string() + "' never had a segment " + std::to_string(segment.value)};
     if (is_published_only(stream->record, segment.epoch().number()) &&
         store::epoch_of_scale(stream->record).find(segment) != nullptr) {
         co_return std::nullopt;

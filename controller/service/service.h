@@ -23,7 +23,8 @@ inline constexpr std::chrono::minutes kWorkflowWait{2};
 
 class Service {
 public:
-    Service(Runtime runtime, store::StreamStore& store, segments::Segments& segments, workflow::Engine& engine, Topology& topology)
+    Service(Runtime runtime, store::StreamStore& store, segments::Segments& segments, workflow::Engine& engine,
+            Topology& topology)
         : runtime_{runtime}, store_{store}, segments_{segments}, engine_{engine}, topology_{topology} {}
 
     Task<Result<pb::ServerResponse>> get_controller_server_list(pb::ServerRequest request);
@@ -74,22 +75,23 @@ private:
     Deadline workflow_deadline() const { return Deadline::after(runtime_.clock, kWorkflowWait); }
     std::int64_t now_ms() const { return runtime_.clock.wall_now().time_since_epoch().count(); }
 
-    // A stream, which is made first if it is to keep the marks of another one: every reader of Java asks for those of each of
-    // its streams, and few streams are read by any. kNotFound.
+    // A stream, which is made first if it is to keep the marks of another one: every reader of Java asks for those of
+    // each of its streams, and few streams are read by any. kNotFound.
     Task<Result<store::StoredStream>> existing(StreamName name);
     Task<Result<void>> make_marks(StreamName name, StreamName marked);
     // A stream that clients may see. kNotFound; kInternal while it is being created, which clients retry.
     Task<Result<std::shared_ptr<const store::StoredStream>>> visible(StreamName name);
     records::StreamRecord new_stream(records::ConfigRecord config);
-    // Stores `now`, an intent, for `was` and waits until it is carried out. False, and why in `last`: the stream changed
-    // meanwhile, so that it has to be decided again.
+    // Stores `now`, an intent, for `was` and waits until it is carried out. False, and why in `last`: the stream
+    // changed meanwhile, so that it has to be decided again.
     Task<Result<bool>> carry_out(StreamName name, store::StoredStream was, records::StreamRecord now, Deadline deadline,
                                  std::optional<Error>& last);
     // Whether every segment of the cut has the bytes that lie before it. An error: that cannot be found out now.
     Task<Result<bool>> has_bytes_before(StreamName name, stream::Cut cut, Deadline deadline);
     // In which epoch the segment was replaced. kNotFound: the stream never had it.
-    Task<Result<std::optional<std::int32_t>>> sealed_in(StreamName name, std::shared_ptr<const store::StoredStream> stream,
-                                                       SegmentId segment);
+    Task<Result<std::optional<std::int32_t>>> sealed_in(StreamName name,
+                                                        std::shared_ptr<const store::StoredStream> stream,
+                                                        SegmentId segment);
 
     Runtime runtime_;
     store::StreamStore& store_;

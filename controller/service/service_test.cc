@@ -49,9 +49,11 @@ TEST(ScopeCalls, AnswerEveryStatus) {
     EXPECT_EQ(cluster.ask(&Service::create_scope, scope_info("_system")).status(), pb::CreateScopeStatus::SUCCESS);
     for (const std::string bad : {"", "a/b", "a b", "ä", "a_b", "a+b"}) {
         EXPECT_EQ(cluster.ask(&Service::create_scope, scope_info(bad)).status(),
-                  pb::CreateScopeStatus::INVALID_SCOPE_NAME) << bad;
+                  pb::CreateScopeStatus::INVALID_SCOPE_NAME)
+            << bad;
         EXPECT_FALSE(cluster.ask(&Service::check_scope_exists, scope_info(bad)).exists()) << bad;
-        EXPECT_EQ(cluster.ask(&Service::delete_scope, scope_info(bad)).status(), pb::DeleteScopeStatus::SCOPE_NOT_FOUND);
+        EXPECT_EQ(cluster.ask(&Service::delete_scope, scope_info(bad)).status(),
+                  pb::DeleteScopeStatus::SCOPE_NOT_FOUND);
     }
     EXPECT_EQ(cluster.ask(&Service::create_scope, scope_info("..")).status(), pb::CreateScopeStatus::SUCCESS);
     EXPECT_TRUE(cluster.ask(&Service::check_scope_exists, scope_info("s")).exists());
@@ -83,11 +85,13 @@ TEST(ScopeCalls, TellTheTruthOfWritesThatEndWithoutAnAnswer) {
             });
             EXPECT_EQ(cluster.ask(&Service::create_scope, scope_info("s")).status(), pb::CreateScopeStatus::SUCCESS);
             *n = 0;
-            EXPECT_EQ(cluster.ask(&Service::create_scope, scope_info("s")).status(), pb::CreateScopeStatus::SCOPE_EXISTS);
+            EXPECT_EQ(cluster.ask(&Service::create_scope, scope_info("s")).status(),
+                      pb::CreateScopeStatus::SCOPE_EXISTS);
             *n = 0;
             EXPECT_EQ(cluster.ask(&Service::delete_scope, scope_info("s")).status(), pb::DeleteScopeStatus::SUCCESS);
             *n = 0;
-            EXPECT_EQ(cluster.ask(&Service::delete_scope, scope_info("s")).status(), pb::DeleteScopeStatus::SCOPE_NOT_FOUND);
+            EXPECT_EQ(cluster.ask(&Service::delete_scope, scope_info("s")).status(),
+                      pb::DeleteScopeStatus::SCOPE_NOT_FOUND);
         }
     }
 }
@@ -185,7 +189,8 @@ TEST(StreamLists, OfATagPassOverPagesWithoutIt) {
         }
     };
     constexpr int kStreams = 2100;
-    for (int i = 0; i < kStreams; ++i) ASSERT_EQ(cluster.create({"s", "x" + std::to_string(i)}, 1), pb::CreateStreamStatus::SUCCESS);
+    for (int i = 0; i < kStreams; ++i)
+        ASSERT_EQ(cluster.create({"s", "x" + std::to_string(i)}, 1), pb::CreateStreamStatus::SUCCESS);
     const auto retag = [&](const StreamName& name, const std::vector<std::string>& tags) {
         pb::StreamConfig config = Cluster::config(name, 1);
         for (const std::string& tag : tags) config.mutable_tags()->add_tag(tag);
@@ -215,7 +220,8 @@ TEST(StreamLists, OfATagPassOverPagesWithoutIt) {
 
     pb::StreamsInScopeWithTagRequest nowhere;
     nowhere.mutable_scope()->set_scope("nope");
-    EXPECT_EQ(cluster.ask(&Service::list_streams_in_scope_for_tag, nowhere).status(), pb::StreamsInScopeResponse::SCOPE_NOT_FOUND);
+    EXPECT_EQ(cluster.ask(&Service::list_streams_in_scope_for_tag, nowhere).status(),
+              pb::StreamsInScopeResponse::SCOPE_NOT_FOUND);
 }
 
 TEST(StreamLists, AnswerScopeNotFoundWithAToken) {
@@ -265,9 +271,8 @@ TEST(CreateStream, RefusesBadConfigurationsForGood) {
     EXPECT_TRUE(refused([](auto& c) { c.mutable_scalingpolicy()->set_minnumsegments(10'001); }));
     EXPECT_TRUE(refused([](auto& c) { c.mutable_scalingpolicy()->set_minnumsegments(-1); }));
     EXPECT_TRUE(refused([](auto& c) { c.set_rolloversizebytes(-1); }));
-    EXPECT_TRUE(refused([](auto& c) {
-        c.mutable_scalingpolicy()->set_scaletype(pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC);
-    }));
+    EXPECT_TRUE(refused(
+        [](auto& c) { c.mutable_scalingpolicy()->set_scaletype(pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC); }));
     EXPECT_TRUE(refused([](auto& c) {
         c.mutable_scalingpolicy()->set_scaletype(static_cast<pb::ScalingPolicy::ScalingPolicyType>(9));
     }));
@@ -368,7 +373,8 @@ TEST(CreateStream, HalfMadeStreamIsRegisteredButNotYetSegmented) {
     Cluster cluster;
     cluster.make_scope("s");
     cluster.segments.hold = true;
-    cluster.begin([](Service& service) -> Task<void> { (void)co_await service.create_stream(Cluster::config(kName, 2)); });
+    cluster.begin(
+        [](Service& service) -> Task<void> { (void)co_await service.create_stream(Cluster::config(kName, 2)); });
     ASSERT_TRUE(cluster.run_until([&] { return cluster.record(kName).has_value(); }));
     EXPECT_TRUE(cluster.ask(&Service::check_stream_exists, Cluster::info(kName)).exists());
     EXPECT_EQ(cluster.call(&Service::get_current_segments, Cluster::info(kName)).error().code(), ErrorCode::kInternal);
@@ -434,7 +440,8 @@ TEST(DeleteStream, AnswersEveryStatusAndNeverReusesNumbers) {
         EXPECT_EQ(cluster.remove(kName), pb::DeleteStreamStatus::SUCCESS);
         EXPECT_EQ(cluster.remove(kName), pb::DeleteStreamStatus::STREAM_NOT_FOUND);
         EXPECT_FALSE(cluster.ask(&Service::check_stream_exists, Cluster::info(kName)).exists());
-        EXPECT_EQ(cluster.call(&Service::get_current_segments, Cluster::info(kName)).error().code(), ErrorCode::kNotFound);
+        EXPECT_EQ(cluster.call(&Service::get_current_segments, Cluster::info(kName)).error().code(),
+                  ErrorCode::kNotFound);
         EXPECT_TRUE(cluster.segments.segments.empty());
         expected += 3;
     }
@@ -528,7 +535,8 @@ TEST(History, AnswersEveryEpochAcrossChunks) {
     std::vector<std::int64_t> now = {0};
     for (int epoch = 1; epoch <= 150; ++epoch) {
         const bool split = now.size() == 1;
-        const auto reply = split ? cluster.scale(kName, now, {{0.0, 0.5}, {0.5, 1.0}}) : cluster.scale(kName, now, {{0.0, 1.0}});
+        const auto reply =
+            split ? cluster.scale(kName, now, {{0.0, 0.5}, {0.5, 1.0}}) : cluster.scale(kName, now, {{0.0, 1.0}});
         ASSERT_EQ(reply->status(), pb::ScaleResponse::STARTED) << epoch;
         ASSERT_EQ(reply->epoch(), epoch - 1);
         ASSERT_TRUE(cluster.settle());
@@ -651,7 +659,8 @@ TEST(Calls, FailAndMayBeRepeatedWhileTheMetadataIsOut) {
     cluster.make_scope("s");
     cluster.metadata.cut_off(true);
     EXPECT_EQ(cluster.call(&Service::create_stream, Cluster::config(kName, 1)).error().code(), ErrorCode::kUnavailable);
-    EXPECT_EQ(cluster.call(&Service::get_current_segments, Cluster::info(kName)).error().code(), ErrorCode::kUnavailable);
+    EXPECT_EQ(cluster.call(&Service::get_current_segments, Cluster::info(kName)).error().code(),
+              ErrorCode::kUnavailable);
     EXPECT_EQ(cluster.call(&Service::create_scope, scope_info("t")).error().code(), ErrorCode::kUnavailable);
     pb::ScaleStatusRequest request;
     *request.mutable_streaminfo() = Cluster::info(kName);

@@ -184,7 +184,8 @@ Task<Result<pb::DeleteStreamStatus>> Service::delete_stream(pb::StreamInfo reque
         Result<store::StoredStream> stream = co_await store_.load(name);
         if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return std::move(stream).error();
         if (!stream || (being_deleted && stream->record.nonce() != *being_deleted)) {
-            co_return answer(being_deleted ? pb::DeleteStreamStatus::SUCCESS : pb::DeleteStreamStatus::STREAM_NOT_FOUND);
+            co_return answer(being_deleted ? pb::DeleteStreamStatus::SUCCESS
+                                           : pb::DeleteStreamStatus::STREAM_NOT_FOUND);
         }
         if (stream->record.has_remove()) {
             being_deleted = stream->record.nonce();

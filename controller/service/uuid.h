@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// UUIDs as clients write them: 36 characters, hex digits of either case in groups of 8, 4, 4, 4 and 12. Pure; any thread.
+// UUIDs as clients write them: 36 characters, hex digits of either case in groups of 8, 4, 4, 4 and 12. Pure; any
+// thread.
 #pragma once
 
 #include <array>

@@ -12,14 +12,22 @@ namespace millrace::controller::store {
 
 stream::State to_state(records::StreamRecord::State state) {
     switch (state) {
-        case records::StreamRecord::CREATING: return stream::State::kCreating;
-        case records::StreamRecord::ACTIVE: return stream::State::kActive;
-        case records::StreamRecord::SCALING: return stream::State::kScaling;
-        case records::StreamRecord::SEALING: return stream::State::kSealing;
-        case records::StreamRecord::SEALED: return stream::State::kSealed;
-        case records::StreamRecord::TRUNCATING: return stream::State::kTruncating;
-        case records::StreamRecord::UPDATING: return stream::State::kUpdating;
-        default: return stream::State::kUnknown;
+        case records::StreamRecord::CREATING:
+            return stream::State::kCreating;
+        case records::StreamRecord::ACTIVE:
+            return stream::State::kActive;
+        case records::StreamRecord::SCALING:
+            return stream::State::kScaling;
+        case records::StreamRecord::SEALING:
+            return stream::State::kSealing;
+        case records::StreamRecord::SEALED:
+            return stream::State::kSealed;
+        case records::StreamRecord::TRUNCATING:
+            return stream::State::kTruncating;
+        case records::StreamRecord::UPDATING:
+            return stream::State::kUpdating;
+        default:
+            return stream::State::kUnknown;
     }
 }
 
@@ -59,7 +67,9 @@ Result<void> check_sound(const records::StreamRecord& record) {
     }
     MR_TRY_VOID(stream::check_tiles(to_segments(current.segments())));
     using records::StreamRecord;
-    const auto fits = [&record](bool intended, StreamRecord::State state) { return !intended || record.state() == state; };
+    const auto fits = [&record](bool intended, StreamRecord::State state) {
+        return !intended || record.state() == state;
+    };
     if (!fits(record.has_scale(), StreamRecord::SCALING) || !fits(record.has_seal(), StreamRecord::SEALING) ||
         !fits(record.has_truncate(), StreamRecord::TRUNCATING) || !fits(record.has_update(), StreamRecord::UPDATING)) {
         return Error{ErrorCode::kCorrupt, "its state is not that of what is being done"};
@@ -134,12 +144,12 @@ records::EpochRecord to_history(const records::EpochRecord& full) {
 
 Result<stream::Epoch> follow(const stream::Epoch& before, const records::EpochRecord& record) {
     if (record.full()) return to_epoch(record);
-    stream::Epoch epoch = stream::epoch_after(before, to_ids(record.sealed()), to_segments(record.segments()),
-                                              record.created_ms());
+    stream::Epoch epoch =
+        stream::epoch_after(before, to_ids(record.sealed()), to_segments(record.segments()), record.created_ms());
     epoch.reference = StreamEpoch{static_cast<std::int32_t>(record.reference_epoch())};
     if (epoch.epoch != StreamEpoch{static_cast<std::int32_t>(record.epoch())}) {
-        return Error{ErrorCode::kCorrupt, "the history has epoch " + std::to_string(record.epoch()) + " after " +
-                                              to_string(before.epoch)};
+        return Error{ErrorCode::kCorrupt,
+                     "the history has epoch " + std::to_string(record.epoch()) + " after " + to_string(before.epoch)};
     }
     MR_TRY_VOID(stream::check_tiles(epoch.segments));
     return epoch;
@@ -166,9 +176,14 @@ void begin_removal(records::StreamRecord& record) {
 std::optional<stream::RetentionPolicy> retention_policy(const records::ConfigRecord& config) {
     stream::RetentionPolicy policy;
     switch (config.retention_type()) {  // of the protocol's numbers
-        case 1: policy.by = stream::RetentionPolicy::By::kTime; break;
-        case 2: policy.by = stream::RetentionPolicy::By::kSize; break;
-        default: return std::nullopt;
+        case 1:
+            policy.by = stream::RetentionPolicy::By::kTime;
+            break;
+        case 2:
+            policy.by = stream::RetentionPolicy::By::kSize;
+            break;
+        default:
+            return std::nullopt;
     }
     policy.least = config.retention_param();
     // Clients of Java spell "no bound" so.
@@ -210,7 +225,8 @@ bool fits_config(const records::StreamRecord& record) {
 }
 
 void begin_scale(records::StreamRecord& record, const stream::ScalePlan& plan) {
-    MR_CHECK(record.state() == records::StreamRecord::ACTIVE && record.intent_case() == records::StreamRecord::INTENT_NOT_SET);
+    MR_CHECK(record.state() == records::StreamRecord::ACTIVE &&
+             record.intent_case() == records::StreamRecord::INTENT_NOT_SET);
     record.set_state(records::StreamRecord::SCALING);
     records::ScaleIntent& intent = *record.mutable_scale();
     for (const SegmentId id : plan.sealed) intent.add_sealed(id.value);

@@ -50,10 +50,12 @@ records::RetentionSetRecord no_cuts(const records::StreamRecord& stream);
 
 // Empty: there is none, or it has no bounds and asks for nothing.
 std::optional<stream::RetentionPolicy> retention_policy(const records::ConfigRecord& config);
-// Whether the stream is truncated by a policy from time to time; it is in the list of those then. A sealed one keeps what it has.
+// Whether the stream is truncated by a policy from time to time; it is in the list of those then. A sealed one keeps
+// what it has.
 bool has_retention(const records::StreamRecord& record);
 
-// Whether the group wants the events of its streams to stay until it has read them; it is in the list of subscribers then.
+// Whether the group wants the events of its streams to stay until it has read them; it is in the list of subscribers
+// then.
 bool is_subscriber(const records::ReaderGroupRecord& group);
 
 // The stream begins to move its head to `cut`. REQUIRES: it carries out nothing.

@@ -38,11 +38,13 @@ Task<Result<StoredRetention>> StreamStore::retention(StreamName name) {
     const std::string path = retention_path(name).node;
     MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path, Freshness::kLatest));
     MR_CO_TRY(records::RetentionSetRecord record, parsed<records::RetentionSetRecord>(path, node.value));
-    if (auto sound = check_sound(record); !sound) co_return std::move(sound).error().while_doing("the record at " + path);
+    if (auto sound = check_sound(record); !sound)
+        co_return std::move(sound).error().while_doing("the record at " + path);
     co_return StoredRetention{std::move(record), node.stat.version};
 }
 
-Task<Result<void>> StreamStore::update_retention(StreamName name, StoredRetention was, records::RetentionSetRecord now) {
+Task<Result<void>> StreamStore::update_retention(StreamName name, StoredRetention was,
+                                                 records::RetentionSetRecord now) {
     const std::string path = retention_path(name).node;
     std::string value = stored(std::move(now));
     MR_CO_TRY_VOID(fits(path, value));
@@ -55,8 +57,9 @@ Task<Result<records::AgeClockRecord>> StreamStore::age_clock() {
     const std::string path{kRetention};
     MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path, Freshness::kLatest));
     MR_CO_TRY(records::AgeClockRecord record, parsed<records::AgeClockRecord>(path, node.value));
-    const bool sound = record.time_ms() >= 0 && record.uptime_ms() >= 0 && record.wall_ms() >= 0 &&
-                       std::all_of(record.off().begin(), record.off().end(), [](const auto& off) { return off.off_ms() >= 0; });
+    const bool sound =
+        record.time_ms() >= 0 && record.uptime_ms() >= 0 && record.wall_ms() >= 0 &&
+        std::all_of(record.off().begin(), record.off().end(), [](const auto& off) { return off.off_ms() >= 0; });
     if (!sound) co_return Error{ErrorCode::kCorrupt, "the record at " + path + " has a time before everything"};
     co_return record;
 }

@@ -49,8 +49,8 @@ std::size_t weight_of(const records::EpochRecord& record) {
 
 }  // namespace
 
-// Buckets are made when first needed, and there ever after: a change is tried without looking, and again after this when
-// something was missing.
+// Buckets are made when first needed, and there ever after: a change is tried without looking, and again after this
+// when something was missing.
 Task<Result<void>> StreamStore::ensure(std::vector<std::string> buckets, Purpose purpose) {
     for (std::string& bucket : buckets) {
         std::vector<Operation> operations;
@@ -64,7 +64,8 @@ Task<Result<void>> StreamStore::ensure(std::vector<std::string> buckets, Purpose
 // Of a scope that may not be there.
 Task<Result<void>> StreamStore::ensure_in_scope(std::vector<std::string> buckets, std::string scope) {
     Result<void> made = co_await ensure(std::move(buckets));
-    if (!made && made.error().is(ErrorCode::kNotFound)) co_return Error{ErrorCode::kNotFound, "no scope '" + scope + "'"};
+    if (!made && made.error().is(ErrorCode::kNotFound))
+        co_return Error{ErrorCode::kNotFound, "no scope '" + scope + "'"};
     co_return made;
 }
 
@@ -96,9 +97,9 @@ Task<Result<void>> StreamStore::open() {
             co_return Error{ErrorCode::kCorrupt, "the record at " + root + " cannot be read"};
         }
         if (format.version() < kFirstFormatVersion || format.version() > kFormatVersion) {
-            co_return Error{ErrorCode::kUnsupported,
-                            "the controller's metadata has format " + std::to_string(format.version()) +
-                                "; this version knows " + std::to_string(kFormatVersion)};
+            co_return Error{ErrorCode::kUnsupported, "the controller's metadata has format " +
+                                                         std::to_string(format.version()) + "; this version knows " +
+                                                         std::to_string(kFormatVersion)};
         }
     } else {
         const Result<metadata::ChangeId> created = co_await metadata_.create(root, format.SerializeAsString());
@@ -144,17 +145,20 @@ Task<Result<void>> StreamStore::delete_scope(std::string scope) {
     for (;;) {
         Result<std::vector<std::string>> buckets = co_await metadata_.children(path.node, Freshness::kLatest);
         if (!buckets) {
-            if (buckets.error().is(ErrorCode::kNotFound)) co_return Error{ErrorCode::kNotFound, "no scope '" + scope + "'"};
+            if (buckets.error().is(ErrorCode::kNotFound))
+                co_return Error{ErrorCode::kNotFound, "no scope '" + scope + "'"};
             co_return std::move(buckets).error();
         }
-        // Empty buckets go with the scope. One that has a stream or a reader group, also one that came meanwhile, refuses.
+        // Empty buckets go with the scope. One that has a stream or a reader group, also one that came meanwhile,
+        // refuses.
         std::vector<Operation> operations;
         for (const std::string& bucket : *buckets) operations.emplace_back(Remove{path.node + "/" + bucket});
         operations.emplace_back(Remove{path.node});
         Result<void> removed = co_await change(std::move(operations), Purpose::kMakesRoom);
         if (removed || !removed.error().is(ErrorCode::kFailedPrecondition)) co_return removed;
         for (const std::string& bucket : *buckets) {
-            MR_CO_TRY(const std::vector<std::string> names, co_await metadata_.children(path.node + "/" + bucket, Freshness::kLatest));
+            MR_CO_TRY(const std::vector<std::string> names,
+                      co_await metadata_.children(path.node + "/" + bucket, Freshness::kLatest));
             if (names.empty()) continue;
             co_return Error{ErrorCode::kFailedPrecondition, "scope '" + scope + "' is not empty"};
         }
@@ -216,7 +220,8 @@ Task<Result<StoredStream>> StreamStore::load(StreamName name) {
         co_return std::move(node).error();
     }
     MR_CO_TRY(records::StreamRecord record, parsed<records::StreamRecord>(path.node, node->value));
-    if (auto sound = check_sound(record); !sound) co_return std::move(sound).error().while_doing("the record at " + path.node);
+    if (auto sound = check_sound(record); !sound)
+        co_return std::move(sound).error().while_doing("the record at " + path.node);
     co_return StoredStream{std::move(record), node->stat.version, node->stat.created};
 }
 
@@ -232,7 +237,8 @@ Task<Result<void>> StreamStore::create_with(StreamName name, records::StreamReco
 }
 
 Task<Result<void>> StreamStore::create_together(StreamName name, records::StreamRecord record, std::size_t segments,
-                                                std::vector<Operation> together, std::vector<std::string> scope_buckets) {
+                                                std::vector<Operation> together,
+                                                std::vector<std::string> scope_buckets) {
     const BucketedPath path = stream_path(name);
     const BucketedPath intent = intent_path(name);
     const DeepPath retired = retired_path(name);
@@ -294,7 +300,8 @@ Task<Result<void>> StreamStore::begin_for_subscribers(StreamName name, StoredStr
                                                       metadata::Version subscribers) {
     std::vector<Operation> unchanged;
     unchanged.emplace_back(Check{std::string{kSubscribers}, subscribers});
-    co_return co_await update_with(std::move(name), std::move(was), std::move(now), Intent::kBegins, std::move(unchanged));
+    co_return co_await update_with(std::move(name), std::move(was), std::move(now), Intent::kBegins,
+                                   std::move(unchanged));
 }
 
 Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, records::StreamRecord now, Intent intent,
@@ -379,7 +386,8 @@ Task<Result<std::shared_ptr<const records::EpochRecord>>> StreamStore::epoch_rec
     }
     MR_CO_TRY(records::EpochRecord parsed_record, parsed<records::EpochRecord>(path, node.value));
     if (parsed_record.epoch() != static_cast<std::uint32_t>(epoch)) {
-        co_return Error{ErrorCode::kCorrupt, "the record at " + path + " is of epoch " + std::to_string(parsed_record.epoch())};
+        co_return Error{ErrorCode::kCorrupt,
+                        "the record at " + path + " is of epoch " + std::to_string(parsed_record.epoch())};
     }
     auto record = std::make_shared<const records::EpochRecord>(std::move(parsed_record));
     remember(key, record);
@@ -393,8 +401,8 @@ Task<Result<stream::Epoch>> StreamStore::epoch(StreamName name, std::shared_ptr<
     std::int32_t at = epoch - epoch % kEpochsPerChunk;
     MR_CO_TRY(record, co_await epoch_record(name, stream, at));
     if (!record->full()) {
-        co_return Error{ErrorCode::kCorrupt, "epoch " + std::to_string(at) + " of '" + name.to_string() +
-                                                 "' should be stored in full"};
+        co_return Error{ErrorCode::kCorrupt,
+                        "epoch " + std::to_string(at) + " of '" + name.to_string() + "' should be stored in full"};
     }
     stream::Epoch result = to_epoch(*record);
     while (at < epoch) {

@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Scopes, streams and their history in the metadata store (docs/formats/controller-metadata.md). Each
-// change is one compare-and-set: the loser reads again and decides again. Broken connections to the metadata are waited for
-// and writes of unknown fate settled (SettledStore); a change ends with unknown fate only when that took too long or
-// the session ended.
-// What decides a change is read with Freshness::kLatest, what never changes is not.
-// When the disk of the metadata is full, nothing new begins (kNoSpace). Truncations, seals and deletions go on, and so does
-// what had begun before: all that is Purpose::kMakesRoom.
-// Thread rule: one executor. Lifetime: the metadata store and the clock outlive it.
+// change is one compare-and-set: the loser reads again and decides again. Broken connections to the metadata are waited
+// for and writes of unknown fate settled (SettledStore); a change ends with unknown fate only when that took too long
+// or the session ended. What decides a change is read with Freshness::kLatest, what never changes is not. When the disk
+// of the metadata is full, nothing new begins (kNoSpace). Truncations, seals and deletions go on, and so does what had
+// begun before: all that is Purpose::kMakesRoom. Thread rule: one executor. Lifetime: the metadata store and the clock
+// outlive it.
 #pragma once
 
 #include <cstdint>
 #include <list>
 #include <map>
 #include <memory>
-#include <string>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -65,8 +64,8 @@ class StreamStore {
 public:
     StreamStore(metadata::MetadataStore& metadata, Clock& clock) : metadata_{metadata, clock} {}
 
-    // Lays out an empty store; checks the format of one in use, and brings an older one up to date. kUnsupported: a newer
-    // version wrote it.
+    // Lays out an empty store; checks the format of one in use, and brings an older one up to date. kUnsupported: a
+    // newer version wrote it.
     Task<Result<void>> open();
 
     // kAlreadyExists.
@@ -88,8 +87,8 @@ public:
     Task<Result<void>> create(StreamName name, records::StreamRecord record, std::size_t segments);
 
     // As create, of a stream that belongs to `owner`, if that is still the same. kVersionMismatch.
-    Task<Result<void>> create_with(StreamName name, records::StreamRecord record, std::size_t segments, StreamName owner,
-                                   StoredStream as_read);
+    Task<Result<void>> create_with(StreamName name, records::StreamRecord record, std::size_t segments,
+                                   StreamName owner, StoredStream as_read);
 
     enum class Intent : std::uint8_t { kAsItIs, kBegins, kEnds };
     // Replaces `was` by `now`. kVersionMismatch, kNotFound: it changed meanwhile.
@@ -102,8 +101,8 @@ public:
 
     // Of an epoch up to the current one, as it was stored. kNotFound.
     Task<Result<std::shared_ptr<const records::EpochRecord>>> epoch_record(StreamName name,
-                                                                          std::shared_ptr<const StoredStream> stream,
-                                                                          std::int32_t epoch);
+                                                                           std::shared_ptr<const StoredStream> stream,
+                                                                           std::int32_t epoch);
     // In full. kNotFound: the stream never had it.
     Task<Result<stream::Epoch>> epoch(StreamName name, std::shared_ptr<const StoredStream> stream, std::int32_t epoch);
 
@@ -121,18 +120,21 @@ public:
     Task<Result<void>> create_reader_group(stream::ReaderGroupName name, records::ReaderGroupRecord record,
                                            records::StreamRecord state);
     // Makes a group whose stream is there already, if that is still the same. kVersionMismatch, kAlreadyExists.
-    Task<Result<void>> adopt_reader_group(stream::ReaderGroupName name, records::ReaderGroupRecord record, StoredStream state);
+    Task<Result<void>> adopt_reader_group(stream::ReaderGroupName name, records::ReaderGroupRecord record,
+                                          StoredStream state);
     // kVersionMismatch, kNotFound: it changed meanwhile.
-    Task<Result<void>> update_reader_group(stream::ReaderGroupName name, StoredReaderGroup was, records::ReaderGroupRecord now);
+    Task<Result<void>> update_reader_group(stream::ReaderGroupName name, StoredReaderGroup was,
+                                           records::ReaderGroupRecord now);
     Task<Result<void>> remove_reader_group(stream::ReaderGroupName name, StoredReaderGroup was);
 
-    // Read again only when one of them changed. Whoever drops what a retention set says of groups that are gone reads the set
-    // first: it may have been written for a group that came meanwhile.
+    // Read again only when one of them changed. Whoever drops what a retention set says of groups that are gone reads
+    // the set first: it may have been written for a group that came meanwhile.
     Task<Result<std::shared_ptr<const Subscribers>>> subscribers();
 
     // ---- Retention ----
 
-    // The list of streams that are truncated by their policy (has_retention) comes in parts, about as long as each other.
+    // The list of streams that are truncated by their policy (has_retention) comes in parts, about as long as each
+    // other.
     Task<Result<std::vector<std::string>>> retention_parts();
     Task<Result<std::vector<StreamName>>> retention_streams(std::string part);
     // kNotFound: the stream is not in the list.
@@ -164,13 +166,14 @@ private:
     Task<Result<void>> ensure(std::vector<std::string> buckets, Purpose purpose = Purpose::kOrdinary);
     Task<Result<void>> ensure_in_scope(std::vector<std::string> buckets, std::string scope);
     Task<Result<void>> change(std::vector<metadata::Operation> operations, Purpose purpose = Purpose::kOrdinary);
-    // A znode's version starts again when the znode is made again, so a slow controller's compare-and-set could hit a new
-    // stream or group of the same name. The returned check fails once the znode at `path` may be another one than that
-    // made by `created`. kNotFound, kVersionMismatch: it is gone or another one already.
+    // A znode's version starts again when the znode is made again, so a slow controller's compare-and-set could hit a
+    // new stream or group of the same name. The returned check fails once the znode at `path` may be another one than
+    // that made by `created`. kNotFound, kVersionMismatch: it is gone or another one already.
     Task<Result<metadata::Check>> same_node(StreamName name, std::string path, metadata::ChangeId created);
     // Gives the stream its first epoch and makes it in one transaction with `together`, which needs `scope_buckets`.
     Task<Result<void>> create_together(StreamName name, records::StreamRecord record, std::size_t segments,
-                                       std::vector<metadata::Operation> together, std::vector<std::string> scope_buckets);
+                                       std::vector<metadata::Operation> together,
+                                       std::vector<std::string> scope_buckets);
     Task<Result<Page>> list(std::string parent, std::string token);
     // All entries of a list of streams with one level of buckets.
     Task<Result<std::vector<StreamName>>> listed_streams(std::string list);

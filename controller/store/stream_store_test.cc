@@ -29,7 +29,9 @@ public:
     void fill_disk() { full_ = true; }
 
     metadata::Nonce new_nonce() override { return inner_.new_nonce(); }
-    Task<Result<std::optional<metadata::ChangeId>>> fate_of(metadata::Nonce nonce) override { return inner_.fate_of(nonce); }
+    Task<Result<std::optional<metadata::ChangeId>>> fate_of(metadata::Nonce nonce) override {
+        return inner_.fate_of(nonce);
+    }
     metadata::SessionId session() const override { return inner_.session(); }
     metadata::SessionState state() const override { return inner_.state(); }
     Task<metadata::SessionState> state_changed(metadata::SessionState seen, Deadline deadline) override {
@@ -49,7 +51,7 @@ private:
         return inner_.children(std::move(path), std::move(options));
     }
     Task<Result<metadata::ChangeId>> do_multi(std::vector<metadata::Operation> operations, metadata::Nonce nonce,
-                                                Purpose purpose) override {
+                                              Purpose purpose) override {
         if (full_ && purpose == Purpose::kOrdinary) co_return Error{ErrorCode::kNoSpace, "the disk is full"};
         co_return co_await inner_.multi(std::move(operations), nonce, purpose);
     }
@@ -183,7 +185,8 @@ TEST(StreamStore, ListsStreamsWithRetention) {
         std::set<StreamName> made;
         for (int i = 0; i < 20; ++i) {
             const StreamName name{"s", "x" + std::to_string(i)};
-            EXPECT_TRUE((co_await store.create(name, i % 2 == 0 ? with_retention(7) : records::StreamRecord{}, 1)).ok());
+            EXPECT_TRUE(
+                (co_await store.create(name, i % 2 == 0 ? with_retention(7) : records::StreamRecord{}, 1)).ok());
             if (i % 2 == 0) made.insert(name);
         }
         std::set<StreamName> listed;
@@ -200,7 +203,8 @@ TEST(StreamStore, ListsStreamsWithRetention) {
         EXPECT_TRUE(set.ok() && set->record.stream() == 7 && set->record.version() == 1);
         // Of two that read the same, one is late.
         EXPECT_TRUE((co_await store.update_retention({"s", "x2"}, *set, set->record)).ok());
-        EXPECT_TRUE((co_await store.update_retention({"s", "x2"}, *set, set->record)).error().is(ErrorCode::kVersionMismatch));
+        EXPECT_TRUE(
+            (co_await store.update_retention({"s", "x2"}, *set, set->record)).error().is(ErrorCode::kVersionMismatch));
     });
 }
 
@@ -221,7 +225,8 @@ TEST(StreamStore, MakesTheListsThatAnOlderFormatLacksOnAFullDiskToo) {
         std::vector<metadata::Operation> forget;
         for (const StreamName& stream : {name, damaged}) {
             const DeepPath path = retention_path(stream);
-            for (const std::string& node : {path.node, path.bucket, path.outer}) forget.emplace_back(metadata::Remove{node});
+            for (const std::string& node : {path.node, path.bucket, path.outer})
+                forget.emplace_back(metadata::Remove{node});
         }
         forget.emplace_back(metadata::Remove{std::string{kRetention}});
         forget.emplace_back(metadata::Remove{std::string{kSubscribers}});
@@ -245,7 +250,8 @@ TEST(StreamStore, MakesTheListsThatAnOlderFormatLacksOnAFullDiskToo) {
             EXPECT_TRUE(format.ParseFromString((co_await memory.get(std::string{kRoot}))->value));
             EXPECT_EQ(format.version(), 3u);
             format.set_version(1);
-            EXPECT_TRUE((co_await memory.set(std::string{kRoot}, format.SerializeAsString(), metadata::kAnyVersion)).ok());
+            EXPECT_TRUE(
+                (co_await memory.set(std::string{kRoot}, format.SerializeAsString(), metadata::kAnyVersion)).ok());
         });
     }
     world.run([&]() -> Task<void> {

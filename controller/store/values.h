@@ -19,8 +19,9 @@ Result<Record> parsed(const std::string& path, const std::string& value) {
     Record record;
     if (!record.ParseFromString(value)) return Error{ErrorCode::kCorrupt, "the record at " + path + " cannot be read"};
     if (record.version() > kRecordVersion) {
-        return Error{ErrorCode::kUnsupported, "the record at " + path + " has version " + std::to_string(record.version()) +
-                                                  "; this one knows " + std::to_string(kRecordVersion)};
+        return Error{ErrorCode::kUnsupported, "the record at " + path + " has version " +
+                                                  std::to_string(record.version()) + "; this one knows " +
+                                                  std::to_string(kRecordVersion)};
     }
     return record;
 }

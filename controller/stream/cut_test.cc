@@ -25,8 +25,9 @@ constexpr double kThird = 1.0 / 3;
 SegmentId cut_segment(int number, int epoch) { return SegmentId::of(number, StreamEpoch{epoch}); }
 
 const std::map<int, Segment> kSegments = {
-    {0, {cut_segment(0, 0), {0.0, 0.5}}},           {1, {cut_segment(1, 0), {0.5, 1.0}}},        {2, {cut_segment(2, 1), {0.0, kThird}}},
-    {3, {cut_segment(3, 1), {kThird, 2 * kThird}}}, {4, {cut_segment(4, 1), {2 * kThird, 1.0}}}, {5, {cut_segment(5, 2), {0.0, 2 * kThird}}},
+    {0, {cut_segment(0, 0), {0.0, 0.5}}},        {1, {cut_segment(1, 0), {0.5, 1.0}}},
+    {2, {cut_segment(2, 1), {0.0, kThird}}},     {3, {cut_segment(3, 1), {kThird, 2 * kThird}}},
+    {4, {cut_segment(4, 1), {2 * kThird, 1.0}}}, {5, {cut_segment(5, 2), {0.0, 2 * kThird}}},
 };
 
 Result<Cut> cut(const std::map<int, std::int64_t>& offsets) {

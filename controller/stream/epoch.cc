@@ -45,7 +45,8 @@ Result<void> check_tiles(const std::vector<Segment>& segments) {
         }
         end = segment.range.high;
     }
-    if (end != 1.0) return Error{ErrorCode::kCorrupt, "the last segment ends at " + std::to_string(end) + ", not at 1.0"};
+    if (end != 1.0)
+        return Error{ErrorCode::kCorrupt, "the last segment ends at " + std::to_string(end) + ", not at 1.0"};
     return ok();
 }
 

@@ -26,8 +26,8 @@ struct Segment {
 
 struct Epoch {
     StreamEpoch epoch;
-    StreamEpoch reference;        // the epoch whose ranges this one repeats; itself otherwise
-    std::int64_t created_ms = 0;  // wall time, rising from epoch to epoch
+    StreamEpoch reference;          // the epoch whose ranges this one repeats; itself otherwise
+    std::int64_t created_ms = 0;    // wall time, rising from epoch to epoch
     std::vector<Segment> segments;  // by range
 
     const Segment* find(SegmentId id) const;

@@ -12,8 +12,8 @@ namespace {
 // So many cuts within what stays: a stream keeps at most a 64th more than it has to, beside what comes in one period.
 constexpr std::int64_t kCutsWithin = 64;
 
-// The oldest of the cuts that leaves no more than may stay; their number, if none does. How much lies before the oldest is not
-// known: it alone is no reason to truncate anywhere.
+// The oldest of the cuts that leaves no more than may stay; their number, if none does. How much lies before the oldest
+// is not known: it alone is no reason to truncate anywhere.
 std::size_t first_that_fits(const RetentionPolicy& policy, const std::vector<CutMark>& cuts, const CutMark& end) {
     std::size_t fits = 0;
     while (fits < cuts.size() && left_by(policy, cuts[fits], end) > policy.most) ++fits;
@@ -28,7 +28,8 @@ std::int64_t left_by(const RetentionPolicy& policy, const CutMark& cut, const Cu
     return std::max<std::int64_t>(left, 0);
 }
 
-std::optional<std::size_t> choose_cut(const RetentionPolicy& policy, const std::vector<CutMark>& cuts, const CutMark& end) {
+std::optional<std::size_t> choose_cut(const RetentionPolicy& policy, const std::vector<CutMark>& cuts,
+                                      const CutMark& end) {
     if (policy.least > 0) {
         for (std::size_t i = cuts.size(); i-- > 0;) {
             if (left_by(policy, cuts[i], end) >= policy.least) return i;

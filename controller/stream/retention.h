@@ -38,7 +38,8 @@ std::int64_t left_by(const RetentionPolicy& policy, const CutMark& cut, const Cu
 // Chooses the cut to truncate at, if any. With a minimum, it picks the newest cut that retains the minimum; that cut
 // also meets the maximum if any cut meets both. Without a minimum, it waits until the oldest cut retains more than the
 // maximum, then picks the oldest cut that does not.
-std::optional<std::size_t> choose_cut(const RetentionPolicy& policy, const std::vector<CutMark>& cuts, const CutMark& end);
+std::optional<std::size_t> choose_cut(const RetentionPolicy& policy, const std::vector<CutMark>& cuts,
+                                      const CutMark& end);
 // Like choose_cut(), but protects readers that need every event. All of them have passed the first `read` cuts, but not
 // all have passed the next. Picks a later cut only as far as the maximum requires.
 std::optional<std::size_t> choose_cut_for_readers(const RetentionPolicy& policy, const std::vector<CutMark>& cuts,

@@ -28,8 +28,10 @@ std::optional<std::vector<KeyRange>> merged(std::vector<KeyRange> ranges) {
     std::vector<KeyRange> result;
     for (const KeyRange& range : ranges) {
         if (!result.empty() && range.low < result.back().high) return std::nullopt;
-        if (!result.empty() && range.low == result.back().high) result.back().high = range.high;
-        else result.push_back(range);
+        if (!result.empty() && range.low == result.back().high)
+            result.back().high = range.high;
+        else
+            result.push_back(range);
     }
     return result;
 }
@@ -76,7 +78,8 @@ std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const Sca
     }
 
     if (current.epoch.number() >= kMaxEpoch) {
-        return failure("the stream is in epoch " + to_string(current.epoch) + ", the last that its history has room for");
+        return failure("the stream is in epoch " + to_string(current.epoch) +
+                       ", the last that its history has room for");
     }
 
     const StreamEpoch epoch = millrace::next(current.epoch);
@@ -93,7 +96,8 @@ std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const Sca
     return plan;
 }
 
-bool same_scale(const ScaleRequest& request, const std::vector<SegmentId>& sealed, const std::vector<Segment>& created) {
+bool same_scale(const ScaleRequest& request, const std::vector<SegmentId>& sealed,
+                const std::vector<Segment>& created) {
     if (sorted_unique(request.sealed) != sorted_unique(sealed)) return false;
     std::vector<KeyRange> wanted = request.ranges;
     std::vector<KeyRange> running;

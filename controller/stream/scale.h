@@ -14,8 +14,8 @@
 namespace millrace::controller::stream {
 
 struct ScaleRequest {
-    std::vector<SegmentId> sealed;    // in any order, repeats count once
-    std::vector<KeyRange> ranges;     // of the replacements, in any order
+    std::vector<SegmentId> sealed;  // in any order, repeats count once
+    std::vector<KeyRange> ranges;   // of the replacements, in any order
 };
 
 enum class ScaleRefusal : std::uint8_t {

@@ -5,15 +5,24 @@ namespace millrace::controller::stream {
 
 std::string_view to_string(State state) {
     switch (state) {
-        case State::kUnknown: return "unknown";
-        case State::kCreating: return "creating";
-        case State::kActive: return "active";
-        case State::kScaling: return "scaling";
-        case State::kTruncating: return "truncating";
-        case State::kCommitting: return "committing";
-        case State::kUpdating: return "updating";
-        case State::kSealing: return "sealing";
-        case State::kSealed: return "sealed";
+        case State::kUnknown:
+            return "unknown";
+        case State::kCreating:
+            return "creating";
+        case State::kActive:
+            return "active";
+        case State::kScaling:
+            return "scaling";
+        case State::kTruncating:
+            return "truncating";
+        case State::kCommitting:
+            return "committing";
+        case State::kUpdating:
+            return "updating";
+        case State::kSealing:
+            return "sealing";
+        case State::kSealed:
+            return "sealed";
     }
     return "unknown";
 }
@@ -21,17 +30,22 @@ std::string_view to_string(State state) {
 bool can_become(State from, State to) {
     if (from == to) return true;
     switch (from) {
-        case State::kUnknown: return to == State::kCreating;
-        case State::kCreating: return to == State::kActive;
+        case State::kUnknown:
+            return to == State::kCreating;
+        case State::kCreating:
+            return to == State::kActive;
         case State::kActive:
             return to == State::kScaling || to == State::kTruncating || to == State::kCommitting ||
                    to == State::kUpdating || to == State::kSealing || to == State::kSealed;
         case State::kScaling:
         case State::kTruncating:
         case State::kCommitting:
-        case State::kUpdating: return to == State::kActive;
-        case State::kSealing: return to == State::kSealed;
-        case State::kSealed: return false;
+        case State::kUpdating:
+            return to == State::kActive;
+        case State::kSealing:
+            return to == State::kSealed;
+        case State::kSealed:
+            return false;
     }
     return false;
 }

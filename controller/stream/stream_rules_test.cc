@@ -203,9 +203,9 @@ TEST(Successors, OfASplitHaveOnePredecessorAndItsOuterBounds) {
 TEST(State, AllowsExactlyTheDocumentedChanges) {
     using enum State;
     const std::set<std::pair<State, State>> allowed = {
-        {kUnknown, kCreating}, {kCreating, kActive},   {kActive, kScaling},  {kActive, kTruncating},
-        {kActive, kCommitting}, {kActive, kUpdating},  {kActive, kSealing},  {kActive, kSealed},
-        {kScaling, kActive},   {kTruncating, kActive}, {kCommitting, kActive}, {kUpdating, kActive},
+        {kUnknown, kCreating},  {kCreating, kActive},   {kActive, kScaling},    {kActive, kTruncating},
+        {kActive, kCommitting}, {kActive, kUpdating},   {kActive, kSealing},    {kActive, kSealed},
+        {kScaling, kActive},    {kTruncating, kActive}, {kCommitting, kActive}, {kUpdating, kActive},
         {kSealing, kSealed},
     };
     for (int from = 0; from <= static_cast<int>(kSealed); ++from) {
@@ -227,22 +227,18 @@ struct StatusCase {
 TEST(ScaleStatus, FollowsItsTable) {
     using enum State;
     const StatusCase cases[] = {
-        {1, 0, 0, kActive, {}, ScaleStatus::kInvalidInput},
-        {0, 0, 0, kActive, {}, ScaleStatus::kInProgress},
-        {0, 0, 0, kScaling, 1, ScaleStatus::kInProgress},
-        {0, 1, 1, kActive, {}, ScaleStatus::kSuccess},
-        {0, 1, 1, kScaling, {}, ScaleStatus::kInProgress},
-        {0, 1, 1, kScaling, 1, ScaleStatus::kInProgress},
-        {0, 1, 1, kScaling, 2, ScaleStatus::kSuccess},
-        {0, 2, 2, kScaling, {}, ScaleStatus::kSuccess},
-        {1, 3, 1, kActive, {}, ScaleStatus::kInProgress},
-        {2, 3, 1, kActive, {}, ScaleStatus::kSuccess},
+        {1, 0, 0, kActive, {}, ScaleStatus::kInvalidInput}, {0, 0, 0, kActive, {}, ScaleStatus::kInProgress},
+        {0, 0, 0, kScaling, 1, ScaleStatus::kInProgress},   {0, 1, 1, kActive, {}, ScaleStatus::kSuccess},
+        {0, 1, 1, kScaling, {}, ScaleStatus::kInProgress},  {0, 1, 1, kScaling, 1, ScaleStatus::kInProgress},
+        {0, 1, 1, kScaling, 2, ScaleStatus::kSuccess},      {0, 2, 2, kScaling, {}, ScaleStatus::kSuccess},
+        {1, 3, 1, kActive, {}, ScaleStatus::kInProgress},   {2, 3, 1, kActive, {}, ScaleStatus::kSuccess},
         {0, 5, 5, kSealed, {}, ScaleStatus::kSuccess},
     };
     for (const StatusCase& c : cases) {
         std::optional<StreamEpoch> transition;
         if (c.transition) transition = StreamEpoch{*c.transition};
-        EXPECT_EQ(scale_status(c.polled, StreamEpoch{c.active}, StreamEpoch{c.reference}, c.state, transition), c.expected)
+        EXPECT_EQ(scale_status(c.polled, StreamEpoch{c.active}, StreamEpoch{c.reference}, c.state, transition),
+                  c.expected)
             << c.polled << " " << c.active << " " << c.reference;
     }
 }

@@ -86,7 +86,8 @@ std::vector<std::string> audit(const Cluster& cluster) {
             if (const auto name = store::listed_stream(parts.back())) listed.insert(*name);
         }
         if (path.starts_with(store::kSubscribers)) {
-            if (const auto name = store::listed_stream(parts.back())) listed_subscribers.insert({name->scope, name->stream});
+            if (const auto name = store::listed_stream(parts.back()))
+                listed_subscribers.insert({name->scope, name->stream});
         }
         // controller scopes <b> +<scope> <b> +<name>
         if (parts.size() != 6 || !path.starts_with(store::kScopes)) continue;
@@ -98,7 +99,8 @@ std::vector<std::string> audit(const Cluster& cluster) {
         }
         groups.insert({scope, name});
         records::ReaderGroupRecord group;
-        if (group.ParseFromString(cluster.metadata.peek(path)->value) && store::is_subscriber(group)) subscribers.insert({scope, name});
+        if (group.ParseFromString(cluster.metadata.peek(path)->value) && store::is_subscriber(group))
+            subscribers.insert({scope, name});
     }
     for (const StreamName& name : streams) {
         const StreamRecord record = cluster.record(name).value();
@@ -109,7 +111,8 @@ std::vector<std::string> audit(const Cluster& cluster) {
         expect_segments(cluster, name, record, expected, wrong);
         const bool was_listed = listed.erase(name) == 1;
         if (was_listed != store::has_retention(record)) {
-            wrong.push_back(name.to_string() + (was_listed ? " is listed without a policy" : " has a policy and is not listed"));
+            wrong.push_back(name.to_string() +
+                            (was_listed ? " is listed without a policy" : " has a policy and is not listed"));
         }
         const auto group = stream::group_of(name);
         if (group && !groups.contains(*group)) wrong.push_back(name.to_string() + " has no reader group");

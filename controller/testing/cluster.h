@@ -32,17 +32,23 @@ public:
     explicit Cluster(std::uint64_t seed = 1) : world_{seed}, node_{&world_.add_node("controller")} {
         metadata.set_fate([this](std::uint64_t) {
             switch (next_effect()) {
-                case Effect::kNormal: return metadata::MemoryMetadataStore::Outcome::kNormal;
-                case Effect::kLost: return metadata::MemoryMetadataStore::Outcome::kLost;
-                case Effect::kUnheard: return metadata::MemoryMetadataStore::Outcome::kAppliedUnheard;
+                case Effect::kNormal:
+                    return metadata::MemoryMetadataStore::Outcome::kNormal;
+                case Effect::kLost:
+                    return metadata::MemoryMetadataStore::Outcome::kLost;
+                case Effect::kUnheard:
+                    return metadata::MemoryMetadataStore::Outcome::kAppliedUnheard;
             }
             return metadata::MemoryMetadataStore::Outcome::kNormal;
         });
         segments.fate = [this](const std::string&) {
             switch (next_effect()) {
-                case Effect::kNormal: return segments::FakeSegments::Outcome::kNormal;
-                case Effect::kLost: return segments::FakeSegments::Outcome::kLost;
-                case Effect::kUnheard: return segments::FakeSegments::Outcome::kDoneUnheard;
+                case Effect::kNormal:
+                    return segments::FakeSegments::Outcome::kNormal;
+                case Effect::kLost:
+                    return segments::FakeSegments::Outcome::kLost;
+                case Effect::kUnheard:
+                    return segments::FakeSegments::Outcome::kDoneUnheard;
             }
             return segments::FakeSegments::Outcome::kNormal;
         };
@@ -134,7 +140,8 @@ public:
     // No stream has an intent.
     bool at_rest() const {
         for (const std::string& path : metadata.paths()) {
-            if (path.starts_with(std::string{store::kIntents} + "/") && path.find('+') != std::string::npos) return false;
+            if (path.starts_with(std::string{store::kIntents} + "/") && path.find('+') != std::string::npos)
+                return false;
         }
         return true;
     }
@@ -255,7 +262,8 @@ public:
         }
         return request;
     }
-    Result<pb::ScaleResponse> scale(const StreamName& name, std::vector<std::int64_t> sealed, std::vector<KeyRange> ranges) {
+    Result<pb::ScaleResponse> scale(const StreamName& name, std::vector<std::int64_t> sealed,
+                                    std::vector<KeyRange> ranges) {
         return call(&service::Service::scale, scale_request(name, std::move(sealed), std::move(ranges)));
     }
     pb::ScaleStatusResponse::ScaleStatus check_scale(const StreamName& name, std::int32_t epoch) {

@@ -130,7 +130,8 @@ private:
                 } else if constexpr (std::is_same_v<Kind, wire::GetStreamSegmentInfo>) {
                     if (auto special = as_told(m.request_id)) return special;
                     if (!segments.contains(m.segment)) return wire::NoSuchSegment{m.request_id, m.segment, {}, -1};
-                    return wire::StreamSegmentInfo{m.request_id, m.segment, true, sealed[m.segment], false, 0, kLength, starts[m.segment]};
+                    return wire::StreamSegmentInfo{m.request_id, m.segment, true,    sealed[m.segment],
+                                                   false,        0,         kLength, starts[m.segment]};
                 } else if constexpr (std::is_same_v<Kind, wire::DeleteSegment>) {
                     if (auto special = as_told(m.request_id)) return special;
                     if (segments.erase(m.segment) == 0) return wire::NoSuchSegment{m.request_id, m.segment, {}, -1};

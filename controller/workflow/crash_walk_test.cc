@@ -320,7 +320,8 @@ Change retaining() {
                 // Once more, for what a crash kept the one before from doing behind the truncation.
                 cluster.retain();
                 EXPECT_EQ(cluster.retention_set(kKept)->cuts_size(), 2);
-                EXPECT_EQ(cluster.retention_set(kKept)->cuts(1).bytes() - cluster.retention_set(kKept)->cuts(0).bytes(), 120);
+                EXPECT_EQ(cluster.retention_set(kKept)->cuts(1).bytes() - cluster.retention_set(kKept)->cuts(0).bytes(),
+                          120);
             }};
 }
 
@@ -413,7 +414,8 @@ INSTANTIATE_TEST_SUITE_P(Changes, CrashWalk,
                                          &updating_with_a_scale, &truncating, &sealing, &deleting,
                                          &deleting_while_creating, &asking_for_marks, &creating_a_group,
                                          &updating_a_group, &deleting_a_group, &deleting_a_scope,
-                                         &creating_with_retention, &ending_retention, &sealing_with_retention, &retaining),
+                                         &creating_with_retention, &ending_retention, &sealing_with_retention,
+                                         &retaining),
                          walk_name);
 
 }  // namespace

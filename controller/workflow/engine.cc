@@ -81,7 +81,8 @@ Task<void> Engine::drive(StreamName name, std::shared_ptr<Run> run) {
             MR_LOG_WARN("workflow is held up", {"stream", name.to_string()}, {"by", progress.error().to_string()});
         }
         if (stopped_) co_return;
-        const auto jitter = std::chrono::milliseconds{runtime_.random.between(0, static_cast<std::uint64_t>(pause.count()))};
+        const auto jitter =
+            std::chrono::milliseconds{runtime_.random.between(0, static_cast<std::uint64_t>(pause.count()))};
         end_turn();
         co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + pause + jitter / 2);
         co_await take_turn();
@@ -109,8 +110,10 @@ Task<Result<void>> Engine::settled(StreamName name, Deadline deadline) {
         }
     }
     if (stopped_) {
-        co_return Error{ErrorCode::kClosed, "the controller is shutting down; the change of stream '" +
-                                                name.to_string() + "' goes on when it is back", Fate::kUnknown};
+        co_return Error{
+            ErrorCode::kClosed,
+            "the controller is shutting down; the change of stream '" + name.to_string() + "' goes on when it is back",
+            Fate::kUnknown};
     }
     co_return ok();
 }

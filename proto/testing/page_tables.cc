@@ -32,9 +32,8 @@ bool read_numbered(std::string_view text, std::string& name, int& number) {
     if (space == std::string_view::npos || space == 0) return false;
     name = text.substr(0, space);
     const std::string digits = trimmed(text.substr(space));
-    if (digits.empty() || digits.size() > 9 || !std::all_of(digits.begin(), digits.end(), [](unsigned char c) {
-            return std::isdigit(c) != 0;
-        })) {
+    if (digits.empty() || digits.size() > 9 ||
+        !std::all_of(digits.begin(), digits.end(), [](unsigned char c) { return std::isdigit(c) != 0; })) {
         return false;
     }
     number = std::stoi(digits);

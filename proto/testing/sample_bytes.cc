@@ -60,15 +60,24 @@ void put_block(std::string& out, int number, const std::string& content) {
 // A scalar's bytes without its tag, and the tag's wire type; false: not a scalar that can be packed.
 bool put_scalar(std::string& out, const std::string& type, int number, int element, unsigned& wire_type) {
     wire_type = 0;
-    if (type == "int32") put_varint(out, static_cast<std::uint64_t>(sample_integer(number, element, 32)));
-    else if (type == "int64") put_varint(out, static_cast<std::uint64_t>(sample_integer(number, element, 64)));
-    else if (type == "uint32") put_varint(out, sample_unsigned(number, element, 32));
-    else if (type == "uint64") put_varint(out, sample_unsigned(number, element, 64));
-    else if (type == "bool") put_varint(out, 1);
-    else if (type == "double") put_fixed(out, sample_double(number, element)), wire_type = 1;
-    else if (type == "fixed64") put_fixed(out, sample_unsigned(number, element, 64)), wire_type = 1;
-    else if (type == "fixed32") put_fixed(out, static_cast<std::uint32_t>(sample_unsigned(number, element, 32))), wire_type = 5;
-    else return false;
+    if (type == "int32")
+        put_varint(out, static_cast<std::uint64_t>(sample_integer(number, element, 32)));
+    else if (type == "int64")
+        put_varint(out, static_cast<std::uint64_t>(sample_integer(number, element, 64)));
+    else if (type == "uint32")
+        put_varint(out, sample_unsigned(number, element, 32));
+    else if (type == "uint64")
+        put_varint(out, sample_unsigned(number, element, 64));
+    else if (type == "bool")
+        put_varint(out, 1);
+    else if (type == "double")
+        put_fixed(out, sample_double(number, element)), wire_type = 1;
+    else if (type == "fixed64")
+        put_fixed(out, sample_unsigned(number, element, 64)), wire_type = 1;
+    else if (type == "fixed32")
+        put_fixed(out, static_cast<std::uint32_t>(sample_unsigned(number, element, 32))), wire_type = 5;
+    else
+        return false;
     return true;
 }
 
@@ -130,7 +139,8 @@ std::string bytes_by_page(const Page& page, const std::string& message, Turn tur
             put_varint(out, static_cast<std::uint64_t>(largest(values->second)));
             if (field.repeated) mistake = "repeated enums are not known here";
         } else if (const auto* inner = find_type(page.messages, message, field.type)) {
-            for (int i = 0; i < elements; ++i) put_block(out, field.number, bytes_by_page(page, inner->first, 0, mistake));
+            for (int i = 0; i < elements; ++i)
+                put_block(out, field.number, bytes_by_page(page, inner->first, 0, mistake));
         } else {
             mistake = message + "." + field.name + ": the page does not say what a " + field.type + " is";
         }
@@ -156,8 +166,10 @@ void fill(gpb::Message& message, Turn turn) {
         for (int i = 0; i < (field->is_repeated() && !field->is_map() ? kElements : 1); ++i) {
             const bool many = field->is_repeated();
             const auto put = [&](auto add, auto one, auto value) {
-                if (many) std::invoke(add, set, &message, field, value);
-                else std::invoke(one, set, &message, field, value);
+                if (many)
+                    std::invoke(add, set, &message, field, value);
+                else
+                    std::invoke(one, set, &message, field, value);
             };
             using R = gpb::Reflection;
             switch (field->cpp_type()) {
@@ -173,11 +185,17 @@ void fill(gpb::Message& message, Turn turn) {
                 case gpb::FieldDescriptor::CPPTYPE_UINT64:
                     put(&R::AddUInt64, &R::SetUInt64, sample_unsigned(number, i, 64));
                     break;
-                case gpb::FieldDescriptor::CPPTYPE_DOUBLE: put(&R::AddDouble, &R::SetDouble, sample_double(number, i)); break;
-                case gpb::FieldDescriptor::CPPTYPE_BOOL: put(&R::AddBool, &R::SetBool, true); break;
+                case gpb::FieldDescriptor::CPPTYPE_DOUBLE:
+                    put(&R::AddDouble, &R::SetDouble, sample_double(number, i));
+                    break;
+                case gpb::FieldDescriptor::CPPTYPE_BOOL:
+                    put(&R::AddBool, &R::SetBool, true);
+                    break;
                 case gpb::FieldDescriptor::CPPTYPE_STRING: {
-                    if (many) set.AddString(&message, field, sample_text(number, i));
-                    else set.SetString(&message, field, sample_text(number, i));
+                    if (many)
+                        set.AddString(&message, field, sample_text(number, i));
+                    else
+                        set.SetString(&message, field, sample_text(number, i));
                     break;
                 }
                 case gpb::FieldDescriptor::CPPTYPE_ENUM: {
@@ -190,7 +208,8 @@ void fill(gpb::Message& message, Turn turn) {
                     break;
                 }
                 case gpb::FieldDescriptor::CPPTYPE_MESSAGE: {
-                    gpb::Message* const inner = many ? set.AddMessage(&message, field) : set.MutableMessage(&message, field);
+                    gpb::Message* const inner =
+                        many ? set.AddMessage(&message, field) : set.MutableMessage(&message, field);
                     if (!field->is_map()) {
                         fill(*inner, 0);
                         break;
@@ -200,7 +219,8 @@ void fill(gpb::Message& message, Turn turn) {
                     inner->GetReflection()->SetInt64(inner, entry.map_value(), sample_integer(number, 1, 64));
                     break;
                 }
-                default: break;  // float: nothing has one; the bytes would differ
+                default:
+                    break;  // float: nothing has one; the bytes would differ
             }
         }
     }

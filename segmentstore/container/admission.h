@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Credits limit how many bytes are admitted and not yet committed, over all containers of a process. Sessions check them
-// before they hand over an append, so that only appends for which memory and the log have room get an offset.
+// Credits limit how many bytes are admitted and not yet committed, over all containers of a process. Sessions check
+// them before they hand over an append, so that only appends for which memory and the log have room get an offset.
 // Thread rule: one executor.
 #pragma once
 
@@ -21,10 +21,11 @@ class AdmissionCredits {
 public:
     explicit AdmissionCredits(std::size_t bytes_max) : bytes_max_{bytes_max} {}
 
-    // Adds a limit. `room()` is how many bytes the log can take now. Appends may not use the last `kept_back` of them, because
-    // operations that free space need the log, too: truncations, deletions, and tiering after them. Those may also use
-    // `reserve()`. Notify changed() when there is more room.
-    void limit_log(std::function<std::uint64_t()> room, std::uint64_t kept_back, std::function<std::uint64_t()> reserve = nullptr) {
+    // Adds a limit. `room()` is how many bytes the log can take now. Appends may not use the last `kept_back` of them,
+    // because operations that free space need the log, too: truncations, deletions, and tiering after them. Those may
+    // also use `reserve()`. Notify changed() when there is more room.
+    void limit_log(std::function<std::uint64_t()> room, std::uint64_t kept_back,
+                   std::function<std::uint64_t()> reserve = nullptr) {
         limits_.push_back({std::move(room), kept_back, std::move(reserve)});
     }
 
@@ -34,16 +35,17 @@ public:
     bool available() const { return taken_ < bytes_max_ && log_takes(1) && !(held_back_ && held_back_()); }
     // A throttled connection may still send a frame now and then, from this much more.
     static constexpr std::size_t kReserveBytes = 16 * 1024 * 1024;
-    bool reserve_available() const {
-        return taken_ < bytes_max_ + kReserveBytes && log_takes(2);
-    }
-    // For small operations that free space in the end, such as deletions: they may use all but the last part, which tiering
-    // needs to give anything back.
+    bool reserve_available() const { return taken_ < bytes_max_ + kReserveBytes && log_takes(2); }
+    // For small operations that free space in the end, such as deletions: they may use all but the last part, which
+    // tiering needs to give anything back.
     bool available_to_free() const {
-        return taken_ < bytes_max_ && std::all_of(limits_.begin(), limits_.end(), [this](const Limit& limit) {
-            if (!limit.reserve) return limit.room() > taken_ + std::min(limit.kept_back / 4, kForTiering);
-            return limit.room() + limit.reserve() > taken_ + kForTiering;
-        });
+        return taken_ < bytes_max_ &&
+               std::all_of(
+                   limits_.begin(), limits_.end(),
+                   [this](const Limit& limit) {
+                       if (!limit.reserve) return limit.room() > taken_ + std::min(limit.kept_back / 4, kForTiering);
+                       return limit.room() + limit.reserve() > taken_ + kForTiering;
+                   });
     }
     bool log_short() const { return !log_takes(1); }
 
@@ -77,9 +79,8 @@ private:
 
     // More than is taken, and than this part of what is kept back.
     bool log_takes(std::uint64_t part) const {
-        return std::all_of(limits_.begin(), limits_.end(), [&](const Limit& limit) {
-            return limit.room() > taken_ + limit.kept_back / part;
-        });
+        return std::all_of(limits_.begin(), limits_.end(),
+                           [&](const Limit& limit) { return limit.room() > taken_ + limit.kept_back / part; });
     }
 
     const std::size_t bytes_max_;

@@ -36,20 +36,42 @@ TEST(Operation, BytesAreThoseOfTheFormat) {
     // docs/formats/container.md has these examples.
     Operation create{0x0102030405060708, CreateSegment{SegmentKey{1}, "s/t/0.#epoch.0", {5, 1, 9}}};
     EXPECT_EQ(to_hex(whole_operation(create).view()),
-              "01" "36000000" "621914bc" "0807060504030201" "0100000000000000" "05000000" "01" "0900000000000000"
-              "0e00" "732f742f302e2365706f63682e30");
+              "01"
+              "36000000"
+              "621914bc"
+              "0807060504030201"
+              "0100000000000000"
+              "05000000"
+              "01"
+              "0900000000000000"
+              "0e00"
+              "732f742f302e2365706f63682e30");
     Operation append{1, Append{SegmentKey{1}, 2, test_writer(7), 3, 4}};
     EXPECT_EQ(to_hex(whole_operation(append, "hi").view()),
-              "02" "3f000000" "9b2581a2" "0100000000000000" "0100000000000000" "0200000000000000"
-              "00000000000000000000000000000007" "0300000000000000" "04000000" "6869");
+              "02"
+              "3f000000"
+              "9b2581a2"
+              "0100000000000000"
+              "0100000000000000"
+              "0200000000000000"
+              "00000000000000000000000000000007"
+              "0300000000000000"
+              "04000000"
+              "6869");
     EXPECT_EQ(whole_operation(append).size(), kAppendHeadBytes);
     const Operation truncate{1, TruncateSegment{SegmentKey{1}, 100}};
     EXPECT_EQ(to_hex(whole_operation(truncate).view()).substr(0, 10), "0521000000");
-    EXPECT_EQ(to_hex(whole_operation(truncate).view()).substr(18), "0100000000000000" "0100000000000000" "6400000000000000");
+    EXPECT_EQ(to_hex(whole_operation(truncate).view()).substr(18),
+              "0100000000000000"
+              "0100000000000000"
+              "6400000000000000");
     const Operation set{1, SetAttribute{SegmentKey{1}, test_writer(7), -2}};
     EXPECT_EQ(to_hex(whole_operation(set).view()).substr(0, 10), "0631000000");
     EXPECT_EQ(to_hex(whole_operation(set).view()).substr(18),
-              "0100000000000000" "0100000000000000" "00000000000000000000000000000007" "feffffffffffffff");
+              "0100000000000000"
+              "0100000000000000"
+              "00000000000000000000000000000007"
+              "feffffffffffffff");
 }
 
 TEST(Operation, RoundTripsAndDetectsEveryFlippedBit) {
@@ -61,7 +83,9 @@ TEST(Operation, RoundTripsAndDetectsEveryFlippedBit) {
         {5, TruncateSegment{SegmentKey{9}, 50}},
         {6, SetAttribute{SegmentKey{9}, test_writer(3), INT64_MIN}},
         {7, ObjectPlanned{{OwnerEpoch{3}, 4}, true}},
-        {8, WindowTiered{{OwnerEpoch{3}, 5}, {log::Index{77}, Lsn{6}}, {{SegmentKey{9}, 0, 64, 10, 0xABCD}, {SegmentKey{9}, 10, 74, 1, 2}}}},
+        {8, WindowTiered{{OwnerEpoch{3}, 5},
+                         {log::Index{77}, Lsn{6}},
+                         {{SegmentKey{9}, 0, 64, 10, 0xABCD}, {SegmentKey{9}, 10, 74, 1, 2}}}},
     };
     for (const Operation& operation : operations) {
         const bool is_append = std::holds_alternative<Append>(operation.what);
@@ -113,7 +137,7 @@ TEST(OperationAssembler, JoinsOperationsCutAtEveryByte) {
     for (std::size_t cut = 1; cut < stream.size(); ++cut) {
         OperationAssembler assembler;
         std::vector<ReplayedOperation> out;
-        const std::size_t continuing = cut < first.size() ? first.size() - cut
+        const std::size_t continuing = cut < first.size()    ? first.size() - cut
                                        : cut == first.size() ? 0
                                                              : stream.size() - cut;
         ByteBuffer one;
@@ -179,12 +203,12 @@ TEST(OperationAssembler, RefusesImpossibleEntriesNamingThem) {
         EXPECT_NE(fed.error().detail().find("log entry " + std::to_string(entries.size())), std::string::npos)
             << fed.error().to_string();
     };
-    refused({entry(false, 0, whole.view())});                                            // no epoch began
-    refused({entry(true, 5, whole.view())});                                             // continues at a start
-    refused({entry(true, 0, whole.view()), entry(false, 4, whole.view())});              // nothing to continue
-    refused({entry(true, 0, whole.view().first(12)), entry(false, 0, whole.view())});    // not continued
-    refused({entry(true, 0, whole.view().first(12)), entry(false, 20, whole.view())});   // wrong length
-    refused({ByteBuffer(4)});                                                            // no header
+    refused({entry(false, 0, whole.view())});                                           // no epoch began
+    refused({entry(true, 5, whole.view())});                                            // continues at a start
+    refused({entry(true, 0, whole.view()), entry(false, 4, whole.view())});             // nothing to continue
+    refused({entry(true, 0, whole.view().first(12)), entry(false, 0, whole.view())});   // not continued
+    refused({entry(true, 0, whole.view().first(12)), entry(false, 20, whole.view())});  // wrong length
+    refused({ByteBuffer(4)});                                                           // no header
     ByteBuffer newer = entry(true, 0, whole.view());
     newer[0] = std::byte{2};
     refused({newer});
@@ -208,7 +232,8 @@ TEST(OperationAssembler, SurvivesRandomBytes) {
         OperationAssembler assembler;
         std::vector<ReplayedOperation> out;
         (void)assembler.feed(log::Index{1}, body.view(), out);
-        (void)walk_run(Extent::run(0, log::Index{1}, 8, 6), SegmentKey{1}, Bytes{body}, [](std::int64_t, const Bytes&) {});
+        (void)walk_run(Extent::run(0, log::Index{1}, 8, 6), SegmentKey{1}, Bytes{body},
+                       [](std::int64_t, const Bytes&) {});
     }
 }
 

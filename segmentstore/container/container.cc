@@ -314,7 +314,8 @@ AttributeOutcome Container::set_policy(std::string_view name, const ScalePolicy&
 AttributeOutcome Container::offset_at(std::string_view name, std::int64_t time_ms) const {
     const InfoOutcome found = info(name);
     if (found.status != Status::kOk) return {found.status, found.depends_on};
-    const std::int64_t offset = table_.find(name)->times.offset_at(time_ms, clock_.wall_now().time_since_epoch().count());
+    const std::int64_t offset =
+        table_.find(name)->times.offset_at(time_ms, clock_.wall_now().time_since_epoch().count());
     return {Status::kOk, found.depends_on, std::max(offset, found.start_offset)};
 }
 

@@ -45,7 +45,8 @@ TEST(ContainerWorkloadTest, GivesTheSameEventsForTheSameSeed) {
 }
 
 TEST(ContainerWorkloadTest, ReachesWhatItIsMeantToReach) {
-    std::uint64_t operations = 0, survived = 0, lost = 0, full = 0, cold = 0, windows = 0, snapshots = 0, recoveries = 0;
+    std::uint64_t operations = 0, survived = 0, lost = 0, full = 0, cold = 0, windows = 0, snapshots = 0,
+                  recoveries = 0;
     TieringGaps gaps;
     for (std::uint64_t seed = 200; seed < 260; ++seed) {
         ContainerWorkload workload{seed};
@@ -72,7 +73,8 @@ TEST(ContainerWorkloadTest, ReachesWhatItIsMeantToReach) {
     EXPECT_GT(windows, 100u);
     EXPECT_GT(snapshots, 50u);
     EXPECT_GT(recoveries, 50u);
-    for (std::size_t step = 0; step < TieringGaps::kSteps; ++step) EXPECT_GT(gaps.crashed[step], 0u) << "after step " << step;
+    for (std::size_t step = 0; step < TieringGaps::kSteps; ++step)
+        EXPECT_GT(gaps.crashed[step], 0u) << "after step " << step;
 }
 
 // The first seed whose run finds fault; 0 when none does.

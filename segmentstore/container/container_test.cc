@@ -111,7 +111,8 @@ TEST_F(ContainerTest, AConditionalAppendNeedsTheLengthAndThenOnlyUsesItsNumber) 
     EXPECT_EQ(late.length_after, 4);
     EXPECT_EQ(late.depends_on, container->admitted());  // a refusal may not run ahead of the log either
     // The number was not used up, and comes before the condition.
-    EXPECT_EQ(container->append(writer, EventNumbers::of_one_append(1, 1), data, 0).status, Status::kInvalidEventNumber);
+    EXPECT_EQ(container->append(writer, EventNumbers::of_one_append(1, 1), data, 0).status,
+              Status::kInvalidEventNumber);
     EXPECT_EQ(container->append(writer, EventNumbers::of_one_append(2, 1), data, 4).status, Status::kOk);
     ASSERT_TRUE(commits(container->admitted()));
     ASSERT_TRUE(crash().ok());
@@ -813,7 +814,8 @@ TEST_F(ContainerTest, ReplayWaitsForALogThatIsOutOfReach) {
         container = std::make_unique<Container>(world.executor(), world.clock(), *log, credits, *caches.back(), options,
                                                 [this](Error error) { failure = std::move(error); });
         auto recovered = std::make_shared<std::optional<Result<void>>>();
-        world.spawn([recovered, opening = container.get()]() -> Task<void> { *recovered = co_await opening->recover(); });
+        world.spawn(
+            [recovered, opening = container.get()]() -> Task<void> { *recovered = co_await opening->recover(); });
         world.run_for(10min);
         EXPECT_FALSE(*recovered);
         EXPECT_LT(log->reads(), 1500u) << "with pauses of up to a second";

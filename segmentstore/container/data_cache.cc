@@ -62,8 +62,8 @@ DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64
 
 void DataCache::make_room(std::size_t bytes) {
     while (block_bytes_ + entry_bytes_ + bytes > budget_ && !(entries_.empty() && moved_.empty() && blocks_.empty())) {
-        // Reads and moved blocks are dropped by age: the moved blocks of a writer must not drive out what was just read ahead.
-        // Blocks that have not moved are dropped last, because they must be read from the log again for that.
+        // Reads and moved blocks are dropped by age: the moved blocks of a writer must not drive out what was just read
+        // ahead. Blocks that have not moved are dropped last, because they must be read from the log again for that.
         if (!entries_.empty() && (moved_.empty() || entries_.front().used_at < moved_.front().moved_at)) {
             drop_oldest_read();
             continue;

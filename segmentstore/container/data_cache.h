@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps recently appended bytes of all segments of a process, and what was read back, within one budget. It first gives up,
-// by age, what was read back and what long-term storage has already; then the oldest blocks that have not moved there, which
-// must be read from the log again for that.
-// Appended bytes are copied into blocks that belong to one segment. A slice of a received frame would keep the whole frame in
-// memory, and frames count against another budget, for which connections wait.
-// Thread rule: one executor. Lifetime: the cache outlives its SegmentCaches.
+// Keeps recently appended bytes of all segments of a process, and what was read back, within one budget. It first gives
+// up, by age, what was read back and what long-term storage has already; then the oldest blocks that have not moved
+// there, which must be read from the log again for that. Appended bytes are copied into blocks that belong to one
+// segment. A slice of a received frame would keep the whole frame in memory, and frames count against another budget,
+// for which connections wait. Thread rule: one executor. Lifetime: the cache outlives its SegmentCaches.
 #pragma once
 
 #include <cstdint>
@@ -46,8 +45,8 @@ public:
     // Names an entry of a log or an extent of an object that was read back.
     struct ReadKey {
         ContainerId container;
-        OwnerEpoch epoch;           // 0: of the log
-        std::uint64_t number = 0;   // the entry's index, or the object's sequence number
+        OwnerEpoch epoch;            // 0: of the log
+        std::uint64_t number = 0;    // the entry's index, or the object's sequence number
         std::uint64_t position = 0;  // in the object
         auto operator<=>(const ReadKey&) const = default;
     };
@@ -65,8 +64,8 @@ public:
         DataCache* cache_;
         std::size_t bytes_;
     };
-    // Nothing when half of the memory for reads is taken so: with many readers, bytes that were read ahead would be dropped
-    // before they are asked for.
+    // Nothing when half of the memory for reads is taken so: with many readers, bytes that were read ahead would be
+    // dropped before they are asked for.
     std::optional<AheadShare> share_for_ahead(std::size_t bytes);
 
     // Reads may use a quarter of the budget, at most 32 MiB. The least recently used are dropped first.
@@ -137,8 +136,8 @@ public:
     Bytes find(std::int64_t offset, std::size_t length) const;
     // Drops blocks that lie wholly before `offset`.
     void drop_before(std::int64_t offset);
-    // The bytes before `offset` were handed to long-term storage: blocks that lie wholly before it are given up before others.
-    // If the storage fails to keep them, they are read from the log again.
+    // The bytes before `offset` were handed to long-term storage: blocks that lie wholly before it are given up before
+    // others. If the storage fails to keep them, they are read from the log again.
     void moved_before(std::int64_t offset);
     void clear();
 

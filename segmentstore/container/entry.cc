@@ -32,8 +32,8 @@ Result<EntryHeader> decode_entry_header(ByteView body) {
     header.continuing_bytes = in.u32();
     if (in.failed()) return Error{ErrorCode::kCorrupt, "it is shorter than an entry's header"};
     if (format > kContainerFormat) {
-        return Error{ErrorCode::kUnsupported, "its format is " + std::to_string(format) + ", this version reads up to " +
-                                                  std::to_string(kContainerFormat)};
+        return Error{ErrorCode::kUnsupported, "its format is " + std::to_string(format) +
+                                                  ", this version reads up to " + std::to_string(kContainerFormat)};
     }
     if (format != kContainerFormat || (flags & ~kFirstOfEpoch) != 0 || zero != 0 ||
         header.continuing_bytes > in.remaining()) {
@@ -47,7 +47,8 @@ void append_extents(const Append& append, std::span<const OperationPart> parts, 
     std::int64_t offset = append.offset;
     std::size_t seen = 0;  // bytes of the operation before this part
     for (const OperationPart& part : parts) {
-        const std::size_t head_here = seen < kAppendHeadBytes ? std::min<std::size_t>(kAppendHeadBytes - seen, part.length) : 0;
+        const std::size_t head_here =
+            seen < kAppendHeadBytes ? std::min<std::size_t>(kAppendHeadBytes - seen, part.length) : 0;
         const auto data_here = static_cast<std::uint32_t>(part.length - head_here);
         if (data_here > 0) {
             if (seen == 0) {

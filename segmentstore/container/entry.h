@@ -64,9 +64,9 @@ private:
     Result<void> feed_entry(log::Index index, ByteView body, std::vector<ReplayedOperation>& out);
 
     const ContainerMutations mutations_;
-    ByteBuffer partial_;                  // of the operation that continues in the next entry
-    std::vector<OperationPart> parts_;    // of the same
-    std::size_t expected_ = 0;            // its total length; kUnknownLength before its header is whole
+    ByteBuffer partial_;                // of the operation that continues in the next entry
+    std::vector<OperationPart> parts_;  // of the same
+    std::size_t expected_ = 0;          // its total length; kUnknownLength before its header is whole
     bool any_entry_ = false;
     std::uint64_t void_operations_ = 0;
 };

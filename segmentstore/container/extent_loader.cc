@@ -57,7 +57,8 @@ void ExtentLoader::read_ahead(const TieredMap& map, const TieredExtent& extent) 
     }
 }
 
-Task<void> ExtentLoader::run(TieredExtent extent, std::shared_ptr<Load> load, std::optional<DataCache::AheadShare> share) {
+Task<void> ExtentLoader::run(TieredExtent extent, std::shared_ptr<Load> load,
+                             std::optional<DataCache::AheadShare> share) {
     const tiering::StoredExtent stored{0, extent.offset, extent.position, extent.length, extent.crc};
     const storage::ObjectName object{container_, extent.object.epoch, extent.object.sequence};
     load->result = co_await tiering::read_extent(*storage_, object, stored);

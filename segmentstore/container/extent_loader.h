@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads extents of long-term storage and checks them. Readers that want the same extent at the same time share one read, and
-// the cache keeps it for the next. When a reader goes on from one extent to the next, the following ones are read ahead, so
-// that the disk works while replies are sent.
-// Thread rule: the container's executor. Lifetime: `gate` is closed before destruction; cache and storage outlive it.
+// Reads extents of long-term storage and checks them. Readers that want the same extent at the same time share one
+// read, and the cache keeps it for the next. When a reader goes on from one extent to the next, the following ones are
+// read ahead, so that the disk works while replies are sent. Thread rule: the container's executor. Lifetime: `gate` is
+// closed before destruction; cache and storage outlive it.
 #pragma once
 
 #include <map>
@@ -25,13 +25,14 @@ namespace millrace::container {
 class ExtentLoader {
 public:
     // `storage` may be null: then every load fails.
-    ExtentLoader(Executor executor, ContainerId container, DataCache& cache, storage::ObjectStorage* storage, Gate& gate)
+    ExtentLoader(Executor executor, ContainerId container, DataCache& cache, storage::ObjectStorage* storage,
+                 Gate& gate)
         : executor_{std::move(executor)}, container_{container}, cache_{cache}, storage_{storage}, gate_{gate} {}
     ExtentLoader(const ExtentLoader&) = delete;
     ExtentLoader& operator=(const ExtentLoader&) = delete;
 
-    // The bytes of `extent`, which is one of `map`; the map is looked at before the first suspension only. Called inside
-    // the gate. Errors as tiering::read_extent(); kUnavailable without a storage.
+    // The bytes of `extent`, which is one of `map`; the map is looked at before the first suspension only. Called
+    // inside the gate. Errors as tiering::read_extent(); kUnavailable without a storage.
     Task<Result<Bytes>> load(const TieredMap& map, TieredExtent extent);
 
     // How far ahead of a reader. The number of extents is limited as well, because each may be an object of its own.

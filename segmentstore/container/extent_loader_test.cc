@@ -104,7 +104,8 @@ TEST_F(ExtentLoaderTest, WhatIsReadAheadOfManyIsBounded) {
     storage.hold_reads(true);
     for (std::size_t i = 0; i < kExtents / 4; ++i) {
         // Each begins where somebody has read before.
-        cache.keep_read({kContainer, kObject.epoch, kObject.sequence, extent(4 * i).position}, Bytes::copy_of(as_bytes("x")));
+        cache.keep_read({kContainer, kObject.epoch, kObject.sequence, extent(4 * i).position},
+                        Bytes::copy_of(as_bytes("x")));
     }
     std::size_t readers = 0;
     for (std::size_t i = 0; i < kExtents / 4; ++i, ++readers) (void)begin(4 * i + 1);

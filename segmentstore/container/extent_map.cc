@@ -21,8 +21,8 @@ void ExtentMap::add(const Extent& extent) {
 
 const Extent* ExtentMap::find(std::int64_t offset) const {
     if (chunks_.empty() || offset < chunks_.front().front().offset || offset >= end()) return nullptr;
-    const auto chunk = std::prev(std::upper_bound(chunks_.begin(), chunks_.end(), offset,
-                                                  [](std::int64_t at, const auto& c) { return at < c.front().offset; }));
+    const auto chunk = std::prev(std::upper_bound(
+        chunks_.begin(), chunks_.end(), offset, [](std::int64_t at, const auto& c) { return at < c.front().offset; }));
     return &*std::prev(std::upper_bound(chunk->begin(), chunk->end(), offset,
                                         [](std::int64_t at, const Extent& e) { return at < e.offset; }));
 }
@@ -37,11 +37,12 @@ void ExtentMap::drop_before(std::int64_t offset) {
 }
 
 std::int64_t ExtentMap::begin_of(log::Index entry) const {
-    const auto chunk = std::find_if(chunks_.begin(), chunks_.end(),
-                                    [&](const auto& c) { return c.back().entry >= entry; });
+    const auto chunk =
+        std::find_if(chunks_.begin(), chunks_.end(), [&](const auto& c) { return c.back().entry >= entry; });
     if (chunk == chunks_.end()) return end_;
     return std::lower_bound(chunk->begin(), chunk->end(), entry,
-                            [](const Extent& e, log::Index index) { return e.entry < index; })->offset;
+                            [](const Extent& e, log::Index index) { return e.entry < index; })
+        ->offset;
 }
 
 std::size_t ExtentMap::size() const {

@@ -34,7 +34,8 @@ Task<void> LogWriter::close() {
     co_await gate_.close();
 }
 
-void LogWriter::add(Lsn lsn, ByteView head, std::span<const Bytes> data, std::vector<OperationPart>& parts, Fifo<Bytes>& held) {
+void LogWriter::add(Lsn lsn, ByteView head, std::span<const Bytes> data, std::vector<OperationPart>& parts,
+                    Fifo<Bytes>& held) {
     MR_CHECK(!failed_ && parts.empty());
     // The rest of the last operation that was cut lies in the open entry, or that was closed uncut since.
     if (cut_entries_ >= kMaxCutEntries && entries_.back().state == State::kOpen) close_entry(entries_.back());
@@ -176,8 +177,8 @@ void LogWriter::completed(Entry& entry, Result<log::Index> result) {
     }
     if (!result) return fail(std::move(result).error());
     if (result.value() != entry.index) {
-        return fail({ErrorCode::kInternal, "the log put an entry at " + to_string(result.value()) + " instead of " +
-                                               to_string(entry.index)});
+        return fail({ErrorCode::kInternal,
+                     "the log put an entry at " + to_string(result.value()) + " instead of " + to_string(entry.index)});
     }
     entry.state = State::kDone;
     const Lsn before = last_committed_;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Packs operations into log entries and keeps the log busy. An entry is closed when the log has nothing else to write (for
-// latency) or when it is full (for throughput); several are in flight. When the disk is full, entries stay queued in order and
-// are tried again. Any other failure is final.
-// Thread rule: the container's executor. Lifetime: close() must have completed before destruction.
+// Packs operations into log entries and keeps the log busy. An entry is closed when the log has nothing else to write
+// (for latency) or when it is full (for throughput); several are in flight. When the disk is full, entries stay queued
+// in order and are tried again. Any other failure is final. Thread rule: the container's executor. Lifetime: close()
+// must have completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -42,10 +42,10 @@ public:
     struct Events {
         // Everything up to here is durable. `boundary`: the newest entry so far before which all operations had ended.
         std::function<void(Lsn, std::optional<LogPosition> boundary)> committed;
-        std::function<void(bool)> full;      // the disk became full, or has room again
-        std::function<void(Error)> failed;   // at most once; nothing is committed any more
-        // Whether the log has refused an append and the answer may still be on its way. Another entry sent now could overtake
-        // the refused one. May be empty: then the log itself prevents that.
+        std::function<void(bool)> full;     // the disk became full, or has room again
+        std::function<void(Error)> failed;  // at most once; nothing is committed any more
+        // Whether the log has refused an append and the answer may still be on its way. Another entry sent now could
+        // overtake the refused one. May be empty: then the log itself prevents that.
         std::function<bool()> refusing;
     };
 
@@ -75,7 +75,7 @@ private:
         State state = State::kOpen;
         std::vector<Bytes> pieces;
         std::size_t bytes = 0;
-        Lsn last_lsn;  // of the last operation that ends here; Lsn{} when none does
+        Lsn last_lsn;      // of the last operation that ends here; Lsn{} when none does
         bool cut = false;  // an operation goes on in the next entry
     };
 

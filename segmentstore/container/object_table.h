@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The objects of a container in long-term storage: which are planned, how many extents of each are in use, and since which
-// operation nothing refers to them any more. Such a dead object may be removed once the anchored snapshot is newer than that
-// operation. Only committed operations change the table, so every replay builds the same one. Pure.
+// The objects of a container in long-term storage: which are planned, how many extents of each are in use, and since
+// which operation nothing refers to them any more. Such a dead object may be removed once the anchored snapshot is
+// newer than that operation. Only committed operations change the table, so every replay builds the same one. Pure.
 #pragma once
 
 #include <cstdint>
@@ -33,8 +33,8 @@ public:
     void none_written(Lsn lsn);
     // One extent is no longer in use. Unknown objects are ignored: they were removed.
     void release(ObjectId id, Lsn lsn);
-    // A new owner begins: nothing will refer to objects that earlier owners planned and did not write. `anchored` is the
-    // snapshot in use.
+    // A new owner begins: nothing will refer to objects that earlier owners planned and did not write. `anchored` is
+    // the snapshot in use.
     void take_over(OwnerEpoch epoch, ObjectId anchored, Lsn lsn);
     // The objects that a snapshot of operation `anchored_lsn` proves dead.
     std::vector<ObjectId> dead(Lsn anchored_lsn, ObjectId anchored) const;

@@ -185,7 +185,8 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
             tiered.cursor.index = log::Index{in.u64()};
             tiered.cursor.lsn = Lsn{in.u64()};
             const std::uint32_t runs = in.u32();
-            if (runs != in.remaining() / kRunBytes) return operation_corrupt("a tiered window has a wrong number of runs");
+            if (runs != in.remaining() / kRunBytes)
+                return operation_corrupt("a tiered window has a wrong number of runs");
             tiered.runs.resize(runs);
             for (WindowTiered::Run& run : tiered.runs) {
                 run.segment = SegmentKey{in.u64()};

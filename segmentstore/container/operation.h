@@ -125,8 +125,8 @@ struct WindowTiered {
 };
 
 struct Operation {
-    using What = std::variant<CreateSegment, Append, SealSegment, DeleteSegment, TruncateSegment, SetAttribute, ObjectPlanned,
-                              WindowTiered>;
+    using What = std::variant<CreateSegment, Append, SealSegment, DeleteSegment, TruncateSegment, SetAttribute,
+                              ObjectPlanned, WindowTiered>;
     std::int64_t wall_ms = 0;  // ms since 1970, see Container::wall_ms()
     What what;
     bool operator==(const Operation&) const = default;

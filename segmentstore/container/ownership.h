@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Proves that a container's owner was not replaced, before it sends answers from memory: a new owner may have changed the
-// facts since. All answers that need proof while one check is under way share the next one.
-// Thread rule: the container's executor. Lifetime: close() must have completed before destruction; the log outlives it.
+// Proves that a container's owner was not replaced, before it sends answers from memory: a new owner may have changed
+// the facts since. All answers that need proof while one check is under way share the next one. Thread rule: the
+// container's executor. Lifetime: close() must have completed before destruction; the log outlives it.
 #pragma once
 
 #include <chrono>

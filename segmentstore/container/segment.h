@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // One segment in memory, seen twice: as admitted (ahead of the log; what decides the next request)
-// and as committed (what readers see). Plain data: the container changes the admitted part, SegmentTable the committed one.
-// Thread rule: the container's executor.
+// and as committed (what readers see). Plain data: the container changes the admitted part, SegmentTable the committed
+// one. Thread rule: the container's executor.
 #pragma once
 
 #include <cstdint>
@@ -54,12 +54,12 @@ struct Segment {
         bool deleted = false;
         std::int64_t last_modified_ms = 0;
     } committed;
-    TieredMap tiered;    // the committed bytes in long-term storage
-    ExtentMap extents;   // the committed bytes in the log, from where those end
+    TieredMap tiered;       // the committed bytes in long-term storage
+    ExtentMap extents;      // the committed bytes in the log, from where those end
     bool untiered = false;  // on SegmentTable's list of segments with bytes in the log only
-    SegmentCache cache;  // the newest of them
-    TimeIndex times;     // when the committed bytes were stored
-    SegmentLoad load;    // see LoadMeter
+    SegmentCache cache;     // the newest of them
+    TimeIndex times;        // when the committed bytes were stored
+    SegmentLoad load;       // see LoadMeter
 
     // The next bytes lie here in the log. Bytes that were truncated before they were tiered leave a gap.
     void locate(const Extent& place) {
@@ -70,8 +70,10 @@ struct Segment {
     WaitingReaders waiting_readers;
     bool read_at_tail = false;  // on the reader's list of segments at whose end a read waits
     void wake_readers() {
-        if (committed.sealed || committed.deleted) waiting_readers.wake_all();
-        else waiting_readers.wake_before(committed.length);
+        if (committed.sealed || committed.deleted)
+            waiting_readers.wake_all();
+        else
+            waiting_readers.wake_before(committed.length);
     }
 };
 

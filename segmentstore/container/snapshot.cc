@@ -199,7 +199,8 @@ Result<Snapshot> decode_snapshot(ByteView body) {
         }
         for (std::size_t e = 0; e < segment.extents.size(); ++e) {
             const TieredExtent& extent = segment.extents[e];
-            const std::int64_t end = e + 1 < segment.extents.size() ? segment.extents[e + 1].offset : segment.tiered_end;
+            const std::int64_t end =
+                e + 1 < segment.extents.size() ? segment.extents[e + 1].offset : segment.tiered_end;
             if (extent.length == 0 || extent.end() != end) {
                 return snapshot_corrupt("the extents of segment '" + segment.name + "' in the snapshot have a gap");
             }
@@ -209,7 +210,8 @@ Result<Snapshot> decode_snapshot(ByteView body) {
             continue;
         }
         std::optional<TimeIndex> times = TimeIndex::decode(as_text(in.bytes(in.u32())), segment.length);
-        if (!times) return snapshot_corrupt("the time index of segment '" + segment.name + "' in the snapshot is damaged");
+        if (!times)
+            return snapshot_corrupt("the time index of segment '" + segment.name + "' in the snapshot is damaged");
         segment.times = std::move(*times);
     }
     for (std::uint64_t i = 0; i < snapshot.head.objects; ++i) {
@@ -220,7 +222,8 @@ Result<Snapshot> decode_snapshot(ByteView body) {
         object.live_extents = in.u64();
         object.dead_since = Lsn{in.u64()};
     }
-    if (in.failed() || in.remaining() > 0) return snapshot_corrupt("the snapshot is longer or shorter than what it holds");
+    if (in.failed() || in.remaining() > 0)
+        return snapshot_corrupt("the snapshot is longer or shorter than what it holds");
     return snapshot;
 }
 

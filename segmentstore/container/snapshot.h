@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A container's state as one object of long-term storage, and the anchor that names it: docs/formats/snapshot.md.
-// A snapshot counts only when the log's anchor names it. Pure encoding; segmentstore/tiering/snapshots.cc writes and reads it.
+// A snapshot counts only when the log's anchor names it. Pure encoding; segmentstore/tiering/snapshots.cc writes and
+// reads it.
 #pragma once
 
 #include <cstdint>

@@ -22,7 +22,7 @@ struct ObjectId {
 
 struct TieredExtent {
     ObjectId object;
-    std::int64_t offset = 0;  // in the segment
+    std::int64_t offset = 0;     // in the segment
     std::uint64_t position = 0;  // in the object
     std::uint32_t length = 0;
     std::uint32_t crc = 0;

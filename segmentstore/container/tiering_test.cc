@@ -130,7 +130,8 @@ Snapshot example_snapshot() {
 ByteBuffer encoded(const Snapshot& snapshot) {
     ByteBuffer body;
     encode_snapshot_head(snapshot.head, body);
-    for (const SnapshotSegment& segment : snapshot.segments) encode_snapshot_segment(segment, body, snapshot.head.version);
+    for (const SnapshotSegment& segment : snapshot.segments)
+        encode_snapshot_segment(segment, body, snapshot.head.version);
     for (const ObjectTable::Object& object : snapshot.objects) encode_snapshot_object(object, body);
     return body;
 }
@@ -157,20 +158,41 @@ TEST(Snapshot, BytesAreThoseOfTheFormat) {
     // docs/formats/snapshot.md has these examples.
     ByteBuffer head;
     encode_snapshot_head({Lsn{40}, {log::Index{7}, Lsn{38}}, 1234, 2, 1}, head);
-    EXPECT_EQ(to_hex(head.view()), "02000000" "2800000000000000" "0700000000000000" "2600000000000000"
-                                   "d204000000000000" "0200000000000000" "0100000000000000");
+    EXPECT_EQ(to_hex(head.view()),
+              "02000000"
+              "2800000000000000"
+              "0700000000000000"
+              "2600000000000000"
+              "d204000000000000"
+              "0200000000000000"
+              "0100000000000000");
     ByteBuffer object;
     encode_snapshot_object({object_of(1), false, true, 2, Lsn{}}, object);
-    EXPECT_EQ(to_hex(object.view()), "0300000000000000" "0100000000000000" "00" "01" "0200000000000000" "0000000000000000");
+    EXPECT_EQ(to_hex(object.view()),
+              "0300000000000000"
+              "0100000000000000"
+              "00"
+              "01"
+              "0200000000000000"
+              "0000000000000000");
     EXPECT_EQ(to_hex(encode_anchor({object_of(9), Lsn{40}, 300, 0xAABBCCDD}).view()),
-              "01" "0300000000000000" "0900000000000000" "2800000000000000" "2c01000000000000" "ddccbbaa");
+              "01"
+              "0300000000000000"
+              "0900000000000000"
+              "2800000000000000"
+              "2c01000000000000"
+              "ddccbbaa");
     EXPECT_EQ(to_hex(encode_snapshot_end(300, 0xAABBCCDD).view()),
-              "6d722d736e706e64" "01000000" "ddccbbaa" "2c01000000000000");
+              "6d722d736e706e64"
+              "01000000"
+              "ddccbbaa"
+              "2c01000000000000");
 }
 
 TEST(Snapshot, NoCutAndNoFlippedBitIsMoreThanAnErrorOrAnotherSnapshot) {
     const ByteBuffer whole = encoded(example_snapshot());
-    for (std::size_t size = 0; size < whole.size(); ++size) EXPECT_FALSE(decode_snapshot(whole.view().first(size)).ok());
+    for (std::size_t size = 0; size < whole.size(); ++size)
+        EXPECT_FALSE(decode_snapshot(whole.view().first(size)).ok());
     ByteBuffer bytes = ByteBuffer{};
     bytes.append(whole.view());
     for (std::size_t bit = 0; bit < bytes.size() * 8; ++bit) {

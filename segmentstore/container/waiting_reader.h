@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads that wait at the end of a segment. A client may wait at the ends of tens of thousands of segments, so a waiting read
-// costs a few fields and no coroutine, and a commit looks only at the reads that it can answer.
-// Thread rule: the container's executor.
+// Reads that wait at the end of a segment. A client may wait at the ends of tens of thousands of segments, so a waiting
+// read costs a few fields and no coroutine, and a commit looks only at the reads that it can answer. Thread rule: the
+// container's executor.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,8 @@
 
 namespace millrace::container {
 
-class WaitingReader : public boost::intrusive::set_base_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
+class WaitingReader
+    : public boost::intrusive::set_base_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
 public:
     WaitingReader() = default;
     WaitingReader(const WaitingReader&) = delete;

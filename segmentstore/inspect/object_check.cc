@@ -15,8 +15,8 @@ namespace {
 constexpr std::size_t kPieceBytes = 4 * 1024 * 1024;
 
 Error damaged(storage::ObjectName name, std::uint64_t position, std::string_view what) {
-    return {ErrorCode::kCorrupt,
-            "object " + name.to_string() + " is damaged at offset " + std::to_string(position) + ": " + std::string{what}};
+    return {ErrorCode::kCorrupt, "object " + name.to_string() + " is damaged at offset " + std::to_string(position) +
+                                     ": " + std::string{what}};
 }
 
 Task<Result<void>> check_snapshot(storage::ObjectStorage& storage, storage::ObjectName name, std::uint64_t bytes) {
@@ -38,7 +38,8 @@ Task<Result<void>> check_snapshot(storage::ObjectStorage& storage, storage::Obje
         if (piece.empty()) co_return damaged(name, tiering::kObjectHeaderBytes + body.size(), "the file ends");
         body.append(piece.view());
     }
-    if (crc32c(body.view()) != body_crc) co_return damaged(name, tiering::kObjectHeaderBytes, "the snapshot fails its checksum");
+    if (crc32c(body.view()) != body_crc)
+        co_return damaged(name, tiering::kObjectHeaderBytes, "the snapshot fails its checksum");
     const auto snapshot = container::decode_snapshot(body.view());
     if (!snapshot) co_return damaged(name, tiering::kObjectHeaderBytes, snapshot.error().detail());
     co_return ok();
@@ -50,10 +51,12 @@ Task<Result<CheckedObject>> look_at_object(storage::ObjectStorage& storage, stor
     CheckedObject object;
     MR_CO_TRY(object.bytes, co_await storage.size(name));
     MR_CO_TRY(const Bytes bytes, co_await storage.read(name, 0, tiering::kObjectHeaderBytes));
-    if (bytes.size() < tiering::kObjectHeaderBytes) co_return damaged(name, bytes.size(), "the file ends inside the header");
+    if (bytes.size() < tiering::kObjectHeaderBytes)
+        co_return damaged(name, bytes.size(), "the file ends inside the header");
     const auto header = tiering::decode_object_header(bytes.view());
     if (!header) co_return Error{header.error()}.while_doing("object " + name.to_string());
-    if (header->name != name) co_return damaged(name, 0, "its header says that it is object " + header->name.to_string());
+    if (header->name != name)
+        co_return damaged(name, 0, "its header says that it is object " + header->name.to_string());
     object.kind = header->kind;
     if (object.kind == tiering::ObjectKind::kData) {
         MR_CO_TRY(object.footer, co_await tiering::read_footer(storage, name));

@@ -24,12 +24,14 @@ StoreView::~StoreView() {
 }
 
 Task<Result<std::unique_ptr<StoreView>>> StoreView::open(Runtime runtime, StorePlace place) {
-    MR_CO_TRY(const segmentstore::StoreFormat format, co_await segmentstore::read_store_format(runtime, place.data_directory));
+    MR_CO_TRY(const segmentstore::StoreFormat format,
+              co_await segmentstore::read_store_format(runtime, place.data_directory));
     std::unique_ptr<StoreView> view{new StoreView};
     MR_CO_TRY(view->storage_, co_await storage::FileStorage::open(runtime, place.storage()));
     if (view->storage_->id() != format.storage) {
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "'" + place.storage() + "' is the long-term storage of another store than '" + place.data_directory + "'"};
+        co_return Error{
+            ErrorCode::kFailedPrecondition,
+            "'" + place.storage() + "' is the long-term storage of another store than '" + place.data_directory + "'"};
     }
     MR_CO_TRY(view->journal_, co_await log::JournalView::open(runtime, place.journal(), format.journal));
     view->slots_.resize(format.containers);
@@ -45,8 +47,8 @@ Task<Result<std::unique_ptr<StoreView>>> StoreView::open(Runtime runtime, StoreP
         options.id = id;
         options.storage = view->storage_.get();
         options.read_only = true;
-        slot.container = std::make_unique<container::Container>(runtime.executor, runtime.clock, *slot.log, view->credits_,
-                                                                view->cache_, std::move(options), [](Error) {});
+        slot.container = std::make_unique<container::Container>(
+            runtime.executor, runtime.clock, *slot.log, view->credits_, view->cache_, std::move(options), [](Error) {});
         Result<void> recovered = co_await slot.container->recover();
         if (!recovered) {
             co_await slot.container->close();
@@ -75,7 +77,9 @@ void StoreView::complete_from(std::unique_ptr<StoreView> other) {
     others_.push_back(std::move(other));
 }
 
-const container::Container* StoreView::container(ContainerId id) const { return slots_.at(id.number()).container.get(); }
+const container::Container* StoreView::container(ContainerId id) const {
+    return slots_.at(id.number()).container.get();
+}
 
 const log::DurableLog* StoreView::log(ContainerId id) const { return slots_.at(id.number()).log.get(); }
 

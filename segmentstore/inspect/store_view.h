@@ -37,8 +37,8 @@ public:
 
     // Whether no container has trouble.
     bool whole() const;
-    // Takes the containers that have trouble here and none there. A store that runs removes snapshots while a view reads them, but
-    // hardly that of the same container each time. REQUIRES: `other` is a view of the same place.
+    // Takes the containers that have trouble here and none there. A store that runs removes snapshots while a view
+    // reads them, but hardly that of the same container each time. REQUIRES: `other` is a view of the same place.
     void complete_from(std::unique_ptr<StoreView> other);
 
     // Numbers 0 to so many - 1.

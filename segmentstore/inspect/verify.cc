@@ -77,11 +77,13 @@ private:
             if (extent.offset > covered) complain(covered, "bytes are nowhere");
             covered = extent.end();
         }
-        if (covered < segment.committed.length && segment.extents.begin() > covered) complain(covered, "bytes are nowhere");
+        if (covered < segment.committed.length && segment.extents.begin() > covered)
+            complain(covered, "bytes are nowhere");
         if (segment.extents.end() < segment.committed.length) complain(segment.extents.end(), "bytes are nowhere");
     }
 
-    Task<void> check_objects(storage::ObjectStorage& storage, ContainerId id, const Container* container, References& references) {
+    Task<void> check_objects(storage::ObjectStorage& storage, ContainerId id, const Container* container,
+                             References& references) {
         const auto names = co_await storage.list(id);
         if (!names) {
             report_.add(names.error());
@@ -105,7 +107,8 @@ private:
         for (const auto& [object, missing] : references) {
             const storage::ObjectName name{id, object.epoch, object.sequence};
             report_.damage.push_back("object " + name.to_string() + " is missing; segment '" + missing.front().name +
-                                     "' has bytes from offset " + std::to_string(missing.front().extent.offset) + " on in it");
+                                     "' has bytes from offset " + std::to_string(missing.front().extent.offset) +
+                                     " on in it");
         }
     }
 
@@ -114,13 +117,15 @@ private:
         if (found == references.end()) return;
         for (const Reference& reference : found->second) {
             const TieredExtent& extent = reference.extent;
-            const tiering::StoredExtent stored{reference.segment, extent.offset, extent.position, extent.length, extent.crc};
+            const tiering::StoredExtent stored{reference.segment, extent.offset, extent.position, extent.length,
+                                               extent.crc};
             // A footer has its extents by position.
-            const auto at = std::lower_bound(footer.extents.begin(), footer.extents.end(), stored.position,
-                                             [](const tiering::StoredExtent& one, std::uint64_t position) { return one.position < position; });
+            const auto at = std::lower_bound(
+                footer.extents.begin(), footer.extents.end(), stored.position,
+                [](const tiering::StoredExtent& one, std::uint64_t position) { return one.position < position; });
             if (at != footer.extents.end() && *at == stored) continue;
-            report_.damage.push_back("object " + name.to_string() + " does not have the bytes of segment '" + reference.name +
-                                     "' from offset " + std::to_string(extent.offset) + " at " +
+            report_.damage.push_back("object " + name.to_string() + " does not have the bytes of segment '" +
+                                     reference.name + "' from offset " + std::to_string(extent.offset) + " at " +
                                      std::to_string(extent.position));
         }
     }

@@ -57,14 +57,16 @@ protected:
         options.id = id;
         options.storage = storage;
         options.tiering.window_bytes = 64 * 1024;
-        container::Container filled{node.runtime().executor, node.runtime().clock, **log, credits, cache, options, [](Error) {}};
+        container::Container filled{
+            node.runtime().executor, node.runtime().clock, **log, credits, cache, options, [](Error) {}};
         ASSERT_TRUE(world.run([&] { return filled.recover(); }).ok());
         ASSERT_EQ(filled.create(name, {}).status, container::Status::kOk);
         const auto setup = filled.setup_append(name, writer_id());
         const std::string data(20'000, 'x');
         for (std::int64_t number = 1; number <= 5; ++number) {
             const std::vector<Bytes> pieces{Bytes::copy_of(data)};
-            const auto appended = filled.append(setup.handle, container::EventNumbers::of_one_append(number, 1), pieces);
+            const auto appended =
+                filled.append(setup.handle, container::EventNumbers::of_one_append(number, 1), pieces);
             ASSERT_EQ(appended.status, container::Status::kOk);
             ASSERT_TRUE(world.run_until([&] { return filled.settled(appended.depends_on); }, 10s));
         }
@@ -110,7 +112,8 @@ TEST_F(VerifyTest, AWholeStoreIsClean) {
 TEST_F(VerifyTest, LookingChangesNothing) {
     std::vector<std::pair<std::string, std::string>> before, after;
     const auto note = [&](auto& into) {
-        for (const std::string& file : node.disk().files()) into.emplace_back(file, as_text(node.disk().contents(file).view()));
+        for (const std::string& file : node.disk().files())
+            into.emplace_back(file, as_text(node.disk().contents(file).view()));
     };
     note(before);
     EXPECT_TRUE(report().clean());
@@ -131,7 +134,8 @@ TEST_F(VerifyTest, AFlippedBitInAFooterIsNamed) {
 TEST_F(VerifyTest, AFlippedBitInASnapshotConcernsItsContainerOnly) {
     node.disk().flip(object(1), 70, 1);
     const VerifyReport damaged = report();
-    EXPECT_THAT(damaged.damage, ElementsAre(AllOf(HasSubstr("container 0"), HasSubstr("snapshot")), HasSubstr("object 00000000/")));
+    EXPECT_THAT(damaged.damage,
+                ElementsAre(AllOf(HasSubstr("container 0"), HasSubstr("snapshot")), HasSubstr("object 00000000/")));
     EXPECT_EQ(damaged.containers, 1u);
 }
 
@@ -171,7 +175,8 @@ TEST_F(VerifyTest, AnObjectThatNothingRefersToIsARemark) {
     ASSERT_TRUE(writer.ok());
     const ByteBuffer header = tiering::encode_object_header({tiering::ObjectKind::kData, *name});
     const ByteBuffer end = tiering::encode_object_end({}, header.size());
-    ASSERT_TRUE(world.run([&] { return (*writer)->append({Bytes::copy_of(header.view()), Bytes::copy_of(end.view())}); }).ok());
+    ASSERT_TRUE(
+        world.run([&] { return (*writer)->append({Bytes::copy_of(header.view()), Bytes::copy_of(end.view())}); }).ok());
     ASSERT_TRUE(world.run([&] { return (*writer)->finish(); }).ok());
     const VerifyReport with_stray = report();
     EXPECT_THAT(with_stray.damage, IsEmpty());
@@ -181,7 +186,8 @@ TEST_F(VerifyTest, AnObjectThatNothingRefersToIsARemark) {
 TEST_F(VerifyTest, ADamagedJournalIsNamedAndTheObjectsAreCheckedAllTheSame) {
     node.disk().flip(journal_file(), 8192 + 70, 1);
     node.disk().flip(object(0), 30'000, 0x10);
-    EXPECT_THAT(report().damage, ElementsAre(HasSubstr(journal_file() + " is damaged at offset 8192"), HasSubstr("object 00000000/")));
+    EXPECT_THAT(report().damage,
+                ElementsAre(HasSubstr(journal_file() + " is damaged at offset 8192"), HasSubstr("object 00000000/")));
 }
 
 TEST_F(VerifyTest, AStorageThatIsGoneIsNamedOnce) {
@@ -191,7 +197,8 @@ TEST_F(VerifyTest, AStorageThatIsGoneIsNamedOnce) {
 
 TEST_F(VerifyTest, ADirectoryThatIsNoStoreIsNamed) {
     const VerifyReport nothing = world.run([&] { return verify(node.runtime(), {"/elsewhere", ""}); });
-    EXPECT_THAT(nothing.damage, ElementsAre(HasSubstr("/elsewhere/segmentstore.format"), HasSubstr("/elsewhere/storage")));
+    EXPECT_THAT(nothing.damage,
+                ElementsAre(HasSubstr("/elsewhere/segmentstore.format"), HasSubstr("/elsewhere/storage")));
 }
 
 }  // namespace

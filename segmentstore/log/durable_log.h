@@ -46,8 +46,8 @@ public:
     virtual Task<Result<Index>> append(std::vector<Bytes> body) = 0;
 
     // Reads a part of an entry: fewer bytes than `length` only at the end of the body. The body's
-    // checksum has been verified. Errors: kNotFound, kCorrupt (names the place of the damage), kIo, kUnavailable (no server
-    // that has the entry answers now; nothing is lost, so try again).
+    // checksum has been verified. Errors: kNotFound, kCorrupt (names the place of the damage), kIo, kUnavailable (no
+    // server that has the entry answers now; nothing is lost, so try again).
     virtual Task<Result<Bytes>> read(Index index, std::size_t offset, std::size_t length) = 0;
 
     // Declares what lies below `first_needed` garbage and stores `anchor` with that, in one durable

@@ -19,11 +19,10 @@ class Logs {
 public:
     virtual ~Logs() = default;
 
-    // Takes a log over: its epoch rises, durably, and its earlier owner can add nothing any more, in whichever process it
-    // runs. A log that was closed here can be taken over again. In a cluster this waits for as long as too few servers
-    // answer; trouble() says which.
-    // Errors: kFenced (another process took the log over meanwhile), kFailedPrecondition (a living log of this process has
-    // it), kCorrupt, kNoSpace, kIo, kClosed.
+    // Takes a log over: its epoch rises, durably, and its earlier owner can add nothing any more, in whichever process
+    // it runs. A log that was closed here can be taken over again. In a cluster this waits for as long as too few
+    // servers answer; trouble() says which. Errors: kFenced (another process took the log over meanwhile),
+    // kFailedPrecondition (a living log of this process has it), kCorrupt, kNoSpace, kIo, kClosed.
     virtual Task<Result<std::unique_ptr<DurableLog>>> take_over(ContainerId log) = 0;
 
     // Why appends or takeovers wait, as a sentence for people; empty: they do not.

@@ -109,10 +109,9 @@ public:
     // Why the journal gets no further file, or what the logs wait for; empty: nothing. With a journal of the store's
     // own, appends go on for as long as its present files have room.
     virtual std::string journal_trouble() const = 0;
-    // Which containers do not serve, because of damage or because opening them fails, with the file and offset, the object or
-    // the ledger; empty: none.
-    // Requests for their segments are answered WrongHost, so clients wait and try again. The damaged files are not
-    // changed.
+    // Which containers do not serve, because of damage or because opening them fails, with the file and offset, the
+    // object or the ledger; empty: none. Requests for their segments are answered WrongHost, so clients wait and try
+    // again. The damaged files are not changed.
     virtual std::string halted() const = 0;
     // Completes when a write or sync of the store's own journal has failed: the process must stop with exit code 74 and
     // restart.

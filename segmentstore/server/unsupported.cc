@@ -28,9 +28,9 @@ constexpr auto kNames = [] {
     using enum wire::FrameType;
     std::array<std::string_view, 128> names;
     for (const wire::FrameType type :
-         {kCreateTransientSegment, kLocateOffset, kMergeSegments, kGetTableSegmentInfo,
-          kCreateTableSegment, kDeleteTableSegment, kUpdateTableEntries, kRemoveTableKeys, kReadTable, kReadTableKeys,
-          kReadTableEntries, kReadTableEntriesDelta, kMergeSegmentsBatch}) {
+         {kCreateTransientSegment, kLocateOffset, kMergeSegments, kGetTableSegmentInfo, kCreateTableSegment,
+          kDeleteTableSegment, kUpdateTableEntries, kRemoveTableKeys, kReadTable, kReadTableKeys, kReadTableEntries,
+          kReadTableEntriesDelta, kMergeSegmentsBatch}) {
         names[static_cast<std::size_t>(type)] = name_of(type);
     }
     return names;

@@ -36,10 +36,12 @@ std::string ObjectName::to_string() const {
 }
 
 Result<ObjectName> ObjectName::parse(std::string_view text) {
-    const Error wrong{ErrorCode::kInvalidArgument, "'" + std::string{text.substr(0, 64)} +
-                                                       "' is not the name of an object: container/epoch/sequence in 8, 16 "
-                                                       "and 16 hex digits"};
-    if (text.size() != kNameBytes || text[kContainerDigits] != '/' || text[kContainerDigits + 1 + kNumberDigits] != '/') {
+    const Error wrong{ErrorCode::kInvalidArgument,
+                      "'" + std::string{text.substr(0, 64)} +
+                          "' is not the name of an object: container/epoch/sequence in 8, 16 "
+                          "and 16 hex digits"};
+    if (text.size() != kNameBytes || text[kContainerDigits] != '/' ||
+        text[kContainerDigits + 1 + kNumberDigits] != '/') {
         return wrong;
     }
     const auto container = from_digits(text.substr(0, kContainerDigits));

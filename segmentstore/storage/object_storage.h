@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Long-term storage: immutable objects under names that are given once. An object is there wholly and durably, or not at
-// all; it is never overwritten, and removed only by who has committed evidence that nothing refers to it.
-// What the bytes mean is the writer's business (docs/formats/object.md); a reader checks what it reads.
-// Thread rule: one executor. Lifetime: outlives its writers and calls.
-// Errors of every call: kUnavailable (the storage is not there or is not ours now; try again), kIo, kClosed. Callers
-// retry; nothing here does.
+// Long-term storage: immutable objects under names that are given once. An object is there wholly and durably, or not
+// at all; it is never overwritten, and removed only by who has committed evidence that nothing refers to it. What the
+// bytes mean is the writer's business (docs/formats/object.md); a reader checks what it reads. Thread rule: one
+// executor. Lifetime: outlives its writers and calls. Errors of every call: kUnavailable (the storage is not there or
+// is not ours now; try again), kIo, kClosed. Callers retry; nothing here does.
 #pragma once
 
 #include <cstdint>
@@ -28,8 +27,8 @@ public:
     // Adds the pieces at the end. One call at a time. The pieces are shared until the call completes. After an
     // error the writer is of no use. kNoSpace.
     virtual Task<Result<void>> append(std::vector<Bytes> pieces) = 0;
-    // What was appended is on its way when this completes, as far as the storage takes parts of that size; it need not be
-    // durable. Without it a writer gathers as much as its storage likes best. Errors as append().
+    // What was appended is on its way when this completes, as far as the storage takes parts of that size; it need not
+    // be durable. Without it a writer gathers as much as its storage likes best. Errors as append().
     virtual Task<Result<void>> hand_over() { co_return ok(); }
     // The object is durable and visible when this completes; an error leaves that open (Fate::kUnknown) or says that
     // it is not. kAlreadyExists: somebody has given this name before. kNoSpace.

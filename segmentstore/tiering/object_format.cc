@@ -25,7 +25,8 @@ void pad_with_checksum(ByteBuffer& out, std::size_t bytes) {
 }
 
 // Of a block that starts with a magic number and a version and has its checksum after `fields` bytes.
-Result<void> check_block(ByteView bytes, std::size_t size, std::size_t fields, std::string_view magic, std::string_view what) {
+Result<void> check_block(ByteView bytes, std::size_t size, std::size_t fields, std::string_view magic,
+                         std::string_view what) {
     if (bytes.size() != size || as_text(bytes.first(magic.size())) != magic) {
         return object_corrupt("there is no " + std::string{what} + " of an object here");
     }
@@ -66,7 +67,8 @@ Result<ObjectHeader> decode_object_header(ByteView bytes) {
     LittleEndianReader reader{bytes.subspan(kHeaderMagic.size() + 4)};
     ObjectHeader header;
     const std::uint32_t kind = reader.u32();
-    if (kind != static_cast<std::uint32_t>(ObjectKind::kData) && kind != static_cast<std::uint32_t>(ObjectKind::kSnapshot)) {
+    if (kind != static_cast<std::uint32_t>(ObjectKind::kData) &&
+        kind != static_cast<std::uint32_t>(ObjectKind::kSnapshot)) {
         return object_corrupt("the object is of unknown kind " + std::to_string(kind));
     }
     header.kind = static_cast<ObjectKind>(kind);
@@ -136,7 +138,8 @@ Result<ObjectFooter> decode_object_footer(ByteView bytes, const ObjectTrailer& t
     for (StoredSegment& segment : footer.segments) {
         segment.segment = reader.u64();
         segment.name = as_text(reader.bytes(reader.u16()));
-        if (segment.segment <= previous || segment.name.empty()) return object_corrupt("the object lists a segment wrongly");
+        if (segment.segment <= previous || segment.name.empty())
+            return object_corrupt("the object lists a segment wrongly");
         previous = segment.segment;
     }
     footer.extents.resize(trailer.extents);
@@ -150,8 +153,10 @@ Result<ObjectFooter> decode_object_footer(ByteView bytes, const ObjectTrailer& t
         const bool known = std::binary_search(footer.segments.begin(), footer.segments.end(), extent.segment,
                                               [](const auto& a, const auto& b) {
                                                   const auto key = [](const auto& v) {
-                                                      if constexpr (requires { v.segment; }) return v.segment;
-                                                      else return v;
+                                                      if constexpr (requires { v.segment; })
+                                                          return v.segment;
+                                                      else
+                                                          return v;
                                                   };
                                                   return key(a) < key(b);
                                               });

@@ -19,16 +19,31 @@ TEST(ObjectFormat, HasTheDocumentedBytes) {
     const ByteBuffer header = encode_object_header({ObjectKind::kSnapshot, kObject});
     ASSERT_EQ(header.size(), kObjectHeaderBytes);
     EXPECT_EQ(to_hex(header.view().first(36)),
-              "6d722d6f626a6374" "01000000" "02000000" "03000000" "1200000000000000" "1a00000000000000");
+              "6d722d6f626a6374"
+              "01000000"
+              "02000000"
+              "03000000"
+              "1200000000000000"
+              "1a00000000000000");
     EXPECT_EQ(*decode_object_header(header.view()), (ObjectHeader{ObjectKind::kSnapshot, kObject}));
 
     const ObjectFooter footer{{{7, "s/t/0"}}, {{7, 100, 64, 2, 0xAABBCCDD}}};
     const ByteBuffer end = encode_object_end(footer, 66);
     EXPECT_EQ(to_hex(end.view().first(47)),
-              "0700000000000000" "0500" "732f742f30"
-              "0700000000000000" "6400000000000000" "4000000000000000" "02000000" "ddccbbaa");
-    EXPECT_EQ(to_hex(end.view().subspan(47, 28)), "6d722d6f626a6e64" "01000000" "4200000000000000" "2f000000"
-              + to_hex(end.view().subspan(71, 4)));
+              "0700000000000000"
+              "0500"
+              "732f742f30"
+              "0700000000000000"
+              "6400000000000000"
+              "4000000000000000"
+              "02000000"
+              "ddccbbaa");
+    EXPECT_EQ(to_hex(end.view().subspan(47, 28)),
+              "6d722d6f626a6e64"
+              "01000000"
+              "4200000000000000"
+              "2f000000" +
+                  to_hex(end.view().subspan(71, 4)));
     const auto trailer = decode_object_trailer(end.view().last(kObjectTrailerBytes));
     ASSERT_TRUE(trailer.ok());
     EXPECT_EQ(trailer->segments, 1u);
@@ -61,11 +76,11 @@ TEST(ObjectFormat, FootersThatContradictThemselvesAreRefused) {
     };
     const StoredSegment segment{7, "s/t/0"};
     EXPECT_FALSE(refused({{segment}, {{7, 0, 64, 2, 1}}}, 66));
-    EXPECT_TRUE(refused({{segment}, {{8, 0, 64, 2, 1}}}, 66));             // a segment that is not listed
-    EXPECT_TRUE(refused({{segment}, {{7, -1, 64, 2, 1}}}, 66));            // before the segment's start
-    EXPECT_TRUE(refused({{segment}, {{7, 0, 65, 2, 1}}}, 67));             // a gap
-    EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 2, 1}}}, 67));             // the footer elsewhere
-    EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 0, 1}}}, 64));             // nothing
+    EXPECT_TRUE(refused({{segment}, {{8, 0, 64, 2, 1}}}, 66));   // a segment that is not listed
+    EXPECT_TRUE(refused({{segment}, {{7, -1, 64, 2, 1}}}, 66));  // before the segment's start
+    EXPECT_TRUE(refused({{segment}, {{7, 0, 65, 2, 1}}}, 67));   // a gap
+    EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 2, 1}}}, 67));   // the footer elsewhere
+    EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 0, 1}}}, 64));   // nothing
     EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 1024 * 1024 + 1, 1}}}, 64 + 1024 * 1024 + 1));
     EXPECT_TRUE(refused({{segment, {7, "twice"}}, {{7, 0, 64, 2, 1}}}, 66));
 }
@@ -98,7 +113,8 @@ TEST_F(DataObject, GivesBackWhatWasPutIn) {
     world.run([&]() -> Task<void> {
         auto writer = co_await DataObjectWriter::create(*storage, kObject);
         EXPECT_TRUE(writer.ok());
-        std::vector<Bytes> pieces{Bytes::copy_of(first.view().first(100)), Bytes::copy_of(first.view().subspan(100, 1'999'900))};
+        std::vector<Bytes> pieces{Bytes::copy_of(first.view().first(100)),
+                                  Bytes::copy_of(first.view().subspan(100, 1'999'900))};
         EXPECT_TRUE((co_await (*writer)->add(7, "s/t/0", 1000, std::move(pieces))).ok());
         std::vector<Bytes> more{Bytes::copy_of(first.view().subspan(2'000'000))};
         EXPECT_TRUE((co_await (*writer)->add(7, "s/t/0", 2'001'000, std::move(more))).ok());
@@ -148,8 +164,8 @@ TEST_F(DataObject, DamageIsNoticedAndNamed) {
             EXPECT_NE(error.detail().find(word), std::string::npos) << error.detail();
         });
     };
-    for (const auto& [offset, word] : {std::pair{5ul, "header"}, {5'000ul, "checksum"}, {10'070ul, "footer"},
-                                       {image.size() - 60, "trailer"}}) {
+    for (const auto& [offset, word] :
+         {std::pair{5ul, "header"}, {5'000ul, "checksum"}, {10'070ul, "footer"}, {image.size() - 60, "trailer"}}) {
         node.disk().overwrite(path, 0, image.view());
         node.disk().flip(path, offset, 4);
         check(word);

@@ -10,14 +10,15 @@ namespace millrace::tiering {
 namespace {
 
 Error object_damaged(storage::ObjectName object, std::uint64_t position, std::string what) {
-    return {ErrorCode::kCorrupt,
-            "object " + object.to_string() + " is damaged at position " + std::to_string(position) + ": " + std::move(what)};
+    return {ErrorCode::kCorrupt, "object " + object.to_string() + " is damaged at position " +
+                                     std::to_string(position) + ": " + std::move(what)};
 }
 
 }  // namespace
 
 Task<Result<std::unique_ptr<DataObjectWriter>>> DataObjectWriter::create(storage::ObjectStorage& storage,
-                                                                         storage::ObjectName name, storage::Claim claim) {
+                                                                         storage::ObjectName name,
+                                                                         storage::Claim claim) {
     MR_CO_TRY(auto writer, co_await storage.create(name, claim));
     std::vector<Bytes> header{Bytes{encode_object_header({ObjectKind::kData, name})}};
     MR_CO_TRY_VOID(co_await writer->append(std::move(header)));
@@ -64,7 +65,8 @@ Task<Result<ObjectFooter>> DataObjectWriter::finish() {
 Task<Result<Bytes>> read_extent(storage::ObjectStorage& storage, storage::ObjectName object, StoredExtent extent) {
     MR_CO_TRY(const Bytes bytes, co_await storage.read(object, extent.position, extent.length));
     if (bytes.size() != extent.length) co_return object_damaged(object, extent.position, "it ends inside an extent");
-    if (crc32c(bytes.view()) != extent.crc) co_return object_damaged(object, extent.position, "an extent fails its checksum");
+    if (crc32c(bytes.view()) != extent.crc)
+        co_return object_damaged(object, extent.position, "an extent fails its checksum");
     co_return bytes;
 }
 

@@ -16,7 +16,8 @@ namespace millrace::tiering {
 class DataObjectWriter {
 public:
     // Errors as ObjectStorage::create().
-    static Task<Result<std::unique_ptr<DataObjectWriter>>> create(storage::ObjectStorage& storage, storage::ObjectName name,
+    static Task<Result<std::unique_ptr<DataObjectWriter>>> create(storage::ObjectStorage& storage,
+                                                                  storage::ObjectName name,
                                                                   storage::Claim claim = storage::Claim::kOrdinary);
 
     // Adds bytes of a segment that follow one another from `offset`; any number of them. Segments come in the order of

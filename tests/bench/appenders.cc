@@ -93,8 +93,8 @@ private:
         const std::int64_t length = in.i64();
         const bool in_order = previous == static_cast<std::int64_t>(acknowledged_) || acknowledged_ == 0;
         if (in.failed() || !in_order || number * static_cast<std::int64_t>(framed_bytes()) != length) {
-            unexpected("an acknowledgement of event " + std::to_string(number) + " after " + std::to_string(acknowledged_) +
-                       " in a segment of " + std::to_string(length) + " bytes");
+            unexpected("an acknowledgement of event " + std::to_string(number) + " after " +
+                       std::to_string(acknowledged_) + " in a segment of " + std::to_string(length) + " bytes");
         }
         acknowledged_ = static_cast<std::uint64_t>(number);
     }
@@ -110,7 +110,8 @@ public:
     RedisAppender(std::uint16_t port, std::string key, std::size_t event_bytes)
         : Appender{port, event_bytes},
           key_{std::move(key)},
-          before_{"*5\r\n$4\r\nXADD\r\n" + bulk(key_) + "$1\r\n*\r\n$1\r\ne\r\n$" + std::to_string(event_bytes) + "\r\n"} {}
+          before_{"*5\r\n$4\r\nXADD\r\n" + bulk(key_) + "$1\r\n*\r\n$1\r\ne\r\n$" + std::to_string(event_bytes) +
+                  "\r\n"} {}
 
     void encode(std::uint64_t first, std::uint64_t count, ByteBuffer& out) override {
         for (std::uint64_t number = first; number < first + count; ++number) {
@@ -143,7 +144,9 @@ public:
     }
 
 private:
-    static std::string bulk(const std::string& text) { return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n"; }
+    static std::string bulk(const std::string& text) {
+        return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
+    }
 
     const std::string key_;
     const std::string before_;
@@ -151,7 +154,8 @@ private:
 
 }  // namespace
 
-std::unique_ptr<Appender> frame_appender(std::uint16_t port, std::string segment, std::size_t event_bytes, Framing framing) {
+std::unique_ptr<Appender> frame_appender(std::uint16_t port, std::string segment, std::size_t event_bytes,
+                                         Framing framing) {
     return std::make_unique<FrameAppender>(port, std::move(segment), event_bytes, framing);
 }
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Write and fdatasync of 4 KiB and 64 KiB, one after the other, into a file that was zero-filled: through our Disk seam, on
-// its threads and on the caller's, against a loop of pwrite and fdatasync. All three take turns in each round, on files of
-// their own in one directory. Prints calls/s, the median latency, and the ratio of each round: its median and spread.
+// Write and fdatasync of 4 KiB and 64 KiB, one after the other, into a file that was zero-filled: through our Disk
+// seam, on its threads and on the caller's, against a loop of pwrite and fdatasync. All three take turns in each round,
+// on files of their own in one directory. Prints calls/s, the median latency, and the ratio of each round: its median
+// and spread.
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -48,7 +49,8 @@ Task<Round> timed(std::chrono::milliseconds time, std::size_t bytes, Step step) 
         latencies.push_back(std::chrono::duration<double, std::micro>(after - now).count());
         now = after;
     }
-    std::nth_element(latencies.begin(), latencies.begin() + static_cast<std::ptrdiff_t>(latencies.size() / 2), latencies.end());
+    std::nth_element(latencies.begin(), latencies.begin() + static_cast<std::ptrdiff_t>(latencies.size() / 2),
+                     latencies.end());
     co_return Round{static_cast<double>(latencies.size()) / std::chrono::duration<double>(now - begin).count(),
                     latencies[latencies.size() / 2]};
 }
@@ -100,13 +102,13 @@ Task<bool> measure(Disk& disk, std::string directory, std::size_t bytes, int rou
         pool_ratio.push_back(pool.calls_per_second / bare.calls_per_second);
     }
     ::close(fd);
-    std::printf("%6zu B %s  bare %8.0f calls/s %6.1f us\n", bytes, (*ours)->direct() ? "direct  " : "buffered", median(bare_calls),
-                median(bare_us));
+    std::printf("%6zu B %s  bare %8.0f calls/s %6.1f us\n", bytes, (*ours)->direct() ? "direct  " : "buffered",
+                median(bare_calls), median(bare_us));
     const auto line = [](const char* name, const std::vector<double>& calls, const std::vector<double>& us,
                          const std::vector<double>& ratio, const char* target) {
-        std::printf("    %-22s %8.0f calls/s %6.1f us   ratio median %.2f (%.2f to %.2f)%s\n", name, median(calls), median(us),
-                    median(ratio), *std::min_element(ratio.begin(), ratio.end()), *std::max_element(ratio.begin(), ratio.end()),
-                    target);
+        std::printf("    %-22s %8.0f calls/s %6.1f us   ratio median %.2f (%.2f to %.2f)%s\n", name, median(calls),
+                    median(us), median(ratio), *std::min_element(ratio.begin(), ratio.end()),
+                    *std::max_element(ratio.begin(), ratio.end()), target);
     };
     line("on the caller's thread", here_calls, here_us, here_ratio, ", target 0.95");
     line("on the disk's threads", pool_calls, pool_us, pool_ratio, "");

@@ -116,15 +116,15 @@ private:
             peer.end += static_cast<std::size_t>(count);
             while (peer.end - peer.whole >= kHeaderBytes) {
                 const ByteView header{peer.bytes.data() + peer.whole, kHeaderBytes};
-                const std::size_t frame = kHeaderBytes + static_cast<std::size_t>(wire::read_frame_header(header).length);
+                const std::size_t frame =
+                    kHeaderBytes + static_cast<std::size_t>(wire::read_frame_header(header).length);
                 if (frame > peer.bytes.size()) std::exit(1);
                 if (peer.end - peer.whole < frame) break;
                 peer.whole += frame;
             }
         }
         while (peer.sent < peer.whole) {
-            const ssize_t count =
-                ::send(peer.fd, peer.bytes.data() + peer.sent, peer.whole - peer.sent, MSG_NOSIGNAL);
+            const ssize_t count = ::send(peer.fd, peer.bytes.data() + peer.sent, peer.whole - peer.sent, MSG_NOSIGNAL);
             if (count < 0 && errno == EAGAIN) {
                 if (!std::exchange(peer.waits_to_write, true)) watch(peer.fd, EPOLLOUT, &peer, EPOLL_CTL_MOD);
                 return;
@@ -199,8 +199,10 @@ private:
                 auto run = co_await connection.receive_run();
                 if (!run) co_return;
                 for (const transport::FrameView frame : *run) {
-                    if (frame.payload.size() <= kCopiedBytes) connection.send_frame(frame.type, frame.payload);
-                    else connection.send_frame(frame.type, run->share(frame.payload));
+                    if (frame.payload.size() <= kCopiedBytes)
+                        connection.send_frame(frame.type, frame.payload);
+                    else
+                        connection.send_frame(frame.type, run->share(frame.payload));
                 }
             }
             if (connection.queued_bytes() > kQueueBytes && !co_await connection.drained(kQueueBytes)) co_return;
@@ -319,8 +321,10 @@ void compare(const Load& load, int rounds, std::chrono::milliseconds time) {
         Figures ours;
         // Who is first changes, so that neither profits from the other's warm machine.
         for (const bool own : {round % 2 == 0, round % 2 != 0}) {
-            if (own) ours = measure(TransportServer{}.port(), load, time);
-            else bare = measure(BareServer{}.port(), load, time);
+            if (own)
+                ours = measure(TransportServer{}.port(), load, time);
+            else
+                bare = measure(BareServer{}.port(), load, time);
         }
         bare_messages.push_back(bare.messages_per_second);
         ours_messages.push_back(ours.messages_per_second);
@@ -328,9 +332,11 @@ void compare(const Load& load, int rounds, std::chrono::milliseconds time) {
         ours_megabytes.push_back(ours.megabytes_per_second);
         ratios.push_back(ours.messages_per_second / bare.messages_per_second);
     }
-    std::printf("%-26s bare %10.0f msg/s %7.0f MB/s   ours %10.0f msg/s %7.0f MB/s   ratio median %.2f (%.2f to %.2f), target %.1f\n",
-                load.name, median(bare_messages), median(bare_megabytes), median(ours_messages), median(ours_megabytes),
-                median(ratios), spread(ratios).first, spread(ratios).second, load.least_ratio);
+    std::printf(
+        "%-26s bare %10.0f msg/s %7.0f MB/s   ours %10.0f msg/s %7.0f MB/s   ratio median %.2f (%.2f to %.2f), target "
+        "%.1f\n",
+        load.name, median(bare_messages), median(bare_megabytes), median(ours_messages), median(ours_megabytes),
+        median(ratios), spread(ratios).first, spread(ratios).second, load.least_ratio);
     std::fflush(stdout);
 }
 
@@ -346,9 +352,10 @@ int main(int argc, char** argv) {
         return 2;
     }
     const char* const only = argc > 3 ? argv[3] : "";
-    for (const Load& load : {Load{"100 B, 1 x 1000 in flight", 100, 1, 1000, 0.6}, Load{"100 B, 8 x 200 in flight", 100, 8, 200, 0.6},
-                             Load{"64 KiB, 1 x 16 in flight", 64 * 1024, 1, 16, 0.8},
-                             Load{"64 KiB, 8 x 4 in flight", 64 * 1024, 8, 4, 0.8}}) {
+    for (const Load& load :
+         {Load{"100 B, 1 x 1000 in flight", 100, 1, 1000, 0.6}, Load{"100 B, 8 x 200 in flight", 100, 8, 200, 0.6},
+          Load{"64 KiB, 1 x 16 in flight", 64 * 1024, 1, 16, 0.8},
+          Load{"64 KiB, 8 x 4 in flight", 64 * 1024, 8, 4, 0.8}}) {
         if (std::strstr(load.name, only) != nullptr) compare(load, rounds, time);
     }
     return 0;

@@ -63,8 +63,10 @@ Traffic make_traffic(std::string name, std::size_t block_bytes, bool with_block)
         const auto number = static_cast<std::int64_t>(traffic.events);
         if (with_block) {
             wire::encode(wire::AppendBlock{some_writer(), data}, out);
-            wire::encode(wire::AppendBlockEnd{some_writer(), static_cast<std::int32_t>(data.size()), {}, block_events, number, 1},
-                         out);
+            wire::encode(
+                wire::AppendBlockEnd{
+                    some_writer(), static_cast<std::int32_t>(data.size()), {}, block_events, number, 1},
+                out);
         } else {
             wire::encode(wire::AppendBlockEnd{some_writer(), 0, data, block_events, number, 1}, out);
         }
@@ -140,11 +142,12 @@ void run(const Traffic& traffic, int rounds) {
         touched_ratios.push_back(copy / touched);
     }
     const auto [least, most] = std::ranges::minmax(decode_ratios);
-    std::printf("%-24s %8.2f GB/s decoded %8.2f with payload copied %8.2f memcpy   ratio %7.2f (%.2f to %.2f), copied %.2f   "
-                "%6.1f M events/s\n",
-                traffic.name.c_str(), median(decode_rates), median(touched_rates), median(copy_rates), median(decode_ratios),
-                least, most, median(touched_ratios),
-                static_cast<double>(traffic.events) * median(decode_rates) * 1e9 / size / 1e6);
+    std::printf(
+        "%-24s %8.2f GB/s decoded %8.2f with payload copied %8.2f memcpy   ratio %7.2f (%.2f to %.2f), copied %.2f   "
+        "%6.1f M events/s\n",
+        traffic.name.c_str(), median(decode_rates), median(touched_rates), median(copy_rates), median(decode_ratios),
+        least, most, median(touched_ratios),
+        static_cast<double>(traffic.events) * median(decode_rates) * 1e9 / size / 1e6);
 }
 
 }  // namespace

@@ -286,12 +286,12 @@ TYPED_TEST_P(DiskConformance, KnowsItsFreeSpace) {
 }
 
 REGISTER_TYPED_TEST_SUITE_P(DiskConformance, OpenModesSayWhatMayExist, ErrorsNameThePath,
-                            CreatingAnExistingFileKeepsItsBytes, AFileOpenedForReadingCannotBeWritten,
-                            ReadsEndAtTheEnd, WritesOverwriteExtendAndLeaveZerosBetween, WriteAndSyncIsBoth,
-                            LargeWritesArriveWhole, TruncateShortensAndExtendsWithZeros,
-                            ZeroFillMakesExactlyThatManyZeros, AllocatingKeepsWhatIsThere, DirectFilesTakeAlignedBlocks,
-                            AnOpenFileSurvivesItsName, RenameReplacesAndNeedsASourceAndADirectory,
-                            RemoveTakesFilesAndEmptyDirectories, ListsNamesInOrder,
-                            CreatesDirectoriesWithTheirParentsAndAgain, ADirectoryHasOneHolder, KnowsItsFreeSpace);
+                            CreatingAnExistingFileKeepsItsBytes, AFileOpenedForReadingCannotBeWritten, ReadsEndAtTheEnd,
+                            WritesOverwriteExtendAndLeaveZerosBetween, WriteAndSyncIsBoth, LargeWritesArriveWhole,
+                            TruncateShortensAndExtendsWithZeros, ZeroFillMakesExactlyThatManyZeros,
+                            AllocatingKeepsWhatIsThere, DirectFilesTakeAlignedBlocks, AnOpenFileSurvivesItsName,
+                            RenameReplacesAndNeedsASourceAndADirectory, RemoveTakesFilesAndEmptyDirectories,
+                            ListsNamesInOrder, CreatesDirectoriesWithTheirParentsAndAgain, ADirectoryHasOneHolder,
+                            KnowsItsFreeSpace);
 
 }  // namespace millrace::conformance

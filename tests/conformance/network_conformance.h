@@ -149,8 +149,10 @@ TYPED_TEST_P(NetworkConformance, AWriterWaitsForItsReader) {
         const auto rest = co_await this->read_all(*pair.far);
         co_await gate.close();
         EXPECT_EQ(written, kParts);
-        if (rest.ok()) EXPECT_EQ(rest->size(), kPart * kParts - 1);
-        else ADD_FAILURE() << rest.error().to_string();
+        if (rest.ok())
+            EXPECT_EQ(rest->size(), kPart * kParts - 1);
+        else
+            ADD_FAILURE() << rest.error().to_string();
     });
 }
 
@@ -270,8 +272,7 @@ TYPED_TEST_P(NetworkConformance, ACloseOfTheListenerEndsItsAccept) {
         auto listener = co_await this->listen();
         ErrorCode code{};
         Gate gate;
-        gate.spawn(this->harness_.executor(),
-                   [&]() -> Task<void> { code = this->code(co_await listener->accept()); });
+        gate.spawn(this->harness_.executor(), [&]() -> Task<void> { code = this->code(co_await listener->accept()); });
         for (int turns = 0; turns < 10; ++turns) co_await yield();
         listener->close();
         co_await gate.close();
@@ -306,7 +307,6 @@ REGISTER_TYPED_TEST_SUITE_P(NetworkConformance, CarriesGatheredBytesInOrderBothW
                             WhatWasWrittenBeforeTheCloseArrivesThenTheEnd, WritesToAClosedPeerEndUnavailable,
                             EndWritingLeavesTheOtherDirectionOpen, ClosingWithBytesUnreadBreaksThePeer,
                             NobodyListeningIsARefusalThatNamesTheEndpoint, AConnectPastItsDeadlineFails,
-                            APortHasOneListener, ACloseOfTheListenerEndsItsAccept,
-                            ConnectionsOfOneListenerAreSeparate);
+                            APortHasOneListener, ACloseOfTheListenerEndsItsAccept, ConnectionsOfOneListenerAreSeparate);
 
 }  // namespace millrace::conformance

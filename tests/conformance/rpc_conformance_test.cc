@@ -116,8 +116,8 @@ protected:
             rpc::Handler otherwise = [](rpc::Request request) -> Task<Result<std::string>> {
                 co_return Error{ErrorCode::kUnsupported, "no " + request.method + " here"};
             };
-            auto server =
-                co_await harness_.server_side().serve({harness_.host(), port}, std::move(handlers), std::move(otherwise));
+            auto server = co_await harness_.server_side().serve({harness_.host(), port}, std::move(handlers),
+                                                                std::move(otherwise));
             if (!server) co_return std::move(server).error();
             servers_.push_back(std::move(*server));
             co_return servers_.back()->local();
@@ -137,8 +137,8 @@ protected:
         });
         return *channels_.back();
     }
-    Result<std::string> call(rpc::Channel& channel, std::string method, std::string body, std::chrono::nanoseconds timeout = 30s,
-                             rpc::Metadata metadata = {}) {
+    Result<std::string> call(rpc::Channel& channel, std::string method, std::string body,
+                             std::chrono::nanoseconds timeout = 30s, rpc::Metadata metadata = {}) {
         return run([this, &channel, method, body, timeout, metadata]() -> Task<Result<std::string>> {
             co_return co_await channel.call(method, body, after(timeout), metadata);
         });
@@ -176,14 +176,16 @@ TYPED_TEST(RpcConformance, CarriesBytesBothWays) {
     EXPECT_EQ(*this->call(to, "/t.T/echo", ""), "");
     EXPECT_EQ(this->call(to, "/t.T/echo", std::string(rpc::kMaxMessageBytes, 'x'))->size(), rpc::kMaxMessageBytes);
     EXPECT_TRUE(this->run([&]() -> Task<Result<std::string>> {
-        co_return co_await to.call("/t.T/echo", "no hurry", Deadline::never(), {});
-    }).ok());
+                        co_return co_await to.call("/t.T/echo", "no hurry", Deadline::never(), {});
+                    })
+                    .ok());
 }
 
 TYPED_TEST(RpcConformance, CarriesMetadata) {
     rpc::Channel& to = this->channel(*this->serve());
     EXPECT_EQ(*this->call(to, "/t.T/metadata", ""), "");
-    EXPECT_EQ(*this->call(to, "/t.T/metadata", "", 30s, {{"t-b", "x y=z,;~"}, {"t-a_1.2", ""}}), "t-a_1.2=;t-b=x y=z,;~;");
+    EXPECT_EQ(*this->call(to, "/t.T/metadata", "", 30s, {{"t-b", "x y=z,;~"}, {"t-a_1.2", ""}}),
+              "t-a_1.2=;t-b=x y=z,;~;");
     const std::string longest(rpc::kMaxMetadataBytes - rpc::kBytesPerMetadataPair - 3, 'v');
     EXPECT_EQ(*this->call(to, "/t.T/metadata", "", 30s, {{"t-l", longest}}), "t-l=" + longest + ";");
     EXPECT_TRUE(this->call(to, "/t.T/echo", "", 30s, {{"t-l", longest + "v"}}).error().is(ErrorCode::kTooLarge));
@@ -347,9 +349,8 @@ TYPED_TEST(RpcConformance, LastsThroughALongHandler) {
     Result<std::string> reply;
     this->run([&, this]() -> Task<bool> {
         Gate gate;
-        gate.spawn(this->harness_.executor(), [&]() -> Task<void> {
-            reply = co_await to.call("/t.T/wait", "", Deadline::never(), {});
-        });
+        gate.spawn(this->harness_.executor(),
+                   [&]() -> Task<void> { reply = co_await to.call("/t.T/wait", "", Deadline::never(), {}); });
         while (this->waiting_ == 0) co_await this->changed_.wait();
         co_await sleep_for(this->harness_.clock(), 2s);
         this->release();
@@ -364,11 +365,11 @@ TYPED_TEST(RpcConformance, ClosingAServerLetsRunningCallsEnd) {
     Result<std::string> reply;
     this->run([&, this]() -> Task<bool> {
         Gate gate;
-        gate.spawn(this->harness_.executor(), [&, this]() -> Task<void> {
-            reply = co_await to.call("/t.T/wait", "", this->after(30s), {});
-        });
+        gate.spawn(this->harness_.executor(),
+                   [&, this]() -> Task<void> { reply = co_await to.call("/t.T/wait", "", this->after(30s), {}); });
         while (this->waiting_ == 0) co_await this->changed_.wait();
-        gate.spawn(this->harness_.executor(), [this]() -> Task<void> { co_await this->servers_.back()->close(this->after(30s)); });
+        gate.spawn(this->harness_.executor(),
+                   [this]() -> Task<void> { co_await this->servers_.back()->close(this->after(30s)); });
         co_await sleep_for(this->harness_.clock(), 10ms);
         this->release();
         co_await gate.close();
@@ -402,9 +403,8 @@ TYPED_TEST(RpcConformance, ClosingAChannelCancelsItsCalls) {
     Result<std::string> reply;
     this->run([&, this]() -> Task<bool> {
         Gate gate;
-        gate.spawn(this->harness_.executor(), [&, this]() -> Task<void> {
-            reply = co_await to.call("/t.T/wait", "", this->after(30s), {});
-        });
+        gate.spawn(this->harness_.executor(),
+                   [&, this]() -> Task<void> { reply = co_await to.call("/t.T/wait", "", this->after(30s), {}); });
         while (this->waiting_ == 0) co_await this->changed_.wait();
         co_await to.close();
         co_await gate.close();

@@ -76,8 +76,8 @@ protected:
             const auto blank = text.find(' ');
             const std::string key = text.substr(0, blank);
             const int sequence = std::stoi(text.substr(blank + 1));
-            ASSERT_EQ(sequence, ++last[key]) << "key " << key << " in segment " << event.segment.value << " at "
-                                             << event.offset;
+            ASSERT_EQ(sequence, ++last[key])
+                << "key " << key << " in segment " << event.segment.value << " at " << event.offset;
         }
         ASSERT_EQ(static_cast<int>(last.size()), keys);
         for (const auto& [key, sequence] : last) ASSERT_EQ(sequence, events_per_key) << key;
@@ -318,7 +318,8 @@ TEST_F(EndToEnd, ATruncatedStreamBeginsWhereItWasCut) {
     ASSERT_TRUE(cut.ok()) << cut.error().to_string();
     EXPECT_TRUE(streams.truncate(stream, middle).ok()) << "again";
     EXPECT_TRUE(streams.truncate(stream, head).error().is(ErrorCode::kFailedPrecondition));
-    EXPECT_TRUE(streams.truncate({"scope", "nothing"}, {{"scope", "nothing"}, head.offsets}).error().is(ErrorCode::kNotFound));
+    EXPECT_TRUE(
+        streams.truncate({"scope", "nothing"}, {{"scope", "nothing"}, head.offsets}).error().is(ErrorCode::kNotFound));
     EXPECT_EQ(streams.head(stream).value(), middle);
     std::set<std::string> left;
     for (const Event& event : read_all(stream)) left.emplace(as_text(event.payload));

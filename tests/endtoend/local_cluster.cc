@@ -55,26 +55,25 @@ void LocalCluster::start() {
     const Runtime runtime = server_->asio.bundle();
     server_->rpc = rpc::make_grpc_rpc(runtime);
     block_on(runtime.executor, [this, runtime]() -> Task<bool> {
-        server_->metadata = expect(
-            co_await metadata::EmbeddedMetadataStore::open(runtime, keyvalue::make_rocksdb_engine(),
-                                                           {.directory = directory_ + "/metadata"}),
-            "metadata store");
+        server_->metadata =
+            expect(co_await metadata::EmbeddedMetadataStore::open(runtime, keyvalue::make_rocksdb_engine(),
+                                                                  {.directory = directory_ + "/metadata"}),
+                   "metadata store");
         segmentstore::SegmentStoreOptions store_options;
         store_options.data_directory = directory_;
         store_options.listen = {.host = "127.0.0.1", .port = segment_store_port_};
         store_options.containers = 4;
         store_options.cache_bytes = 8 * 1024 * 1024;
         store_options.journal_file_bytes = 4 * 1024 * 1024;
-        server_->store =
-            expect(co_await segmentstore::SegmentStore::start(runtime, store_options), "segment store");
+        server_->store = expect(co_await segmentstore::SegmentStore::start(runtime, store_options), "segment store");
         segment_store_port_ = server_->store->local().port;
         controller::ControllerOptions controller_options;
         controller_options.listen = {.host = "127.0.0.1", .port = controller_port_};
         controller_options.advertise = {.host = "127.0.0.1", .port = 0};
         controller_options.segment_store = {.host = "127.0.0.1", .port = segment_store_port_};
-        server_->controller = expect(co_await controller::Controller::start(runtime, *server_->rpc,
-                                                                            *server_->metadata, controller_options),
-                                     "controller");
+        server_->controller = expect(
+            co_await controller::Controller::start(runtime, *server_->rpc, *server_->metadata, controller_options),
+            "controller");
         controller_port_ = server_->controller->local().port;
         co_return true;
     });

@@ -4,8 +4,8 @@
 // are decoded, must say what the page's text says of them, and must be what the code writes.
 #include <gtest/gtest.h>
 
-#include <cctype>
 #include <algorithm>
+#include <cctype>
 #include <fstream>
 #include <map>
 #include <string>
@@ -41,7 +41,8 @@ public:
             const std::size_t colon = content.find(": ");
             if (colon != std::string::npos && is_hex(content.substr(colon + 2))) {
                 last = content.substr(0, colon);
-                EXPECT_TRUE(digits_.emplace(last, content.substr(colon + 2)).second) << page << " has " << last << " twice";
+                EXPECT_TRUE(digits_.emplace(last, content.substr(colon + 2)).second)
+                    << page << " has " << last << " twice";
             } else if (!last.empty() && is_hex(content)) {
                 digits_[last] += content;
             } else {
@@ -117,8 +118,8 @@ TEST(JournalPage, ExamplesAreWhatTheCodeReadsAndWrites) {
     const ByteBuffer state_bytes = page.take("LogState");
     const auto states = log::decode_log_states(state_bytes.view());
     ASSERT_TRUE(states.ok()) << states.error().to_string();
-    EXPECT_EQ(*states, (std::vector<log::LogStateItem>{
-                           {.log = 3, .epoch = 2, .first = 90, .next = 102, .anchor = "first"}}));
+    EXPECT_EQ(*states,
+              (std::vector<log::LogStateItem>{{.log = 3, .epoch = 2, .first = 90, .next = 102, .anchor = "first"}}));
     ByteBuffer out;
     log::encode_log_states(*states, out);
     EXPECT_EQ(to_hex(out), to_hex(state_bytes));

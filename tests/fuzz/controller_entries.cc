@@ -3,8 +3,8 @@
 // A controller on records that somebody else wrote: every call gets an answer or an error, and what is being done to
 // the stream ends or fails. The input is the length of a stream's record, the record, and that of its first epoch.
 //
-// And a controller in order, whom somebody sends anything: the answer is one that the protocol has, and afterwards all is
-// at rest. The input is the number of a call in the table of calls, and the bytes of its request.
+// And a controller in order, whom somebody sends anything: the answer is one that the protocol has, and afterwards all
+// is at rest. The input is the number of a call in the table of calls, and the bytes of its request.
 #include <chrono>
 #include <string>
 

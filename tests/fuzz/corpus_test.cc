@@ -39,12 +39,15 @@ ByteBuffer append_conversation(Dice& dice) {
         const auto whole_bytes = static_cast<std::int32_t>(whole.size());
         Bytes rest;
         switch (dice.below(4)) {
-            case 0: wire::encode(wire::Padding{static_cast<std::int32_t>(dice.below(9))}, whole); break;
+            case 0:
+                wire::encode(wire::Padding{static_cast<std::int32_t>(dice.below(9))}, whole);
+                break;
             case 1:
                 wire::encode(wire::PartialEvent{dice.bytes(dice.below(9))}, whole);
                 rest = dice.bytes(dice.below(9));
                 break;
-            case 2: break;
+            case 2:
+                break;
             default:
                 wire::encode(wire::AppendBlockEnd{writer, whole_bytes, Bytes{whole}, 1, number, 1}, out);
                 continue;

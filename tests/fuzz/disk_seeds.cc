@@ -331,8 +331,8 @@ void add_controller_requests(std::vector<Seed>& seeds) {
     pb::StreamInfo stream;
     stream.set_scope("s");
     stream.set_stream("x");
-    for (const char* call : {"getCurrentSegments", "getStreamConfiguration", "checkStreamExists", "sealStream", "deleteStream",
-                             "getDelegationToken"}) {
+    for (const char* call : {"getCurrentSegments", "getStreamConfiguration", "checkStreamExists", "sealStream",
+                             "deleteStream", "getDelegationToken"}) {
         add(call, stream);
     }
     pb::StreamsInScopeRequest list;

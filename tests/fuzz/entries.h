@@ -23,14 +23,16 @@ void events(ByteView input);
 void bookie_messages(ByteView input);
 // The header with which each ledger of a log begins.
 void ledger_header(ByteView input);
-// What other programs may write into BookKeeper's nodes in ZooKeeper: metadata of a ledger, the registration of a bookie, the layout.
+// What other programs may write into BookKeeper's nodes in ZooKeeper: metadata of a ledger, the registration of a
+// bookie, the layout.
 void bookkeeper_nodes(ByteView input);
 
 // A request to the controller: which call, and its message.
 void controller_requests(ByteView input);
 
-// From a disk. Most of it has checksums, which no mutation meets by chance: each entry takes its input as it is, and once
-// more with the checksums (and the lengths that they cover) made to fit. What is accepted is encoded and decoded again.
+// From a disk. Most of it has checksums, which no mutation meets by chance: each entry takes its input as it is, and
+// once more with the checksums (and the lengths that they cover) made to fit. What is accepted is encoded and decoded
+// again.
 
 // Headers, batches and record bodies of journal files.
 void journal_records(ByteView input);

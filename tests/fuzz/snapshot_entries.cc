@@ -17,7 +17,8 @@ using container::Snapshot;
 ByteBuffer encoded_body(const Snapshot& snapshot) {
     ByteBuffer body;
     container::encode_snapshot_head(snapshot.head, body);
-    for (const auto& segment : snapshot.segments) container::encode_snapshot_segment(segment, body, snapshot.head.version);
+    for (const auto& segment : snapshot.segments)
+        container::encode_snapshot_segment(segment, body, snapshot.head.version);
     for (const auto& object : snapshot.objects) container::encode_snapshot_object(object, body);
     return body;
 }

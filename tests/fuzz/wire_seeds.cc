@@ -43,8 +43,8 @@ void add_frames(std::vector<Seed>& seeds) {
         seeds.push_back({"frames", golden.name, from_hex(golden.hex)});
     }
     ByteBuffer extension;
-    wire::encode_extension({static_cast<wire::FrameType>(wire::kFirstExtensionCode), false, 2, 1, 7, Bytes::copy_of("body")},
-                           extension);
+    wire::encode_extension(
+        {static_cast<wire::FrameType>(wire::kFirstExtensionCode), false, 2, 1, 7, Bytes::copy_of("body")}, extension);
     seeds.push_back({"frames", "Extension", std::move(extension)});
 }
 
@@ -71,7 +71,8 @@ void add_appends(std::vector<Seed>& seeds) {
     add("keep-alive-inside", {AppendBlock{writer, hello}, wire::KeepAlive{}, AppendBlockEnd{writer, 13, {}, 1, 1, 1}});
     add("set-up-again", {AppendBlockEnd{writer, 13, hello, 1, 9, 1}, wire::SetupAppend{2, writer, "s/t/1.#epoch.0", ""},
                          AppendBlockEnd{writer, 13, hello, 1, 1, 2}});
-    add("conditional", {wire::ConditionalAppend{writer, 1, 0, hello, 1}, wire::ConditionalBlockEnd{writer, 2, 13, second, 1}});
+    add("conditional",
+        {wire::ConditionalAppend{writer, 1, 0, hello, 1}, wire::ConditionalBlockEnd{writer, 2, 13, second, 1}});
     add("padding-alone", {wire::Padding{3}, AppendBlockEnd{writer, 13, hello, 1, 1, 1}});
 }
 
@@ -91,7 +92,8 @@ void add_events(std::vector<Seed>& seeds) {
 void add_bookkeeper(std::vector<Seed>& seeds) {
     using namespace bookkeeper;
     ByteBuffer entry;
-    for (const Bytes& piece : encode_entry({LedgerId{1ll << 62}, EntryId{2}, EntryId{1}, 5, {Bytes::copy_of("hello")}})) {
+    for (const Bytes& piece :
+         encode_entry({LedgerId{1ll << 62}, EntryId{2}, EntryId{1}, 5, {Bytes::copy_of("hello")}})) {
         entry.append(piece);
     }
     const auto add = [&](const char* name, ByteBuffer frame, ByteView body) {
@@ -99,10 +101,12 @@ void add_bookkeeper(std::vector<Seed>& seeds) {
         frame.erase(frame.begin(), frame.begin() + kFrameLengthBytes);
         seeds.push_back({"bookie_messages", name, std::move(frame)});
     };
-    const Request request{Operation::kAddEntry, 7, LedgerId{1ll << 62}, EntryId{2}, master_key("secret"), false, false, {}};
+    const Request request{
+        Operation::kAddEntry, 7, LedgerId{1ll << 62}, EntryId{2}, master_key("secret"), false, false, {}};
     add("add", encode_head(request, entry.size()), entry);
     add("fence", encode_head({Operation::kReadEntry, 8, LedgerId{3}, kNoEntry, master_key(""), true, false, {}}), {});
-    add("found", encode_head({Operation::kReadEntry, 8, Status::kOk, LedgerId{3}, EntryId{0}, {}}, entry.size()), entry);
+    add("found", encode_head({Operation::kReadEntry, 8, Status::kOk, LedgerId{3}, EntryId{0}, {}}, entry.size()),
+        entry);
     add("fenced", encode_head({Operation::kAddEntry, 9, Status::kFenced, LedgerId{3}, EntryId{0}, {}}), {});
 
     ByteBuffer header;

@@ -14,18 +14,18 @@
 namespace millrace::history {
 
 enum class Rule : std::uint8_t {
-    kAckedIsThere = 1,       // V1: no acknowledged event is missing for who read to the end
-    kOnce = 2,               // V2: no event is in a stream twice, nor given to a reader twice
-    kKeyOrder = 3,           // V3: a reader sees a key's events in the order they were written
-    kFailedIsAbsent = 4,     // V4: what failed for certain is nowhere
-    kContent = 5,            // V5: what is read is what was written, to the byte
-    kOffsets = 6,            // V6: offsets are stable; what was read once stays, unless truncated
-    kTransactions = 7,       // V7: all or nothing, in one piece per segment, only after the commit
-    kReaderGroups = 8,       // V8: each event to one reader, all to some
-    kOwnership = 9,          // V9: one owner at a time, epochs never repeat
-    kBounds = 10,            // V10: memory, files, recovery time
-    kExits = 11,             // V11: each end of a process is explained
-    kDidSomething = 12,      // V12: enough happened
+    kAckedIsThere = 1,    // V1: no acknowledged event is missing for who read to the end
+    kOnce = 2,            // V2: no event is in a stream twice, nor given to a reader twice
+    kKeyOrder = 3,        // V3: a reader sees a key's events in the order they were written
+    kFailedIsAbsent = 4,  // V4: what failed for certain is nowhere
+    kContent = 5,         // V5: what is read is what was written, to the byte
+    kOffsets = 6,         // V6: offsets are stable; what was read once stays, unless truncated
+    kTransactions = 7,    // V7: all or nothing, in one piece per segment, only after the commit
+    kReaderGroups = 8,    // V8: each event to one reader, all to some
+    kOwnership = 9,       // V9: one owner at a time, epochs never repeat
+    kBounds = 10,         // V10: memory, files, recovery time
+    kExits = 11,          // V11: each end of a process is explained
+    kDidSomething = 12,   // V12: enough happened
 };
 
 struct Violation {

@@ -154,8 +154,8 @@ struct EventCheck {
     }
 
     // All records of one event.
-    void check_event(const WriteFate& write, const std::vector<std::uint32_t>& order, std::size_t begin, std::size_t end,
-                     std::uint32_t flow, std::uint64_t sequence, std::vector<bool>& lower_seen) {
+    void check_event(const WriteFate& write, const std::vector<std::uint32_t>& order, std::size_t begin,
+                     std::size_t end, std::uint32_t flow, std::uint64_t sequence, std::vector<bool>& lower_seen) {
         bool below_cut = false;
         for (std::size_t i = begin; i < end; ++i) {
             const ReadRow& read = h.reads[order[i]];
@@ -238,13 +238,15 @@ struct EventCheck {
         const TransactionFate& fate = transactions[write.transaction];
         const std::string& name = h.names.text(h.transactions.tuple(write.transaction).b);
         if (fate.outcome == Outcome::kFailed) {
-            findings.add(Rule::kTransactions, text(flow, sequence),
-                         "its transaction " + name + " was aborted, but reader " + reader(read) + " got it at " + place(read));
+            findings.add(
+                Rule::kTransactions, text(flow, sequence),
+                "its transaction " + name + " was aborted, but reader " + reader(read) + " got it at " + place(read));
         }
         if (fate.commit_begin != kNoTime && read.time != kNoTime && read.time < fate.commit_begin) {
             findings.add(Rule::kTransactions, text(flow, sequence),
                          "reader " + reader(read) + " got it at time " + std::to_string(read.time) +
-                             ", before the commit of " + name + " was asked for at " + std::to_string(fate.commit_begin));
+                             ", before the commit of " + name + " was asked for at " +
+                             std::to_string(fate.commit_begin));
         }
     }
 
@@ -279,9 +281,12 @@ struct EventCheck {
         std::vector<bool> lower_seen;
         while (w < writes.size() || r < reads.size()) {
             std::pair<std::uint32_t, std::uint64_t> next{};
-            if (w == writes.size()) next = event(h.reads[reads[r]]);
-            else if (r == reads.size()) next = event(h.writes[writes[w]]);
-            else next = std::min(event(h.writes[writes[w]]), event(h.reads[reads[r]]));
+            if (w == writes.size())
+                next = event(h.reads[reads[r]]);
+            else if (r == reads.size())
+                next = event(h.writes[writes[w]]);
+            else
+                next = std::min(event(h.writes[writes[w]]), event(h.reads[reads[r]]));
             std::size_t w_end = w;
             while (w_end < writes.size() && event(h.writes[writes[w_end]]) == next) ++w_end;
             std::size_t r_end = r;
@@ -309,8 +314,9 @@ struct EventCheck {
                              "was committed, but " + complete.name + " did not get " + std::to_string(counts.missing) +
                                  " of its events, among them " + counts.one_missing);
             } else if (counts.seen > 0) {
-                findings.add(Rule::kTransactions, name,
-                             complete.name + " got a part of it: " + counts.one_seen + ", but not " + counts.one_missing);
+                findings.add(
+                    Rule::kTransactions, name,
+                    complete.name + " got a part of it: " + counts.one_seen + ", but not " + counts.one_missing);
             }
         }
     }
@@ -367,7 +373,8 @@ struct EventCheck {
             const auto ended = ended_in.find(transaction);
             if (transaction != 0 && ended != ended_in.end() && ended->second == read.segment) {
                 findings.add(Rule::kTransactions, text(read.flow, read.sequence),
-                             "other events lie between it, at " + place(read) + ", and earlier ones of its transaction " +
+                             "other events lie between it, at " + place(read) +
+                                 ", and earlier ones of its transaction " +
                                  h.names.text(h.transactions.tuple(transaction).b) + " in the same segment");
             }
         }
@@ -384,7 +391,8 @@ struct EventCheck {
         std::map<std::uint32_t, std::pair<std::int64_t, Time>> cut_at;
         for (const Truncation& record : h.truncations) {
             if (record.end == kNoTime) continue;
-            auto& [offset, end] = cut_at.emplace(segment_of(record), std::pair{record.offset, record.end}).first->second;
+            auto& [offset, end] =
+                cut_at.emplace(segment_of(record), std::pair{record.offset, record.end}).first->second;
             if (record.offset > offset) std::tie(offset, end) = std::pair{record.offset, record.end};
         }
         for (const ReadRow& read : h.reads) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// V8. A reading is certain when its reader did not crash, or passed a checkpoint after it: its group knows of it then, and
-// nobody else may get the event. What a reader got between its last checkpoint and its crash may be given to another
-// one again. That every event is given to somebody is judged with V1, for groups that read to the end.
+// V8. A reading is certain when its reader did not crash, or passed a checkpoint after it: its group knows of it then,
+// and nobody else may get the event. What a reader got between its last checkpoint and its crash may be given to
+// another one again. That every event is given to somebody is judged with V1, for groups that read to the end.
 #include <algorithm>
 #include <map>
 #include <numeric>
@@ -94,8 +94,7 @@ struct GroupCheck {
         for (const Assignment* one : order) {
             const std::uint32_t group = h.names.find(one->group);
             const std::uint32_t reader = h.reader_names.find(one->reader);
-            const std::uint32_t segment =
-                h.segments.find({h.names.find(one->stream), h.names.find(one->segment), 0});
+            const std::uint32_t segment = h.segments.find({h.names.find(one->stream), h.names.find(one->segment), 0});
             groups.insert(group);
             had.insert({reader, segment});
             step(*one, reader, holdings[{group, segment}]);
@@ -116,7 +115,8 @@ struct GroupCheck {
         const std::string& before = h.reader_names.text(holding.reader);
         if (!one.acquired) {
             if (!holding.held || holding.reader != reader) {
-                findings.add(Rule::kReaderGroups, what, "reader " + one.reader + " let go of it" + when + " but did not have it");
+                findings.add(Rule::kReaderGroups, what,
+                             "reader " + one.reader + " let go of it" + when + " but did not have it");
             }
             holding = {reader, false, true, one.offset};
             return;
@@ -127,8 +127,8 @@ struct GroupCheck {
         }
         if (!holding.held && holding.certain_offset && holding.offset != one.offset) {
             findings.add(Rule::kReaderGroups, what,
-                         "reader " + one.reader + " took it" + when + " at " + std::to_string(one.offset) + "; reader " +
-                             before + " had let go of it at " + std::to_string(holding.offset));
+                         "reader " + one.reader + " took it" + when + " at " + std::to_string(one.offset) +
+                             "; reader " + before + " had let go of it at " + std::to_string(holding.offset));
         }
         holding = {reader, true, false, one.offset};
     }

@@ -46,9 +46,9 @@ void check_acks_in_time(const std::string& resource, std::vector<const OwnerAck*
             const OwnerAck& one = *acks[end];
             if (earliest != nullptr && one.begin != kNoTime && one.begin > earliest->end) {
                 findings.add(Rule::kOwnership, resource + " epoch " + std::to_string(one.epoch),
-                             one.owner + " took a request at " + std::to_string(one.begin) + " and acknowledged it, after " +
-                                 earliest->owner + " had acknowledged in epoch " + std::to_string(earliest->epoch) +
-                                 " at " + std::to_string(earliest->end));
+                             one.owner + " took a request at " + std::to_string(one.begin) +
+                                 " and acknowledged it, after " + earliest->owner + " had acknowledged in epoch " +
+                                 std::to_string(earliest->epoch) + " at " + std::to_string(earliest->end));
             }
             if (one.end != kNoTime && (next == nullptr || one.end < next->end)) next = &one;
         }
@@ -66,12 +66,12 @@ void check_acks_in_log(const std::string& resource, std::vector<const OwnerAck*>
         if (highest != nullptr && one->epoch < highest->epoch) {
             findings.add(Rule::kOwnership, resource + " epoch " + std::to_string(one->epoch),
                          one->owner + " acknowledged at " + std::to_string(one->position) + ", where epoch " +
-                             std::to_string(highest->epoch) + " of " + highest->owner + " already reigns: it acknowledged at " +
-                             std::to_string(highest->position));
+                             std::to_string(highest->epoch) + " of " + highest->owner +
+                             " already reigns: it acknowledged at " + std::to_string(highest->position));
         } else if (highest != nullptr && one->epoch > highest->epoch && one->position == highest->position) {
             findings.add(Rule::kOwnership, resource + " epoch " + std::to_string(one->epoch),
-                         "two epochs acknowledged the same place, " + std::to_string(one->position) + ": " + one->owner +
-                             " and " + highest->owner);
+                         "two epochs acknowledged the same place, " + std::to_string(one->position) + ": " +
+                             one->owner + " and " + highest->owner);
         }
         // Within an epoch the furthest place is what counts.
         if (highest == nullptr || one->epoch >= highest->epoch) highest = one;

@@ -27,14 +27,18 @@ void check_exits(const History& history, Findings& findings) {
     for (const FailStop& one : history.fail_stops) documented.insert(one.reason);
     for (const Exit& one : history.exits) {
         switch (one.kind) {
-            case ExitKind::kOrdered: break;
+            case ExitKind::kOrdered:
+                break;
             case ExitKind::kInjected:
-                if (std::uint64_t& left = ends[one.process]; left > 0) --left;
-                else findings.add(Rule::kExits, one.process, "ended as by a fault, but no fault hit it then");
+                if (std::uint64_t& left = ends[one.process]; left > 0)
+                    --left;
+                else
+                    findings.add(Rule::kExits, one.process, "ended as by a fault, but no fault hit it then");
                 break;
             case ExitKind::kFailStop:
                 if (documented.contains(one.reason)) break;
-                findings.add(Rule::kExits, one.process, "stopped itself for '" + one.reason + "', which is no documented reason");
+                findings.add(Rule::kExits, one.process,
+                             "stopped itself for '" + one.reason + "', which is no documented reason");
                 break;
             case ExitKind::kOther:
                 findings.add(Rule::kExits, one.process, "ended, and nobody knows why: " + one.reason);
@@ -61,7 +65,8 @@ void check_floors(const History& history, Findings& findings) {
         if (one.name == "acked") acked_has_floor = true;
         if (reached[one.name] >= one.value) continue;
         findings.add(Rule::kDidSomething, one.name,
-                     std::to_string(reached[one.name]) + " in this run, at least " + std::to_string(one.value) + " are asked for");
+                     std::to_string(reached[one.name]) + " in this run, at least " + std::to_string(one.value) +
+                         " are asked for");
     }
     // A run in which nothing succeeded proves nothing.
     if (!acked_has_floor && reached["acked"] == 0) {

@@ -20,12 +20,24 @@ using ::testing::IsEmpty;
 constexpr std::uint64_t hash_of(std::uint64_t sequence) { return sequence * 0x9e3779b97f4a7c15 + 1; }
 
 Write write_of(std::string key, std::uint64_t sequence, Outcome outcome = Outcome::kAcked) {
-    return {.stream = "s/t", .writer = "w", .key = std::move(key), .sequence = sequence, .length = 10,
-            .hash = hash_of(sequence), .outcome = outcome};
+    return {.stream = "s/t",
+            .writer = "w",
+            .key = std::move(key),
+            .sequence = sequence,
+            .length = 10,
+            .hash = hash_of(sequence),
+            .outcome = outcome};
 }
 Read read_of(std::string reader, std::string segment, std::int64_t offset, std::string key, std::uint64_t sequence) {
-    return {.reader = std::move(reader), .stream = "s/t", .segment = std::move(segment), .offset = offset, .writer = "w",
-            .key = std::move(key), .sequence = sequence, .length = 10, .hash = hash_of(sequence)};
+    return {.reader = std::move(reader),
+            .stream = "s/t",
+            .segment = std::move(segment),
+            .offset = offset,
+            .writer = "w",
+            .key = std::move(key),
+            .sequence = sequence,
+            .length = 10,
+            .hash = hash_of(sequence)};
 }
 
 std::vector<Violation> judge(const std::vector<Record>& records) {
@@ -72,9 +84,9 @@ std::vector<Record> with(std::vector<Record> records, std::vector<Record> more) 
 }
 
 #define EXPECT_CLEAN(...) EXPECT_EQ(to_text(judge(__VA_ARGS__)), "")
-#define EXPECT_RULES(records, ...) \
-    do { \
-        const auto found = judge(records); \
+#define EXPECT_RULES(records, ...)                                                \
+    do {                                                                          \
+        const auto found = judge(records);                                        \
         EXPECT_THAT(rules_of(found), ElementsAre(__VA_ARGS__)) << to_text(found); \
     } while (false)
 
@@ -108,7 +120,8 @@ TEST(V1, TakesUnknownOutcomesThatAppearOrNot) {
 }
 
 TEST(V1, TakesWhatWasTruncated) {
-    const auto headless = without<Read>(simple(), [](const Read& read) { return read.key == "a" && read.sequence <= 2; });
+    const auto headless =
+        without<Read>(simple(), [](const Read& read) { return read.key == "a" && read.sequence <= 2; });
     const Truncation cut{.stream = "s/t", .segment = "0", .offset = 60};
     EXPECT_CLEAN(with(headless, {cut}));
     // A reader that still got it from before the cut.
@@ -122,7 +135,8 @@ TEST(V1, FindsWhatATruncationDoesNotExplain) {
     const auto hole = without<Read>(simple(), [](const Read& read) { return read.key == "a" && read.sequence == 3; });
     EXPECT_RULES(with(hole, {cut}), 1);
     // Written after the cut was made.
-    const auto headless = without<Read>(simple(), [](const Read& read) { return read.key == "a" && read.sequence == 1; });
+    const auto headless =
+        without<Read>(simple(), [](const Read& read) { return read.key == "a" && read.sequence == 1; });
     EXPECT_RULES(with(changed<Write>(headless, [](Write& write) { write.begin = 2000; }), {cut}), 1);
     // Seen beyond the cut.
     EXPECT_RULES(with(headless, {cut, read_of("early", "0", 61, "a", 1)}), 1, 6);
@@ -164,7 +178,8 @@ TEST(V3, LetsTwoWritersOfAKeyMix) {
     for (std::uint64_t n = 1; n <= 4; ++n) {
         Write write = write_of("a", n);
         write.writer = "w2";
-        Read read = read_of("r", "0", 200 - static_cast<std::int64_t>(n) * 10 + 100 * static_cast<std::int64_t>(n), "a", n);
+        Read read =
+            read_of("r", "0", 200 - static_cast<std::int64_t>(n) * 10 + 100 * static_cast<std::int64_t>(n), "a", n);
         read.writer = "w2";
         mixed = with({Record{write}}, with(mixed, {read}));
     }
@@ -185,12 +200,16 @@ TEST(V4, FindsWhatFailedForCertain) {
 // V5
 
 TEST(V5, FindsOtherBytes) {
-    EXPECT_RULES(changed<Read>(simple(), [](Read& read) {
-        if (read.key == "b" && read.sequence == 1) ++read.hash;
-    }), 5);
-    EXPECT_RULES(changed<Read>(simple(), [](Read& read) {
-        if (read.key == "b" && read.sequence == 1) --read.length;
-    }), 5);
+    EXPECT_RULES(changed<Read>(simple(),
+                               [](Read& read) {
+                                   if (read.key == "b" && read.sequence == 1) ++read.hash;
+                               }),
+                 5);
+    EXPECT_RULES(changed<Read>(simple(),
+                               [](Read& read) {
+                                   if (read.key == "b" && read.sequence == 1) --read.length;
+                               }),
+                 5);
 }
 
 TEST(V5, FindsWhatNobodyWrote) {
@@ -210,9 +229,11 @@ TEST(V6, FindsOtherContentAtAPlace) {
 }
 
 TEST(V6, FindsEventsThatOverlap) {
-    EXPECT_RULES(changed<Read>(simple(), [](Read& read) {
-        if (read.key == "a" && read.sequence == 2) read.offset = 29;
-    }), 6);
+    EXPECT_RULES(changed<Read>(simple(),
+                               [](Read& read) {
+                                   if (read.key == "a" && read.sequence == 2) read.offset = 29;
+                               }),
+                 6);
     EXPECT_CLEAN(changed<Read>(simple(), [](Read& read) {
         if (read.key == "a" && read.sequence == 2) read.offset = 30;
     }));
@@ -239,7 +260,8 @@ TEST(V6, FindsReadsOfWhatWasTruncated) {
 // Transaction x: a #2 and #3 in segment 0, b #2 in segment 1.
 std::vector<Record> transactional(Outcome outcome) {
     auto all = changed<Write>(simple(), [](Write& write) {
-        if ((write.key == "a" && (write.sequence == 2 || write.sequence == 3)) || (write.key == "b" && write.sequence == 2)) {
+        if ((write.key == "a" && (write.sequence == 2 || write.sequence == 3)) ||
+            (write.key == "b" && write.sequence == 2)) {
             write.transaction = "x";
         }
     });
@@ -256,7 +278,9 @@ TEST(V7, TakesAllAndNothing) {
 
 TEST(V7, FindsAPart) {
     for (const Outcome outcome : {Outcome::kAcked, Outcome::kUnknown}) {
-        EXPECT_RULES(without<Read>(transactional(outcome), [](const Read& read) { return read.key == "b" && read.sequence == 2; }), 7);
+        EXPECT_RULES(without<Read>(transactional(outcome),
+                                   [](const Read& read) { return read.key == "b" && read.sequence == 2; }),
+                     7);
     }
     EXPECT_RULES(without<Read>(transactional(Outcome::kAcked), of_x), 7);
 }
@@ -264,7 +288,8 @@ TEST(V7, FindsAPart) {
 TEST(V7, FindsEventsOfAnAbortedOne) {
     EXPECT_RULES(transactional(Outcome::kFailed), 7);
     EXPECT_RULES(with(transactional(Outcome::kAcked),
-                      {Transaction{.stream = "s/t", .transaction = "x", .outcome = Outcome::kFailed}}), 7);
+                      {Transaction{.stream = "s/t", .transaction = "x", .outcome = Outcome::kFailed}}),
+                 7);
 }
 
 TEST(V7, FindsWhatWasSeenBeforeTheCommit) {
@@ -277,15 +302,22 @@ TEST(V7, FindsWhatWasSeenBeforeTheCommit) {
 
 TEST(V7, FindsAPieceThatIsTorn) {
     // An event of another lies between the two in segment 0.
-    EXPECT_RULES(changed<Write>(transactional(Outcome::kAcked), [](Write& write) {
-        if (write.key == "a") write.transaction = write.sequence == 1 || write.sequence == 3 ? "x" : "";
-    }), 7);
+    EXPECT_RULES(changed<Write>(transactional(Outcome::kAcked),
+                                [](Write& write) {
+                                    if (write.key == "a")
+                                        write.transaction = write.sequence == 1 || write.sequence == 3 ? "x" : "";
+                                }),
+                 7);
 }
 
 TEST(V7, FindsOneThatIsOpenTooLong) {
     const auto open_for = [](std::int64_t ns) {
-        return with(simple(), {Transaction{.stream = "s/t", .transaction = "y", .outcome = Outcome::kFailed, .opened = 1000,
-                                           .ended = 1000 + ns, .open_max = 50}});
+        return with(simple(), {Transaction{.stream = "s/t",
+                                           .transaction = "y",
+                                           .outcome = Outcome::kFailed,
+                                           .opened = 1000,
+                                           .ended = 1000 + ns,
+                                           .open_max = 50}});
     };
     EXPECT_CLEAN(open_for(50));
     EXPECT_RULES(open_for(51), 7);
@@ -311,7 +343,8 @@ TEST(V8, FindsAnEventThatIsGivenToTwo) {
 }
 
 TEST(V8, FindsAnEventThatIsGivenToNobody) {
-    EXPECT_RULES(without<Read>(grouped(), [](const Read& read) { return read.reader == "g2" && read.sequence == 2; }), 8);
+    EXPECT_RULES(without<Read>(grouped(), [](const Read& read) { return read.reader == "g2" && read.sequence == 2; }),
+                 8);
 }
 
 TEST(V8, TakesEventsOfACrashedReaderAgain) {
@@ -332,7 +365,8 @@ TEST(V8, TakesEventsOfACrashedReaderAgain) {
 }
 
 TEST(V8, FindsASegmentWithTwoReaders) {
-    const auto assignment = [](std::string reader, std::string segment, std::int64_t offset, std::uint64_t revision, bool acquired) {
+    const auto assignment = [](std::string reader, std::string segment, std::int64_t offset, std::uint64_t revision,
+                               bool acquired) {
         return Assignment{"g", std::move(reader), "s/t", std::move(segment), offset, revision, acquired};
     };
     const auto good = with(grouped(), {assignment("g2", "0", 0, 1, true), assignment("g2", "0", 20, 2, false),
@@ -340,20 +374,26 @@ TEST(V8, FindsASegmentWithTwoReaders) {
     EXPECT_CLEAN(good);
     EXPECT_RULES(without<Assignment>(good, [](const Assignment& one) { return one.revision == 2; }), 8);
     EXPECT_RULES(without<Assignment>(good, [](const Assignment& one) { return one.revision == 4; }), 8);
-    EXPECT_RULES(changed<Assignment>(good, [](Assignment& one) { if (one.revision == 3) one.offset = 10; }), 8);
+    EXPECT_RULES(changed<Assignment>(good,
+                                     [](Assignment& one) {
+                                         if (one.revision == 3) one.offset = 10;
+                                     }),
+                 8);
     EXPECT_RULES(without<Assignment>(good, [](const Assignment& one) { return one.revision == 1; }), 8);
     // Taken from one who crashed.
-    EXPECT_CLEAN(with(without<Assignment>(good, [](const Assignment& one) { return one.revision == 2; }), {ReaderCrash{"g2"}}));
+    EXPECT_CLEAN(
+        with(without<Assignment>(good, [](const Assignment& one) { return one.revision == 2; }), {ReaderCrash{"g2"}}));
 }
 
 // V9
 
 std::vector<Record> owned() {
-    return with(simple(), {Ownership{"c", "n1", 1, 10}, Ownership{"c", "n2", 2, 50},
-                           OwnerAck{.resource = "c", .owner = "n1", .epoch = 1, .position = 5, .begin = 20, .end = 30},
-                           OwnerAck{.resource = "c", .owner = "n2", .epoch = 2, .position = 6, .begin = 60, .end = 70},
-                           // It was taken before, and its acknowledgement was late.
-                           OwnerAck{.resource = "c", .owner = "n1", .epoch = 1, .position = 5, .begin = 40, .end = 90}});
+    return with(simple(),
+                {Ownership{"c", "n1", 1, 10}, Ownership{"c", "n2", 2, 50},
+                 OwnerAck{.resource = "c", .owner = "n1", .epoch = 1, .position = 5, .begin = 20, .end = 30},
+                 OwnerAck{.resource = "c", .owner = "n2", .epoch = 2, .position = 6, .begin = 60, .end = 70},
+                 // It was taken before, and its acknowledgement was late.
+                 OwnerAck{.resource = "c", .owner = "n1", .epoch = 1, .position = 5, .begin = 40, .end = 90}});
 }
 
 TEST(V9, TakesATakeover) { EXPECT_CLEAN(owned()); }
@@ -385,11 +425,14 @@ TEST(V10, FindsWhatIsOutOfBounds) {
 // V11
 
 TEST(V11, FindsEndsThatNothingExplains) {
-    EXPECT_CLEAN(with(simple(), {Fault{"kill", "n1"}, Exit{"n1", ExitKind::kInjected, ""}, Exit{"n1", ExitKind::kOrdered, ""},
-                                 FailStop{"sync failed"}, Exit{"n1", ExitKind::kFailStop, "sync failed"}}));
+    EXPECT_CLEAN(
+        with(simple(), {Fault{"kill", "n1"}, Exit{"n1", ExitKind::kInjected, ""}, Exit{"n1", ExitKind::kOrdered, ""},
+                        FailStop{"sync failed"}, Exit{"n1", ExitKind::kFailStop, "sync failed"}}));
     EXPECT_RULES(with(simple(), {Exit{"n1", ExitKind::kOther, "signal 11"}}), 11);
     EXPECT_RULES(with(simple(), {Exit{"n1", ExitKind::kInjected, ""}}), 11);
-    EXPECT_RULES(with(simple(), {Fault{"kill", "n1"}, Exit{"n1", ExitKind::kInjected, ""}, Exit{"n1", ExitKind::kInjected, ""}}), 11);
+    EXPECT_RULES(
+        with(simple(), {Fault{"kill", "n1"}, Exit{"n1", ExitKind::kInjected, ""}, Exit{"n1", ExitKind::kInjected, ""}}),
+        11);
     EXPECT_RULES(with(simple(), {Fault{"kill", "n2"}, Exit{"n1", ExitKind::kInjected, ""}}), 11);
     EXPECT_RULES(with(simple(), {Exit{"n1", ExitKind::kFailStop, "sync failed"}}), 11);
 }
@@ -399,8 +442,8 @@ TEST(V11, FindsEndsThatNothingExplains) {
 TEST(V12, FindsARunThatDidNothing) {
     EXPECT_RULES({}, 12);
     EXPECT_CLEAN({Floor{"acked", 0}});
-    EXPECT_CLEAN(with(owned(), {Floor{"acked", 6}, Floor{"reads", 6}, Floor{"takeovers", 1}, Fault{"kill", ""}, Floor{"faults", 1},
-                                Count{"scales", 2}, Count{"scales", 1}, Floor{"scales", 3}}));
+    EXPECT_CLEAN(with(owned(), {Floor{"acked", 6}, Floor{"reads", 6}, Floor{"takeovers", 1}, Fault{"kill", ""},
+                                Floor{"faults", 1}, Count{"scales", 2}, Count{"scales", 1}, Floor{"scales", 3}}));
     EXPECT_RULES(with(simple(), {Floor{"acked", 7}}), 12);
     EXPECT_RULES(with(simple(), {Floor{"faults", 1}}), 12);
     EXPECT_RULES(with(owned(), {Floor{"takeovers", 2}}), 12);

@@ -40,7 +40,8 @@ int hex_digit(char c) {
 
 // Each record type has one function `fields(visitor, record)` that names its fields once for both directions.
 // A field that has its default value is left out of a line.
-template <class V> void fields(V& v, Write& r) {
+template <class V>
+void fields(V& v, Write& r) {
     v.text("stream", r.stream);
     v.text("writer", r.writer);
     v.text("key", r.key);
@@ -52,11 +53,13 @@ template <class V> void fields(V& v, Write& r) {
     v.number("begin", r.begin, kNoTime);
     v.number("end", r.end, kNoTime);
 }
-template <class V> void fields(V& v, Reader& r) {
+template <class V>
+void fields(V& v, Reader& r) {
     v.text("reader", r.reader);
     v.text("group", r.group, true);
 }
-template <class V> void fields(V& v, Read& r) {
+template <class V>
+void fields(V& v, Read& r) {
     v.text("reader", r.reader);
     v.text("stream", r.stream);
     v.text("segment", r.segment);
@@ -68,19 +71,22 @@ template <class V> void fields(V& v, Read& r) {
     v.number("hash", r.hash);
     v.number("time", r.time, kNoTime);
 }
-template <class V> void fields(V& v, ReadToEnd& r) {
+template <class V>
+void fields(V& v, ReadToEnd& r) {
     v.text("reader", r.reader, true);
     v.text("group", r.group, true);
     v.text("stream", r.stream);
     v.number("begin", r.begin, kNoTime);
 }
-template <class V> void fields(V& v, Truncation& r) {
+template <class V>
+void fields(V& v, Truncation& r) {
     v.text("stream", r.stream);
     v.text("segment", r.segment);
     v.number("offset", r.offset, std::numeric_limits<std::int64_t>::max());
     v.number("end", r.end, kNoTime);
 }
-template <class V> void fields(V& v, Transaction& r) {
+template <class V>
+void fields(V& v, Transaction& r) {
     v.text("stream", r.stream);
     v.text("txn", r.transaction);
     v.choice("outcome", r.outcome, kOutcomes);
@@ -89,12 +95,17 @@ template <class V> void fields(V& v, Transaction& r) {
     v.number("ended", r.ended, kNoTime);
     v.number("open_max", r.open_max, -1);
 }
-template <class V> void fields(V& v, Checkpoint& r) {
+template <class V>
+void fields(V& v, Checkpoint& r) {
     v.text("reader", r.reader);
     v.text("checkpoint", r.checkpoint);
 }
-template <class V> void fields(V& v, ReaderCrash& r) { v.text("reader", r.reader); }
-template <class V> void fields(V& v, Assignment& r) {
+template <class V>
+void fields(V& v, ReaderCrash& r) {
+    v.text("reader", r.reader);
+}
+template <class V>
+void fields(V& v, Assignment& r) {
     v.text("group", r.group);
     v.text("reader", r.reader);
     v.text("stream", r.stream);
@@ -102,13 +113,15 @@ template <class V> void fields(V& v, Assignment& r) {
     v.number("offset", r.offset);
     v.number("revision", r.revision);
 }
-template <class V> void fields(V& v, Ownership& r) {
+template <class V>
+void fields(V& v, Ownership& r) {
     v.text("resource", r.resource);
     v.text("owner", r.owner);
     v.number("epoch", r.epoch);
     v.number("time", r.time, kNoTime);
 }
-template <class V> void fields(V& v, OwnerAck& r) {
+template <class V>
+void fields(V& v, OwnerAck& r) {
     v.text("resource", r.resource);
     v.text("owner", r.owner);
     v.number("epoch", r.epoch);
@@ -116,27 +129,35 @@ template <class V> void fields(V& v, OwnerAck& r) {
     v.number("begin", r.begin, kNoTime);
     v.number("end", r.end, kNoTime);
 }
-template <class V> void fields(V& v, Measure& r) {
+template <class V>
+void fields(V& v, Measure& r) {
     v.text("name", r.name);
     v.text("of", r.of, true);
     v.number("value", r.value);
     v.number("limit", r.limit);
 }
-template <class V> void fields(V& v, Fault& r) {
+template <class V>
+void fields(V& v, Fault& r) {
     v.text("fault", r.fault);
     v.text("process", r.process, true);
 }
-template <class V> void fields(V& v, Exit& r) {
+template <class V>
+void fields(V& v, Exit& r) {
     v.text("process", r.process);
     v.choice("kind", r.kind, kExitKinds);
     v.text("reason", r.reason, true);
 }
-template <class V> void fields(V& v, FailStop& r) { v.text("reason", r.reason); }
-template <class V> void fields(V& v, Count& r) {
+template <class V>
+void fields(V& v, FailStop& r) {
+    v.text("reason", r.reason);
+}
+template <class V>
+void fields(V& v, Count& r) {
     v.text("name", r.name);
     v.number("value", r.value);
 }
-template <class V> void fields(V& v, Floor& r) {
+template <class V>
+void fields(V& v, Floor& r) {
     v.text("name", r.name);
     v.number("value", r.value);
 }
@@ -205,9 +226,12 @@ public:
         while (!line.empty() && problem_.empty()) {
             const std::string_view field = cut(line);
             const std::size_t equals = field.find('=');
-            if (equals == std::string_view::npos) fail("'" + std::string{field} + "' is not name=value");
-            else if (count_ == kFieldsMax) fail("more than " + std::to_string(kFieldsMax) + " fields");
-            else fields_[count_++] = {field.substr(0, equals), field.substr(equals + 1), false};
+            if (equals == std::string_view::npos)
+                fail("'" + std::string{field} + "' is not name=value");
+            else if (count_ == kFieldsMax)
+                fail("more than " + std::to_string(kFieldsMax) + " fields");
+            else
+                fields_[count_++] = {field.substr(0, equals), field.substr(equals + 1), false};
         }
     }
 
@@ -311,31 +335,51 @@ Assignment released() {
 
 // Sets `record` to an empty one of that kind.
 bool begin_record(std::string_view kind, Record& record) {
-    if (kind == "write") record = Write{};
-    else if (kind == "read") record = Read{};
-    else if (kind == "reader") record = Reader{};
-    else if (kind == "read_to_end") record = ReadToEnd{};
-    else if (kind == "truncation") record = Truncation{};
-    else if (kind == "transaction") record = Transaction{};
-    else if (kind == "checkpoint") record = Checkpoint{};
-    else if (kind == "reader_crash") record = ReaderCrash{};
-    else if (kind == "acquired") record = Assignment{};
-    else if (kind == "released") record = released();
-    else if (kind == "ownership") record = Ownership{};
-    else if (kind == "owner_ack") record = OwnerAck{};
-    else if (kind == "measure") record = Measure{};
-    else if (kind == "fault") record = Fault{};
-    else if (kind == "exit") record = Exit{};
-    else if (kind == "fail_stop") record = FailStop{};
-    else if (kind == "count") record = Count{};
-    else if (kind == "floor") record = Floor{};
-    else return false;
+    if (kind == "write")
+        record = Write{};
+    else if (kind == "read")
+        record = Read{};
+    else if (kind == "reader")
+        record = Reader{};
+    else if (kind == "read_to_end")
+        record = ReadToEnd{};
+    else if (kind == "truncation")
+        record = Truncation{};
+    else if (kind == "transaction")
+        record = Transaction{};
+    else if (kind == "checkpoint")
+        record = Checkpoint{};
+    else if (kind == "reader_crash")
+        record = ReaderCrash{};
+    else if (kind == "acquired")
+        record = Assignment{};
+    else if (kind == "released")
+        record = released();
+    else if (kind == "ownership")
+        record = Ownership{};
+    else if (kind == "owner_ack")
+        record = OwnerAck{};
+    else if (kind == "measure")
+        record = Measure{};
+    else if (kind == "fault")
+        record = Fault{};
+    else if (kind == "exit")
+        record = Exit{};
+    else if (kind == "fail_stop")
+        record = FailStop{};
+    else if (kind == "count")
+        record = Count{};
+    else if (kind == "floor")
+        record = Floor{};
+    else
+        return false;
     return true;
 }
 
 // What its fields alone cannot say.
 std::string problem_of(const Record& record) {
-    if (const auto* end = std::get_if<ReadToEnd>(&record); end != nullptr && end->reader.empty() == end->group.empty()) {
+    if (const auto* end = std::get_if<ReadToEnd>(&record);
+        end != nullptr && end->reader.empty() == end->group.empty()) {
         return "needs a reader or a group, one of the two";
     }
     return {};

@@ -15,16 +15,26 @@ std::vector<Record> one_of_each() {
     return {
         Write{"s/t", "w 1", "k%\xc3\xa9=", 18446744073709551615u, 4294967295u, 7, Outcome::kAcked, "x", -5, 6},
         Write{.stream = "s/t", .writer = "w", .key = "", .sequence = 0, .outcome = Outcome::kUnknown},
-        Reader{"r", "g"}, Reader{"q", ""},
+        Reader{"r", "g"},
+        Reader{"q", ""},
         Read{"r", "s/t", "0.#epoch.0", 1, "w", "k", 2, 3, 4, 5},
-        ReadToEnd{.reader = "r", .stream = "s/t"}, ReadToEnd{.group = "g", .stream = "s/t", .begin = 9},
-        Truncation{"s/t", "0", 77, 88}, Truncation{.stream = "s/t", .segment = "1"},
+        ReadToEnd{.reader = "r", .stream = "s/t"},
+        ReadToEnd{.group = "g", .stream = "s/t", .begin = 9},
+        Truncation{"s/t", "0", 77, 88},
+        Truncation{.stream = "s/t", .segment = "1"},
         Transaction{"s/t", "x", Outcome::kFailed, 1, 2, 3, 4},
-        Checkpoint{"r", "c"}, ReaderCrash{"r"},
-        Assignment{"g", "r", "s/t", "0", 5, 6, true}, Assignment{"g", "r", "s/t", "0", 5, 7, false},
-        Ownership{"c", "n", 3, 4}, OwnerAck{"c", "n", 3, 4, 5, 6},
-        Measure{"files", "n", 1, 2}, Fault{"kill", "n"}, Exit{"n", ExitKind::kFailStop, "sync failed"},
-        FailStop{"sync failed"}, Count{"scales", 3}, Floor{"scales", 2},
+        Checkpoint{"r", "c"},
+        ReaderCrash{"r"},
+        Assignment{"g", "r", "s/t", "0", 5, 6, true},
+        Assignment{"g", "r", "s/t", "0", 5, 7, false},
+        Ownership{"c", "n", 3, 4},
+        OwnerAck{"c", "n", 3, 4, 5, 6},
+        Measure{"files", "n", 1, 2},
+        Fault{"kill", "n"},
+        Exit{"n", ExitKind::kFailStop, "sync failed"},
+        FailStop{"sync failed"},
+        Count{"scales", 3},
+        Floor{"scales", 2},
     };
 }
 
@@ -37,10 +47,12 @@ TEST(HistoryFormat, BringsBackEveryRecord) {
         EXPECT_EQ(parsed->index(), record.index());
         EXPECT_EQ(to_line(*parsed), lines.back());
     }
-    EXPECT_EQ(lines[0], "write stream=s/t writer=w%201 key=k%25%c3%a9= seq=18446744073709551615 len=4294967295 hash=7 "
-                        "outcome=acked txn=x begin=-5 end=6");
+    EXPECT_EQ(lines[0],
+              "write stream=s/t writer=w%201 key=k%25%c3%a9= seq=18446744073709551615 len=4294967295 hash=7 "
+              "outcome=acked txn=x begin=-5 end=6");
     EXPECT_EQ(lines[1], "write stream=s/t writer=w key= seq=0 len=0 hash=0 outcome=unknown");
-    EXPECT_EQ(lines[4], "read reader=r stream=s/t segment=0.#epoch.0 offset=1 writer=w key=k seq=2 len=3 hash=4 time=5");
+    EXPECT_EQ(lines[4],
+              "read reader=r stream=s/t segment=0.#epoch.0 offset=1 writer=w key=k seq=2 len=3 hash=4 time=5");
     const auto write = std::get<Write>(*parse_line(lines[0]));
     EXPECT_EQ(write.writer, "w 1");
     EXPECT_EQ(write.key, "k%\xc3\xa9=");

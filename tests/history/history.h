@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // All records of a run, packed: names are kept once, a write or a read costs 48 bytes, so that some millions
-// of events fit. Records of one reader, and of one resource, are added in their order; apart from that any order will do.
-// Thread rule: one thread.
+// of events fit. Records of one reader, and of one resource, are added in their order; apart from that any order will
+// do. Thread rule: one thread.
 #pragma once
 
 #include <deque>
@@ -72,8 +72,8 @@ public:
         std::uint64_t hash;
         std::int64_t offset;
         Time time;
-        std::uint32_t segment;   // (stream, name)
-        std::uint32_t reader;    // index of readers
+        std::uint32_t segment;  // (stream, name)
+        std::uint32_t reader;   // index of readers
     };
     struct ReaderRow {
         std::uint32_t group = kNone;  // a name
@@ -89,10 +89,10 @@ public:
 
     // For the checker.
     Names names;
-    Tuples flows;          // stream, writer, key
-    Tuples segments;       // stream, segment
-    Tuples transactions;   // stream, transaction
-    Names reader_names;    // parallel to readers
+    Tuples flows;         // stream, writer, key
+    Tuples segments;      // stream, segment
+    Tuples transactions;  // stream, transaction
+    Names reader_names;   // parallel to readers
     std::vector<ReaderRow> readers;
     std::vector<WriteRow> writes;
     std::vector<ReadRow> reads;

@@ -32,8 +32,8 @@ struct Write {
     std::uint64_t hash = 0;  // of the event's bytes, by any function that all agree on
     Outcome outcome = Outcome::kUnknown;
     std::string transaction{};  // empty: none
-    Time begin = kNoTime;     // the event was handed to the writer
-    Time end = kNoTime;       // the outcome was known
+    Time begin = kNoTime;       // the event was handed to the writer
+    Time end = kNoTime;         // the outcome was known
 };
 
 // A reader, before its first event. One name is one life: what goes on after a crash is another reader.
@@ -162,7 +162,7 @@ struct Floor {
     std::uint64_t value = 0;
 };
 
-using Record = std::variant<Write, Reader, Read, ReadToEnd, Truncation, Transaction, Checkpoint, ReaderCrash, Assignment,
-                            Ownership, OwnerAck, Measure, Fault, Exit, FailStop, Count, Floor>;
+using Record = std::variant<Write, Reader, Read, ReadToEnd, Truncation, Transaction, Checkpoint, ReaderCrash,
+                            Assignment, Ownership, OwnerAck, Measure, Fault, Exit, FailStop, Count, Floor>;
 
 }  // namespace millrace::history

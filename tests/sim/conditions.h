@@ -21,8 +21,10 @@ public:
     void block(const std::string& from, const std::string& to) { blocked_.emplace(from, to); }
     void unblock(const std::string& from, const std::string& to) { blocked_.erase({from, to}); }
     void set_down(const std::string& host, bool down) {
-        if (down) down_.insert(host);
-        else down_.erase(host);
+        if (down)
+            down_.insert(host);
+        else
+            down_.erase(host);
     }
     // Nothing leaves `from` for `to` before `until`; it waits in the sender's buffer.
     void clog(const std::string& from, const std::string& to, MonotonicTime until) {
@@ -31,8 +33,10 @@ public:
     }
     // Everything takes so much longer; zero ends it.
     void slow(const std::string& from, const std::string& to, std::chrono::nanoseconds by) {
-        if (by.count() == 0) slow_.erase({from, to});
-        else slow_[{from, to}] = by;
+        if (by.count() == 0)
+            slow_.erase({from, to});
+        else
+            slow_[{from, to}] = by;
     }
     // All but hosts without power.
     void clear() {

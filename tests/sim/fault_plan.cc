@@ -70,8 +70,10 @@ void FaultInjector::State::begin() {
     }
     for (FaultTarget& target : nodes) {
         SimDisk& disk = target.node->disk();
-        if (plan.has(Fault::kDiskCorruption)) disk.options().corrupt_one_in = static_cast<std::uint32_t>(random.between(1, 5));
-        if (plan.has(Fault::kDiskStall)) disk.faults().stall_one_in = static_cast<std::uint32_t>(random.between(50, 1000));
+        if (plan.has(Fault::kDiskCorruption))
+            disk.options().corrupt_one_in = static_cast<std::uint32_t>(random.between(1, 5));
+        if (plan.has(Fault::kDiskStall))
+            disk.faults().stall_one_in = static_cast<std::uint32_t>(random.between(50, 1000));
         // One node keeps true time, so that the others differ from it.
         if (plan.has(Fault::kClockDrift) && &target != &nodes.front()) {
             target.node->set_clock_rate(0.95 + 0.1 * random.unit());
@@ -153,9 +155,15 @@ void FaultInjector::State::strike_disk(Fault fault, SimDisk& disk) {
         case Fault::kDiskErrors: {
             const std::uint64_t call = random.between(1, 6);
             switch (random.between(0, 3)) {
-                case 0: disk.faults().fail_write_in = call; break;
-                case 1: disk.faults().fail_sync_in = call; break;
-                default: disk.faults().fail_read_in = call; break;
+                case 0:
+                    disk.faults().fail_write_in = call;
+                    break;
+                case 1:
+                    disk.faults().fail_sync_in = call;
+                    break;
+                default:
+                    disk.faults().fail_read_in = call;
+                    break;
             }
             return;
         }

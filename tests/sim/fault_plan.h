@@ -57,8 +57,8 @@ struct FaultPlan {
     static FaultPlan only(std::set<Fault> kinds);
 };
 
-// A node and how its programs are ended and begun. The hooks do all of it: `stop` kills or crashes the node as it is told
-// and lets go of the dead process' objects; `start` begins a new one. Between the two the machine runs nothing.
+// A node and how its programs are ended and begun. The hooks do all of it: `stop` kills or crashes the node as it is
+// told and lets go of the dead process' objects; `start` begins a new one. Between the two the machine runs nothing.
 struct FaultTarget {
     Node* node = nullptr;
     std::function<void(Death)> stop;

@@ -53,8 +53,10 @@ TEST(SimDiskFaults, ACrashCorruptsOnlyWhatWasNotSynced) {
         f.node.crash();
         const ByteBuffer kept = f.node.disk().contents("/d/f");
         for (std::size_t i = 0; i < kept.size(); ++i) {
-            if (i < 10000) ASSERT_EQ(kept[i], std::byte{1});
-            else if (kept[i] != std::byte{2} && kept[i] != std::byte{0}) ++corrupted;
+            if (i < 10000)
+                ASSERT_EQ(kept[i], std::byte{1});
+            else if (kept[i] != std::byte{2} && kept[i] != std::byte{0})
+                ++corrupted;
         }
     }
     EXPECT_GT(corrupted, 10u);
@@ -125,8 +127,10 @@ TEST(SimDiskFaults, ALyingSyncLosesWhatItReportedButTheNextOneIsHonest) {
         if (seed % 2 == 0) ASSERT_TRUE(f.sync().ok());
         f.node.crash();
         const bool there = f.node.disk().contents("/d/f") == bytes_of(100, 1);
-        if (seed % 2 == 0) EXPECT_TRUE(there);
-        else lost += !there;
+        if (seed % 2 == 0)
+            EXPECT_TRUE(there);
+        else
+            lost += !there;
     }
     EXPECT_GT(lost, 1u);
 }
@@ -338,7 +342,8 @@ TEST(SimMessages, OvertakeEachOtherOnlyWhereToldTo) {
         options.reorder_one_in = reorder_one_in;
         s.send_many();
         std::size_t count = 0;
-        for (std::size_t i = 1; i < s.arrived.size(); ++i) count += std::stoi(s.arrived[i]) < std::stoi(s.arrived[i - 1]);
+        for (std::size_t i = 1; i < s.arrived.size(); ++i)
+            count += std::stoi(s.arrived[i]) < std::stoi(s.arrived[i - 1]);
         return count;
     };
     EXPECT_EQ(overtakings(0), 0u);
@@ -486,7 +491,8 @@ TEST(SimFaultInjector, HealsEverythingItDid) {
         bool down = false;
         FaultPlan plan;
         for (std::size_t i = 0; i < kFaultCount; ++i) plan.kinds.insert(static_cast<Fault>(i));
-        FaultInjector faults{world, plan,
+        FaultInjector faults{world,
+                             plan,
                              {{&a,
                                [&](Death death) {
                                    down = true;
@@ -506,8 +512,8 @@ TEST(SimFaultInjector, HealsEverythingItDid) {
             const ByteBuffer bytes = bytes_of(100, 1);
             MR_CO_TRY_VOID(co_await file->write_and_sync(0, bytes.view()));
             MR_CO_TRY(auto listener, co_await a.runtime().network.listen(Endpoint{"a", 9}));
-            MR_CO_TRY(auto stream, co_await b.runtime().network.connect(
-                                       Endpoint{"a", 9}, Deadline::after(b.runtime().clock, 1min)));
+            MR_CO_TRY(auto stream,
+                      co_await b.runtime().network.connect(Endpoint{"a", 9}, Deadline::after(b.runtime().clock, 1min)));
             co_return ok();
         });
         EXPECT_TRUE(works.ok()) << "seed " << seed << ": " << works.error().to_string();

@@ -108,8 +108,7 @@ private:
         const auto found = boxes.find(letter->to);
         if (found == boxes.end()) {
             trace.note(clock.now(), "message unwanted", letter->to.host, letter->to.port);
-            if (!letter->delivered && letter->copies == 0 &&
-                !conditions.blocked(letter->to.host, letter->from.host) &&
+            if (!letter->delivered && letter->copies == 0 && !conditions.blocked(letter->to.host, letter->from.host) &&
                 !strikes(random, options.drop_one_in)) {
                 clock.schedule(clock.now() + latency(letter->to.host, letter->from.host), executor,
                                [self = shared_from_this(), letter] { self->give_back(letter); });
@@ -203,7 +202,8 @@ public:
     Result<std::unique_ptr<MessageSocket>> open(std::uint16_t port) override {
         if (!alive_) return Error{ErrorCode::kClosed, "process is dead"};
         MessageAddress address{host_, port};
-        while (address.port == 0 || (port == 0 && fabric_->boxes.contains(address))) address.port = ++fabric_->last_port;
+        while (address.port == 0 || (port == 0 && fabric_->boxes.contains(address)))
+            address.port = ++fabric_->last_port;
         auto box = std::make_shared<MessageBox>();
         box->address = address;
         if (!fabric_->boxes.emplace(address, box).second) {

@@ -18,8 +18,10 @@ using StatePtr = std::shared_ptr<NodeExecutor::State>;
 
 void run_or_hold(const StatePtr& state, UniqueFunction<void()> work) {
     post(state->world, [state, work = std::move(work)]() mutable {
-        if (state->frozen) state->held.push_back(std::move(work));
-        else work();
+        if (state->frozen)
+            state->held.push_back(std::move(work));
+        else
+            work();
     });
 }
 

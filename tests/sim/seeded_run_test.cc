@@ -75,7 +75,8 @@ TEST(PermitsUnderFalseAlarms, AreNeverMoreThanTheLimitAndAllComeBack) {
                 ++ended;
             });
         }
-        ASSERT_TRUE(world.run_until([&] { return ended == kCallers; }, 1min)) << "seed " << seed << ": " << ended << " ended";
+        ASSERT_TRUE(world.run_until([&] { return ended == kCallers; }, 1min))
+            << "seed " << seed << ": " << ended << " ended";
         ASSERT_EQ(most, kLimit) << "seed " << seed;
         // As many as at the beginning.
         std::vector<Permits::Permit> all;
@@ -112,7 +113,8 @@ TEST(SimWorldTasks, NamesThoseThatHaveNotEnded) {
 
 // Run by the tests below in processes of their own, and nowhere else.
 auto child_seeds() {
-    return std::getenv("MILLRACE_SIM_TEST_CHILD") != nullptr ? seeds(5) : ::testing::ValuesIn(std::vector<std::uint64_t>{});
+    return std::getenv("MILLRACE_SIM_TEST_CHILD") != nullptr ? seeds(5)
+                                                             : ::testing::ValuesIn(std::vector<std::uint64_t>{});
 }
 class ChildRun : public SeededTest {};
 
@@ -149,7 +151,8 @@ Outcome run_command(const std::string& command) {
     std::FILE* pipe = ::popen(("export MILLRACE_SIM_TEST_CHILD=1; " + command + " 2>&1").c_str(), "r");
     MR_CHECK(pipe != nullptr);
     std::array<char, 4096> part{};
-    while (const std::size_t count = std::fread(part.data(), 1, part.size(), pipe)) run.output.append(part.data(), count);
+    while (const std::size_t count = std::fread(part.data(), 1, part.size(), pipe))
+        run.output.append(part.data(), count);
     run.status = ::pclose(pipe);
     return run;
 }
@@ -168,7 +171,7 @@ std::size_t count_of(const std::string& text, const std::string& what) {
 
 TEST(SeededRuns, AnErrorLineFailsTheSeedAndThePrintedCommandReplaysIt) {
     const Outcome run = run_command("unset MILLRACE_SEED MILLRACE_SEEDS; " + this_program() +
-                                " --gtest_filter='*ChildRun.LogsAnErrorInOneSeed*'");
+                                    " --gtest_filter='*ChildRun.LogsAnErrorInOneSeed*'");
     EXPECT_NE(run.status, 0);
     EXPECT_EQ(count_of(run.output, "[       OK ]"), 4u) << run.output;
     EXPECT_NE(run.output.find("logged: error \"data at stake\"") != std::string::npos ||
@@ -178,7 +181,8 @@ TEST(SeededRuns, AnErrorLineFailsTheSeedAndThePrintedCommandReplaysIt) {
     const std::string mark = "replay: ";
     const std::size_t begin = run.output.find(mark);
     ASSERT_NE(begin, std::string::npos) << run.output;
-    const std::string command = run.output.substr(begin + mark.size(), run.output.find('\n', begin) - begin - mark.size());
+    const std::string command =
+        run.output.substr(begin + mark.size(), run.output.find('\n', begin) - begin - mark.size());
     EXPECT_TRUE(command.starts_with("MILLRACE_SEED=3 ")) << command;
     const Outcome again = run_command("unset MILLRACE_SEEDS; " + command);
     EXPECT_NE(again.status, 0);
@@ -195,7 +199,7 @@ TEST(SeededRuns, ABrokenInvariantPrintsTheCommandToo) {
 
 TEST(SeededRuns, AnExpectedErrorLineIsNoFailure) {
     const Outcome run = run_command("unset MILLRACE_SEED MILLRACE_SEEDS; " + this_program() +
-                                " --gtest_filter='*ChildRun.ExpectsItsError*'");
+                                    " --gtest_filter='*ChildRun.ExpectsItsError*'");
     EXPECT_EQ(run.status, 0) << run.output;
     EXPECT_EQ(count_of(run.output, "[       OK ]"), 5u) << run.output;
 }

@@ -6,8 +6,8 @@
 //     TEST_P(LogCrash, KeepsWhatItAcknowledged) { sim::World world{seed()}; ... }
 //     INSTANTIATE_TEST_SUITE_P(Seeds, LogCrash, sim::seeds(), sim::seed_name);
 //
-// MILLRACE_SEEDS=count runs that many, MILLRACE_FIRST_SEED=n from n on (1); MILLRACE_SEED=n replays one. A failure prints
-// the command. A log line of level error fails the test unless expect_error_lines() named it.
+// MILLRACE_SEEDS=count runs that many, MILLRACE_FIRST_SEED=n from n on (1); MILLRACE_SEED=n replays one. A failure
+// prints the command. A log line of level error fails the test unless expect_error_lines() named it.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -53,8 +53,8 @@ inline std::string replay_command(std::uint64_t seed) {
     std::string program;
     std::getline(std::ifstream{"/proc/self/cmdline"}, program, '\0');
     const auto* info = ::testing::UnitTest::GetInstance()->current_test_info();
-    return "MILLRACE_SEED=" + std::to_string(seed) + " " + program + " --gtest_filter='" +
-           info->test_suite_name() + "." + info->name() + "'";
+    return "MILLRACE_SEED=" + std::to_string(seed) + " " + program + " --gtest_filter='" + info->test_suite_name() +
+           "." + info->name() + "'";
 }
 
 // Printed by a test that fails, and by one that aborts (a broken invariant).

@@ -11,8 +11,7 @@ WallTime SimClock::wall_now() const {
            std::chrono::duration_cast<std::chrono::milliseconds>(now_.time_since_epoch());
 }
 
-Clock::TimerId SimClock::schedule(MonotonicTime when, Executor executor,
-                                  UniqueFunction<void()> fire) {
+Clock::TimerId SimClock::schedule(MonotonicTime when, Executor executor, UniqueFunction<void()> fire) {
     const TimerId id = ++last_id_;
     timers_.emplace(Key{when, id}, Timer{std::move(executor), std::move(fire)});
     due_.emplace(id, when);

@@ -31,8 +31,7 @@ std::chrono::nanoseconds SimDisk::Impl::latency(std::uint64_t bytes) {
     std::chrono::nanoseconds takes{micros * 500};
     if (faults.stall_one_in > 0 && random.one_in(faults.stall_one_in)) {
         MR_PROBE("sim.disk.call_stalled");
-        takes += std::chrono::milliseconds{
-            random.between(0, static_cast<std::uint64_t>(faults.stall_max.count()) + 1)};
+        takes += std::chrono::milliseconds{random.between(0, static_cast<std::uint64_t>(faults.stall_max.count()) + 1)};
     }
     if (stalled_until > clock.now()) {
         MR_PROBE("sim.disk.stalled");
@@ -41,8 +40,7 @@ std::chrono::nanoseconds SimDisk::Impl::latency(std::uint64_t bytes) {
     return takes;
 }
 
-void SimDisk::Impl::note(std::string_view what, const std::string& path, std::uint64_t a,
-                         std::uint64_t b) {
+void SimDisk::Impl::note(std::string_view what, const std::string& path, std::uint64_t a, std::uint64_t b) {
     trace.note(clock.now(), what, name + ":" + path, a, b);
 }
 
@@ -53,7 +51,8 @@ InodePtr SimDisk::Impl::find(const std::string& path) const {
 
 bool SimDisk::Impl::is_empty(const std::string& directory) const {
     const auto in_it = [&](const std::string& path) { return parent_of(path) == directory; };
-    return std::none_of(cached_names.begin(), cached_names.end(), [&](const auto& entry) { return in_it(entry.first); }) &&
+    return std::none_of(cached_names.begin(), cached_names.end(),
+                        [&](const auto& entry) { return in_it(entry.first); }) &&
            std::none_of(directories.begin(), directories.end(), in_it);
 }
 
@@ -157,8 +156,7 @@ void SimDisk::Impl::end_session(SessionState& session) {
         // Never beyond what there is room for.
         if (piece.offset + piece.length > inode->cached.size()) continue;
         if (piece.kind == Change::Kind::kWrite) {
-            piece.bytes.append(
-                change->bytes.view().subspan(piece.offset - change->offset, piece.length));
+            piece.bytes.append(change->bytes.view().subspan(piece.offset - change->offset, piece.length));
         }
         take_effect(*inode, std::move(piece));
     }
@@ -282,8 +280,7 @@ void SimDisk::swap(const std::string& a, const std::string& b) {
 
 std::shared_ptr<const SimDisk::Image> SimDisk::image() const {
     auto image = std::make_shared<Image>();
-    for (const auto& [path, inode] : impl_->durable_names)
-        image->files.emplace(path, inode->durable);
+    for (const auto& [path, inode] : impl_->durable_names) image->files.emplace(path, inode->durable);
     image->directories = impl_->directories;
     return image;
 }

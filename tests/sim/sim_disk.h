@@ -58,7 +58,8 @@ struct DiskFaults {
     std::uint64_t fail_read_in = 0;
     // The n-th sync from now is reported as done and does nothing.
     std::uint64_t lie_about_sync_in = 0;
-    // The n-th renaming from now is done and fails with kNotFound: a file server's answer was lost, and it was asked again.
+    // The n-th renaming from now is done and fails with kNotFound: a file server's answer was lost, and it was asked
+    // again.
     std::uint64_t lose_rename_answer_in = 0;
     // One call in so many fails with kIo. 0: never.
     std::uint32_t fail_write_one_in = 0;

@@ -47,21 +47,14 @@ struct SessionState {
 class SimDisk::Impl {
 public:
     Impl(Seams seams, std::string name, DiskOptions options)
-        : clock{seams.clock},
-          trace{seams.trace},
-          name{std::move(name)},
-          random{seams.seed},
-          options{options} {}
+        : clock{seams.clock}, trace{seams.trace}, name{std::move(name)}, random{seams.seed}, options{options} {}
 
     std::chrono::nanoseconds latency(std::uint64_t bytes = 0);
-    void note(std::string_view what, const std::string& path, std::uint64_t a = 0,
-              std::uint64_t b = 0);
+    void note(std::string_view what, const std::string& path, std::uint64_t a = 0, std::uint64_t b = 0);
 
     InodePtr find(const std::string& path) const;
     std::uint64_t used() const;
-    bool is_directory(const std::string& path) const {
-        return path == "/" || directories.contains(path);
-    }
+    bool is_directory(const std::string& path) const { return path == "/" || directories.contains(path); }
 
     // REQUIRES: it is a directory.
     bool is_empty(const std::string& directory) const;

@@ -17,17 +17,13 @@ Error disk_error(ErrorCode code, const std::string& what, const std::string& pat
     return Error{code, what + " " + path};
 }
 
-Error process_is_dead(const std::string& path) {
-    return disk_error(ErrorCode::kClosed, "process is dead:", path);
-}
+Error process_is_dead(const std::string& path) { return disk_error(ErrorCode::kClosed, "process is dead:", path); }
 
 // A write that a crash may tear while it waits to take effect.
 class UnderWay {
 public:
-    UnderWay(SessionPtr session, InodePtr inode, const Change& change)
-        : session_{std::move(session)} {
-        if (session_->alive)
-            at_ = session_->under_way.emplace(session_->under_way.end(), std::move(inode), &change);
+    UnderWay(SessionPtr session, InodePtr inode, const Change& change) : session_{std::move(session)} {
+        if (session_->alive) at_ = session_->under_way.emplace(session_->under_way.end(), std::move(inode), &change);
         listed_ = session_->alive;
     }
     UnderWay(const UnderWay&) = delete;
@@ -151,19 +147,17 @@ private:
     Result<void> check_alignment(std::uint64_t offset, View bytes) const {
         if (!direct_) return ok();
         const auto address = reinterpret_cast<std::uintptr_t>(bytes.data());
-        if (offset % kDirectAlignment == 0 && bytes.size() % kDirectAlignment == 0 &&
-            address % kDirectAlignment == 0) {
+        if (offset % kDirectAlignment == 0 && bytes.size() % kDirectAlignment == 0 && address % kDirectAlignment == 0) {
             return ok();
         }
         return disk_error(ErrorCode::kInvalidArgument,
-                          "direct I/O of " + std::to_string(bytes.size()) + " bytes at " +
-                              std::to_string(offset) + " is not aligned:",
+                          "direct I/O of " + std::to_string(bytes.size()) + " bytes at " + std::to_string(offset) +
+                              " is not aligned:",
                           path_);
     }
 
     Task<Result<void>> change_contents(Change change) {
-        if (!writable_)
-            co_return disk_error(ErrorCode::kPermissionDenied, "opened for reading only:", path_);
+        if (!writable_) co_return disk_error(ErrorCode::kPermissionDenied, "opened for reading only:", path_);
         if (!session_->alive) co_return process_is_dead(path_);
         UnderWay under_way{session_, inode_, change};
         co_await sleep_for(disk_->clock, disk_->latency(change.length));
@@ -175,10 +169,10 @@ private:
         if (end > size && disk_->used() + (end - size) > disk_->options.capacity_bytes) {
             MR_PROBE("sim.disk.full");
             disk_->note("disk full", path_, change.offset, change.length);
-            co_return disk_error(ErrorCode::kNoSpace,
-                                 "write of " + std::to_string(change.length) + " bytes at " +
-                                     std::to_string(change.offset) + ":",
-                                 path_);
+            co_return disk_error(
+                ErrorCode::kNoSpace,
+                "write of " + std::to_string(change.length) + " bytes at " + std::to_string(change.offset) + ":",
+                path_);
         }
         const bool fails = disk_->strikes(disk_->faults.fail_write_in, disk_->faults.fail_write_one_in);
         if (fails) MR_PROBE("sim.disk.write_failed");
@@ -208,8 +202,7 @@ private:
 
 class SimDirectoryLock final : public DirectoryLock {
 public:
-    SimDirectoryLock(SessionPtr session, std::string path)
-        : session_{std::move(session)}, path_{std::move(path)} {}
+    SimDirectoryLock(SessionPtr session, std::string path) : session_{std::move(session)}, path_{std::move(path)} {}
     ~SimDirectoryLock() override { session_->locks.erase(path_); }
 
 private:
@@ -230,8 +223,7 @@ public:
         co_await pause();
         if (!session_->alive) co_return process_is_dead(path);
         InodePtr inode = disk_->find(path);
-        const bool creates =
-            options.mode == OpenMode::kCreate || options.mode == OpenMode::kCreateNew;
+        const bool creates = options.mode == OpenMode::kCreate || options.mode == OpenMode::kCreateNew;
         if (inode == nullptr) {
             if (!creates || !disk_->is_directory(parent_of(path))) {
                 co_return disk_error(ErrorCode::kNotFound, "no such file:", path);
@@ -244,8 +236,7 @@ public:
         disk_->note("open", path, static_cast<std::uint64_t>(options.mode));
         co_await pause();
         if (!session_->alive) co_return process_is_dead(path);
-        std::unique_ptr<File> file =
-            std::make_unique<SimFile>(disk_, session_, path, std::move(inode), options);
+        std::unique_ptr<File> file = std::make_unique<SimFile>(disk_, session_, path, std::move(inode), options);
         co_return std::move(file);
     }
 
@@ -257,12 +248,10 @@ public:
             co_return disk_error(ErrorCode::kNotFound, "no such directory:", directory);
         std::set<std::string> names;
         for (const auto& [path, inode] : disk_->cached_names) {
-            if (parent_of(path) == directory)
-                names.insert(std::filesystem::path{path}.filename().string());
+            if (parent_of(path) == directory) names.insert(std::filesystem::path{path}.filename().string());
         }
         for (const std::string& path : disk_->directories) {
-            if (parent_of(path) == directory)
-                names.insert(std::filesystem::path{path}.filename().string());
+            if (parent_of(path) == directory) names.insert(std::filesystem::path{path}.filename().string());
         }
         if (disk_->lock_files.contains(directory)) names.insert("LOCK");
         disk_->note("list", directory, names.size());
@@ -274,8 +263,7 @@ public:
         co_await pause();
         if (!session_->alive) co_return process_is_dead(path);
         for (std::string at = path; at != "/" && at != "." && !at.empty(); at = parent_of(at)) {
-            if (disk_->find(at) != nullptr)
-                co_return disk_error(ErrorCode::kIo, "a file has the name", at);
+            if (disk_->find(at) != nullptr) co_return disk_error(ErrorCode::kIo, "a file has the name", at);
             disk_->directories.insert(at);
         }
         disk_->note("mkdir", path);
@@ -289,8 +277,7 @@ public:
         if (!session_->alive) co_return process_is_dead(from);
         const InodePtr inode = disk_->find(from);
         if (inode == nullptr) co_return disk_error(ErrorCode::kNotFound, "no such file:", from);
-        if (!disk_->is_directory(parent_of(to)))
-            co_return disk_error(ErrorCode::kNotFound, "no directory for", to);
+        if (!disk_->is_directory(parent_of(to))) co_return disk_error(ErrorCode::kNotFound, "no directory for", to);
         change_name(NameChange{from, to, inode});
         disk_->note("rename", from + " " + to);
         const bool unheard = disk_->strikes(disk_->faults.lose_rename_answer_in);
@@ -325,8 +312,7 @@ public:
         const std::uint64_t covers = disk_->last_change;
         co_await pause();
         if (!session_->alive) co_return process_is_dead(path);
-        if (!disk_->is_directory(path))
-            co_return disk_error(ErrorCode::kNotFound, "no such directory:", path);
+        if (!disk_->is_directory(path)) co_return disk_error(ErrorCode::kNotFound, "no such directory:", path);
         auto& unsynced = disk_->unsynced_names;
         for (auto change = unsynced.begin(); change != unsynced.end();) {
             const bool here = (!change->from.empty() && parent_of(change->from) == path) ||
@@ -366,8 +352,7 @@ public:
             co_return disk_error(ErrorCode::kInUse, "locked by process 1:", directory);
         }
         disk_->lock_files.insert(directory);
-        std::unique_ptr<DirectoryLock> lock =
-            std::make_unique<SimDirectoryLock>(session_, directory);
+        std::unique_ptr<DirectoryLock> lock = std::make_unique<SimDirectoryLock>(session_, directory);
         co_return std::move(lock);
     }
 

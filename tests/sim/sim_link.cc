@@ -20,8 +20,7 @@ std::chrono::nanoseconds NetworkFabric::Impl::latency(const std::string& from, c
     std::chrono::nanoseconds takes = std::chrono::microseconds{random.between(low, high + 1)};
     if (strikes(options.spike_one_in)) {
         MR_PROBE("sim.network.delay_spike");
-        takes = std::chrono::milliseconds{
-            random.between(0, static_cast<std::uint64_t>(options.spike_max.count()) + 1)};
+        takes = std::chrono::milliseconds{random.between(0, static_cast<std::uint64_t>(options.spike_max.count()) + 1)};
     }
     return takes + conditions.slowness(from, to);
 }
@@ -48,9 +47,8 @@ std::vector<LinkPtr> NetworkFabric::Impl::all_links() {
 
 std::vector<LinkPtr> NetworkFabric::Impl::links_between(const std::string& a, const std::string& b) {
     std::vector<LinkPtr> found = all_links();
-    std::erase_if(found, [&](const LinkPtr& link) {
-        return std::minmax(link->hosts[0], link->hosts[1]) != std::minmax(a, b);
-    });
+    std::erase_if(
+        found, [&](const LinkPtr& link) { return std::minmax(link->hosts[0], link->hosts[1]) != std::minmax(a, b); });
     return found;
 }
 
@@ -97,10 +95,9 @@ void NetworkFabric::Impl::pump(const LinkPtr& link, int side) {
         pipe.window_used += sent.bytes.size();
         // In order: never before what was sent earlier.
         sent.arrives = pipe.last_arrival = std::max(pipe.last_arrival, clock.now() + latency(from, to));
-        clock.schedule(sent.arrives, executor,
-                       [self = shared_from_this(), link, side, generation = pipe.generation] {
-                           self->deliver(link, side, generation);
-                       });
+        clock.schedule(sent.arrives, executor, [self = shared_from_this(), link, side, generation = pipe.generation] {
+            self->deliver(link, side, generation);
+        });
         pipe.flight.push_back(std::move(sent));
         pipe.writable.notify_all();
     }
@@ -166,7 +163,8 @@ void NetworkFabric::Impl::close(const LinkPtr& link, int side) {
         out.queued.clear();
         out.queued_bytes = 0;
         if (passes(*link, side)) {
-            const auto arrives = std::max(out.last_arrival, clock.now() + latency(link->hosts[side], link->hosts[1 - side]));
+            const auto arrives =
+                std::max(out.last_arrival, clock.now() + latency(link->hosts[side], link->hosts[1 - side]));
             break_later(link, 1 - side, arrives - clock.now());
         } else {
             arm_give_up(link, 1 - side);
@@ -196,7 +194,8 @@ void NetworkFabric::Impl::break_side(const LinkPtr& link, int side) {
     link->wake(side);
     if (link->broken[1 - side]) return;
     if (passes(*link, side)) {
-        const auto arrives = std::max(out.last_arrival, clock.now() + latency(link->hosts[side], link->hosts[1 - side]));
+        const auto arrives =
+            std::max(out.last_arrival, clock.now() + latency(link->hosts[side], link->hosts[1 - side]));
         break_later(link, 1 - side, arrives - clock.now());
     } else {
         MR_PROBE("sim.network.half_open");

@@ -16,8 +16,7 @@ namespace {
 using FabricPtr = std::shared_ptr<NetworkFabric::Impl>;
 
 bool is_local_name(const std::string& host) {
-    return host == "127.0.0.1" || host == "localhost" || host == "::1" || host == "0.0.0.0" ||
-           host == "::";
+    return host == "127.0.0.1" || host == "localhost" || host == "::1" || host == "0.0.0.0" || host == "::";
 }
 
 class SimStream final : public ByteStream {
@@ -68,8 +67,8 @@ public:
                 if (link->closed[side]) co_return closed_here(*link, side);
                 if (link->broken[side]) co_return reset(*link, side);
                 MR_CHECK(!pipe.end_asked);  // end_writing() says that no write follows
-                const std::size_t room = fabric->options.send_buffer_bytes -
-                                         std::min(fabric->options.send_buffer_bytes, pipe.queued_bytes);
+                const std::size_t room =
+                    fabric->options.send_buffer_bytes - std::min(fabric->options.send_buffer_bytes, pipe.queued_bytes);
                 if (room == 0) {
                     MR_PROBE("sim.network.writer_waits");
                     co_await pipe.writable.wait();
@@ -100,9 +99,7 @@ public:
 
     void close() override { fabric_->close(link_, side_); }
 
-    std::string peer() const override {
-        return link_->hosts[1 - side_] + ":" + std::to_string(link_->number);
-    }
+    std::string peer() const override { return link_->hosts[1 - side_] + ":" + std::to_string(link_->number); }
 
 private:
     static Error closed_here(const Link& link, int side) {
@@ -137,8 +134,7 @@ using ProcessPtr = std::shared_ptr<NetworkProcess>;
 
 class SimListener final : public Listener {
 public:
-    SimListener(FabricPtr fabric, ProcessPtr process, BacklogPtr backlog, Endpoint local,
-                Address address)
+    SimListener(FabricPtr fabric, ProcessPtr process, BacklogPtr backlog, Endpoint local, Address address)
         : fabric_{std::move(fabric)},
           process_{std::move(process)},
           backlog_{std::move(backlog)},
@@ -159,8 +155,7 @@ public:
         backlog->waiting.pop_front();
         process->add_link(link, 1);
         fabric->note("accepted", *link);
-        std::unique_ptr<ByteStream> stream =
-            std::make_unique<SimStream>(fabric, std::move(link), 1);
+        std::unique_ptr<ByteStream> stream = std::make_unique<SimStream>(fabric, std::move(link), 1);
         co_return std::move(stream);
     }
 
@@ -170,8 +165,7 @@ public:
         if (backlog_->closed) return;
         backlog_->closed = true;
         const auto found = fabric_->listeners.find(address_);
-        if (found != fabric_->listeners.end() && found->second == backlog_)
-            fabric_->listeners.erase(found);
+        if (found != fabric_->listeners.end() && found->second == backlog_) fabric_->listeners.erase(found);
         for (const LinkPtr& link : backlog_->waiting) fabric_->break_side(link, 1);
         backlog_->waiting.clear();
         backlog_->arrived.notify_all();
@@ -203,8 +197,7 @@ public:
             for (const LinkPtr& link : backlog->waiting) abandon(link, 1, false);
             backlog->waiting.clear();
             backlog->arrived.notify_all();
-            std::erase_if(fabric_->listeners,
-                          [&](const auto& entry) { return entry.second == backlog; });
+            std::erase_if(fabric_->listeners, [&](const auto& entry) { return entry.second == backlog; });
         }
         process_->backlogs.clear();
         fabric_->ways_changed.notify_all();
@@ -214,8 +207,7 @@ public:
         co_return std::vector{std::move(host)};
     }
 
-    Task<Result<std::unique_ptr<ByteStream>>> connect(Endpoint endpoint,
-                                                      Deadline deadline) override {
+    Task<Result<std::unique_ptr<ByteStream>>> connect(Endpoint endpoint, Deadline deadline) override {
         const FabricPtr fabric = fabric_;
         const ProcessPtr process = process_;
         Clock& clock = clock_;
@@ -246,29 +238,24 @@ public:
                 }
             }
         } else {
-            while (process->alive && clock.now() < end)
-                (void)co_await fabric->ways_changed.wait_until(clock, end);
+            while (process->alive && clock.now() < end) (void)co_await fabric->ways_changed.wait_until(clock, end);
         }
         if (!process->alive) co_return Error{ErrorCode::kClosed, "process is dead"};
         if (!reached) {
-            co_return Error{ErrorCode::kUnavailable,
-                            "connect to " + endpoint.to_string() + ": not answered in time"};
+            co_return Error{ErrorCode::kUnavailable, "connect to " + endpoint.to_string() + ": not answered in time"};
         }
         const auto listener = fabric->listeners.find(Address{to, endpoint.port});
         const bool refuses = fabric->strikes(fabric->options.refuse_one_in);
         if (refuses) MR_PROBE("sim.network.connect_refused");
-        if (refuses || listener == fabric->listeners.end() ||
-            listener->second->waiting.size() >= Backlog::kMax) {
-            co_return Error{ErrorCode::kUnavailable,
-                            "connect to " + endpoint.to_string() + ": connection refused"};
+        if (refuses || listener == fabric->listeners.end() || listener->second->waiting.size() >= Backlog::kMax) {
+            co_return Error{ErrorCode::kUnavailable, "connect to " + endpoint.to_string() + ": connection refused"};
         }
         LinkPtr link = fabric->make_link(from, to);
         process->add_link(link, 0);
         listener->second->waiting.push_back(link);
         listener->second->arrived.notify_one();
         fabric->note("connected", *link, endpoint.port);
-        std::unique_ptr<ByteStream> stream =
-            std::make_unique<SimStream>(fabric, std::move(link), 0);
+        std::unique_ptr<ByteStream> stream = std::make_unique<SimStream>(fabric, std::move(link), 0);
         co_return std::move(stream);
     }
 
@@ -286,8 +273,7 @@ public:
         const Address address{host_, endpoint.port};
         auto backlog = std::make_shared<Backlog>();
         if (!fabric_->listeners.emplace(address, backlog).second) {
-            co_return Error{ErrorCode::kInUse,
-                            "listen on " + endpoint.to_string() + ": address already in use"};
+            co_return Error{ErrorCode::kInUse, "listen on " + endpoint.to_string() + ": address already in use"};
         }
         process_->backlogs.push_back(backlog);
         std::unique_ptr<Listener> listener =
@@ -306,8 +292,7 @@ private:
                 link->closed[side] = true;
                 link->broken[side] = true;
                 link->wake(side);
-                fabric_->break_later(link, 1 - side,
-                                     std::chrono::milliseconds{fabric_->random.between(100, 5000)});
+                fabric_->break_later(link, 1 - side, std::chrono::milliseconds{fabric_->random.between(100, 5000)});
                 break;
             case 3:
                 fabric_->close(link, side);

@@ -78,8 +78,7 @@ TEST(SimDisk, LosesTearsAndReordersWhatWasNotSynced) {
         ASSERT_EQ(kept.size(), 128u * 1024);
         std::size_t first = 0, second = 0;
         for (std::size_t at = 0; at < 64 * 1024; at += 4096) {
-            for (std::size_t i = 1; i < 4096; ++i)
-                ASSERT_EQ(kept[at + i], kept[at]) << "torn inside 4 KiB";
+            for (std::size_t i = 1; i < 4096; ++i) ASSERT_EQ(kept[at + i], kept[at]) << "torn inside 4 KiB";
             if (kept[at] == std::byte{1}) ++first;
             if (kept[at] == std::byte{2}) ++second;
         }
@@ -101,8 +100,7 @@ TEST(SimDisk, LosesNamesUntilTheDirectoryIsSynced) {
         Node& node = world.add_node("a");
         const auto done = world.run([runtime = node.runtime()]() -> Task<Result<void>> {
             MR_CO_TRY(auto durable, co_await make_file(runtime.disk, "/d/durable"));
-            MR_CO_TRY(auto file, co_await runtime.disk.open(
-                                     "/d/f.tmp", OpenOptions{.mode = OpenMode::kCreateNew}));
+            MR_CO_TRY(auto file, co_await runtime.disk.open("/d/f.tmp", OpenOptions{.mode = OpenMode::kCreateNew}));
             const ByteBuffer bytes = pattern(10, 1);
             MR_CO_TRY_VOID(co_await file->write_and_sync(0, bytes.view()));
             co_return co_await runtime.disk.rename("/d/f.tmp", "/d/f");
@@ -139,9 +137,7 @@ TEST(SimDisk, RefusesWhatDoesNotFitAndFailsTheCallItWasToldTo) {
     ASSERT_TRUE(file.ok());
     const ByteBuffer bytes = pattern(6000, 9);
     EXPECT_TRUE(world.run([&] { return (*file)->write_at(0, bytes.view()); }).ok());
-    EXPECT_TRUE(world.run([&] { return (*file)->write_at(6000, bytes.view()); })
-                    .error()
-                    .is(ErrorCode::kNoSpace));
+    EXPECT_TRUE(world.run([&] { return (*file)->write_at(6000, bytes.view()); }).error().is(ErrorCode::kNoSpace));
     EXPECT_TRUE(world.run([&] { return (*file)->write_at(0, bytes.view()); }).ok());
     node.disk().faults().fail_sync_in = 2;
     EXPECT_TRUE(world.run([&] { return (*file)->sync(); }).ok());
@@ -154,8 +150,8 @@ TEST(SimDisk, ChecksTheAlignmentOfDirectIo) {
     Node& node = world.add_node("a");
     const auto result = world.run([runtime = node.runtime()]() -> Task<Result<void>> {
         MR_CO_TRY_VOID(co_await runtime.disk.create_directories("/d"));
-        MR_CO_TRY(auto file, co_await runtime.disk.open(
-                                 "/d/f", OpenOptions{.mode = OpenMode::kCreate, .direct = true}));
+        MR_CO_TRY(auto file,
+                  co_await runtime.disk.open("/d/f", OpenOptions{.mode = OpenMode::kCreate, .direct = true}));
         const AlignedBuffer buffer{8192};
         MR_CO_TRY_VOID(co_await file->write_at(0, buffer.view()));
         co_return co_await file->write_at(0, buffer.view().first(100));
@@ -180,8 +176,7 @@ TEST_P(SimNetworkTest, CarriesBytesInOrderToTheEnd) {
     World world{seed()};
     Node& a = world.add_node("a");
     Node& b = world.add_node("b");
-    auto listener =
-        world.run([r = a.runtime()] { return r.network.listen(Endpoint{"0.0.0.0", 0}); });
+    auto listener = world.run([r = a.runtime()] { return r.network.listen(Endpoint{"0.0.0.0", 0}); });
     ASSERT_TRUE(listener.ok());
     const std::uint16_t port = (*listener)->local().port;
     const std::size_t total = 300000;
@@ -198,8 +193,7 @@ TEST_P(SimNetworkTest, CarriesBytesInOrderToTheEnd) {
             MR_CO_TRY(const std::size_t got, co_await stream->read_some(into.mutable_view()));
             if (got == 0) co_return count;
             for (std::size_t i = 0; i < got; ++i) {
-                if (into[i] != static_cast<std::byte>((count + i) % 251))
-                    co_return Error{ErrorCode::kCorrupt, "order"};
+                if (into[i] != static_cast<std::byte>((count + i) % 251)) co_return Error{ErrorCode::kCorrupt, "order"};
             }
             count += got;
         }
@@ -214,9 +208,8 @@ TEST_P(SimNetworkTest, BreaksWhatItIsToldToBreak) {
     Node& b = world.add_node("b");
     auto listener = world.run([r = a.runtime()] { return r.network.listen(Endpoint{"a", 100}); });
     ASSERT_TRUE(listener.ok());
-    EXPECT_TRUE(world.run([r = a.runtime()] { return r.network.listen(Endpoint{"a", 100}); })
-                    .error()
-                    .is(ErrorCode::kInUse));
+    EXPECT_TRUE(
+        world.run([r = a.runtime()] { return r.network.listen(Endpoint{"a", 100}); }).error().is(ErrorCode::kInUse));
     auto connect = [&] {
         return world.run([r = b.runtime(), &world] {
             return r.network.connect(Endpoint{"a", 100}, Deadline::after(world.clock(), 3s));
@@ -287,9 +280,7 @@ TEST(SimWorld, EndsCleanlyWhileCoroutinesStillWait) {
     auto listener = world.run([r = a.runtime()] { return r.network.listen(Endpoint{"a", 1}); });
     ASSERT_TRUE(listener.ok());
     world.spawn([&listener]() -> Task<void> { (void)co_await (*listener)->accept(); });
-    world.spawn([r = a.runtime()]() -> Task<void> {
-        co_await sleep_for(r.clock, std::chrono::hours{1000});
-    });
+    world.spawn([r = a.runtime()]() -> Task<void> { co_await sleep_for(r.clock, std::chrono::hours{1000}); });
     world.run_for(1s);
 }
 

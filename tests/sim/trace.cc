@@ -8,8 +8,7 @@ namespace millrace::sim {
 
 Trace::Trace() : print_{std::getenv("MILLRACE_SIM_TRACE") != nullptr} {}
 
-void Trace::note(MonotonicTime when, std::string_view what, std::string_view on, std::uint64_t a,
-                 std::uint64_t b) {
+void Trace::note(MonotonicTime when, std::string_view what, std::string_view on, std::uint64_t a, std::uint64_t b) {
     ++events_;
     mix(static_cast<std::uint64_t>(when.time_since_epoch().count()));
     mix(what);
@@ -17,11 +16,9 @@ void Trace::note(MonotonicTime when, std::string_view what, std::string_view on,
     mix(a);
     mix(b);
     if (print_) {
-        std::fprintf(stderr, "%12.6f %.*s %.*s %llu %llu\n",
-                     static_cast<double>(when.time_since_epoch().count()) / 1e9,
-                     static_cast<int>(what.size()), what.data(), static_cast<int>(on.size()),
-                     on.data(), static_cast<unsigned long long>(a),
-                     static_cast<unsigned long long>(b));
+        std::fprintf(stderr, "%12.6f %.*s %.*s %llu %llu\n", static_cast<double>(when.time_since_epoch().count()) / 1e9,
+                     static_cast<int>(what.size()), what.data(), static_cast<int>(on.size()), on.data(),
+                     static_cast<unsigned long long>(a), static_cast<unsigned long long>(b));
     }
 }
 

@@ -10,8 +10,7 @@ namespace millrace::sim {
 
 struct World::Loop {
     boost::asio::io_context io{1};
-    boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work =
-        boost::asio::make_work_guard(io);
+    boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work = boost::asio::make_work_guard(io);
 };
 
 World::World(std::uint64_t seed)
@@ -40,8 +39,8 @@ World::~World() {
 Executor World::executor() const { return loop_->io.get_executor(); }
 
 Node& World::add_node(std::string name, DiskOptions disk) {
-    nodes_.push_back(std::make_unique<Node>(
-        Node::Seams{executor(), clock_, trace_, fabric_, random_.next()}, std::move(name), disk));
+    nodes_.push_back(std::make_unique<Node>(Node::Seams{executor(), clock_, trace_, fabric_, random_.next()},
+                                            std::move(name), disk));
     return *nodes_.back();
 }
 
@@ -123,10 +122,9 @@ void World::run_for(std::chrono::nanoseconds duration) {
 }
 
 void World::stuck() const {
-    std::fprintf(stderr,
-                 "sim::World of seed %llu: a coroutine did not end by virtual time %.3f s (blocked: %s)\n",
-                 static_cast<unsigned long long>(seed_),
-                 static_cast<double>(now().time_since_epoch().count()) / 1e9, blocked_tasks().c_str());
+    std::fprintf(stderr, "sim::World of seed %llu: a coroutine did not end by virtual time %.3f s (blocked: %s)\n",
+                 static_cast<unsigned long long>(seed_), static_cast<double>(now().time_since_epoch().count()) / 1e9,
+                 blocked_tasks().c_str());
     std::abort();
 }
 

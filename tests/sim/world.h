@@ -70,8 +70,7 @@ public:
 
     // Runs one coroutine to its end and returns its value. Past the limit the test process aborts
     // with the seed: a coroutine that cannot end cannot be destroyed either.
-    template <class F, class Awaitable = std::invoke_result_t<F&>,
-              class T = typename Awaitable::value_type>
+    template <class F, class Awaitable = std::invoke_result_t<F&>, class T = typename Awaitable::value_type>
     T run(F start, std::chrono::nanoseconds limit = std::chrono::hours{24}) {
         if constexpr (std::is_void_v<T>) {
             auto ended = std::make_shared<bool>(false);
@@ -82,9 +81,7 @@ public:
             if (!run_until([ended] { return *ended; }, limit)) stuck();
         } else {
             auto value = std::make_shared<std::optional<T>>();
-            spawn([value, start = std::move(start)]() mutable -> Task<void> {
-                value->emplace(co_await start());
-            });
+            spawn([value, start = std::move(start)]() mutable -> Task<void> { value->emplace(co_await start()); });
             if (!run_until([value] { return value->has_value(); }, limit)) stuck();
             return std::move(**value);
         }
@@ -96,8 +93,7 @@ public:
     // What already broke stays broken.
     void heal();
 
-    void note(std::string_view what, std::string_view on, std::uint64_t a = 0,
-              std::uint64_t b = 0) {
+    void note(std::string_view what, std::string_view on, std::uint64_t a = 0, std::uint64_t b = 0) {
         trace_.note(now(), what, on, a, b);
     }
     std::uint64_t digest() const { return trace_.digest(); }

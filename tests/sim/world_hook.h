@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A world's end of common/runtime/rare.h. Whether a rare site is on in a seed at all, and how often it then fires, depends on
-// seed and name only; when, on a generator of its own, so that a run replays.
-// Thread rule: the world's thread.
+// A world's end of common/runtime/rare.h. Whether a rare site is on in a seed at all, and how often it then fires,
+// depends on seed and name only; when, on a generator of its own, so that a run replays. Thread rule: the world's
+// thread.
 #pragma once
 
 #include <map>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Loaded ahead of the C library (LD_PRELOAD), this makes the wall clock wrong by as many seconds as the file $WALL_SHIFT says.
+// Loaded ahead of the C library (LD_PRELOAD), this makes the wall clock wrong by as many seconds as the file
+// $WALL_SHIFT says.
 #include <dlfcn.h>
 #include <time.h>
 

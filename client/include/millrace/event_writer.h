@@ -51,7 +51,8 @@ public:
     // Writes an event without a routing key to a segment chosen uniformly at random.
     virtual Result<void> write_unkeyed(std::string_view payload, Acknowledged acknowledged = {}) = 0;
     // Like write(), but never blocks. Returns false without accepting the event while memory_bytes is used up.
-    virtual Result<bool> try_write(std::string_view routing_key, std::string_view payload, Acknowledged acknowledged = {}) = 0;
+    virtual Result<bool> try_write(std::string_view routing_key, std::string_view payload,
+                                   Acknowledged acknowledged = {}) = 0;
     // Writes the event and waits for its acknowledgement. This is slow; for many events, use write() and flush().
     virtual Result<void> write_and_wait(std::string_view routing_key, std::string_view payload) = 0;
 

@@ -65,8 +65,8 @@ public:
     virtual Result<std::vector<std::string>> list_streams(const std::string& scope) = 0;
     virtual Result<StreamDescription> describe(const StreamName& stream) = 0;
     // Returns the newest epochs that the controller still knows, oldest first. Makes one controller call per epoch.
-    virtual Result<std::vector<EpochDescription>> epochs(const StreamName& stream,
-                                                         std::size_t at_most = std::numeric_limits<std::size_t>::max()) = 0;
+    virtual Result<std::vector<EpochDescription>> epochs(
+        const StreamName& stream, std::size_t at_most = std::numeric_limits<std::size_t>::max()) = 0;
     virtual Result<StreamConfig> configuration(const StreamName& stream) = 0;
     // Replaces the configuration, but preserves extra fields that other clients have set (tags). Raising min_segments
     // above the current number splits segments.

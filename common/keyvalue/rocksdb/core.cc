@@ -39,7 +39,9 @@ rocksdb::WriteBatch merge(const DbHandle& handle, const WriteQueue::Group& group
                     status = merged.Put(stored, rocksdb::SliceParts{&value_part, 1});
                     break;
                 }
-                case WriteBatch::Kind::kRemove: status = merged.Delete(stored); break;
+                case WriteBatch::Kind::kRemove:
+                    status = merged.Delete(stored);
+                    break;
                 case WriteBatch::Kind::kRemoveRange:
                     status = merged.DeleteRange(slice(stored_key(key)), slice(stored_end(value)));
                     break;
@@ -50,8 +52,8 @@ rocksdb::WriteBatch merge(const DbHandle& handle, const WriteQueue::Group& group
     return merged;
 }
 
-// Lets RocksDB look again whether there is something to compact. The range has no key of a store in it, so that nothing is
-// compacted that need not be.
+// Lets RocksDB look again whether there is something to compact. The range has no key of a store in it, so that nothing
+// is compacted that need not be.
 void plan_compaction(DbHandle& handle) {
     const rocksdb::Slice nothing;
     handle.db->SuggestCompactRange(handle.db->DefaultColumnFamily(), &nothing, &nothing).PermitUncheckedError();
@@ -60,7 +62,8 @@ void plan_compaction(DbHandle& handle) {
 // All up to `sequence` is synced. Calls overlap.
 void note_synced(DbHandle& handle, std::uint64_t sequence) {
     std::uint64_t known = handle.synced_through.load();
-    while (known < sequence && !handle.synced_through.compare_exchange_weak(known, sequence)) {}
+    while (known < sequence && !handle.synced_through.compare_exchange_weak(known, sequence)) {
+    }
 }
 
 rocksdb::Status sync_log(DbHandle& handle) {
@@ -114,9 +117,8 @@ Core::Core(Runtime runtime, std::shared_ptr<DbHandle> handle)
     : runtime_{runtime},
       options_{handle->options},
       handle_{std::move(handle)},
-      queue_{runtime_.executor, [this](std::shared_ptr<const WriteQueue::Group> group) {
-                 return write_group(std::move(group));
-             }} {}
+      queue_{runtime_.executor,
+             [this](std::shared_ptr<const WriteQueue::Group> group) { return write_group(std::move(group)); }} {}
 
 void Core::start() {
     handle_->listener->attach(runtime_.executor, [weak = weak_from_this()] {
@@ -157,7 +159,8 @@ Task<Result<void>> Core::write(WriteBatch batch, Durability durability, Purpose 
         co_return Error{ErrorCode::kInvalidArgument, "the store " + options_.directory + " has no log: flush() it"};
     }
     if (batch.removes_ranges() && !options_.removes_ranges) {
-        co_return Error{ErrorCode::kInvalidArgument, "the store " + options_.directory + " was opened to remove no ranges"};
+        co_return Error{ErrorCode::kInvalidArgument,
+                        "the store " + options_.directory + " was opened to remove no ranges"};
     }
     MR_CO_TRY(const Gate::Pass pass, enter());
     co_return co_await queue_.write(std::move(batch), durability, purpose);
@@ -173,7 +176,8 @@ Task<Result<void>> Core::write_group(std::shared_ptr<const WriteQueue::Group> gr
     int minutes = 0;
     for (;;) {
         if (failed_) {
-            co_return Error{ErrorCode::kUnavailable, "the store " + options_.directory + " stopped: " + failed_->to_string()};
+            co_return Error{ErrorCode::kUnavailable,
+                            "the store " + options_.directory + " stopped: " + failed_->to_string()};
         }
         Attempt attempt = co_await run_blocking(runtime_.blocking, [handle = handle_, group, merged]() -> Attempt {
             if (!*merged) merged->emplace(merge(*handle, *group));
@@ -228,9 +232,11 @@ Task<Result<void>> Core::flush_inside() {
     co_await queue_.settled();
     if (options_.read_only) co_return ok();
     if (failed_) {
-        co_return Error{ErrorCode::kUnavailable, "the store " + options_.directory + " stopped: " + failed_->to_string()};
+        co_return Error{ErrorCode::kUnavailable,
+                        "the store " + options_.directory + " stopped: " + failed_->to_string()};
     }
-    Result<void> flushed = co_await run_blocking(runtime_.blocking, [handle = handle_] { return flush_handle(*handle); });
+    Result<void> flushed =
+        co_await run_blocking(runtime_.blocking, [handle = handle_] { return flush_handle(*handle); });
     if (!flushed) stop(flushed.error());
     co_return flushed;
 }
@@ -296,10 +302,11 @@ void Core::release_soon(UniqueFunction<void(DbHandle&)> release) {
     // Refused once the gate is shut: then close() releases everything.
     gate_.spawn(runtime_.executor, [self = shared_from_this(), release = std::move(release)]() mutable -> Task<void> {
         if (!self->handle_) co_return;
-        co_await run_blocking(self->runtime_.blocking, [handle = self->handle_, release = std::move(release)]() mutable {
-            release(*handle);
-            return true;
-        });
+        co_await run_blocking(self->runtime_.blocking,
+                              [handle = self->handle_, release = std::move(release)]() mutable {
+                                  release(*handle);
+                                  return true;
+                              });
     });
 }
 
@@ -313,12 +320,13 @@ Task<void> Core::close() {
         // Who needs to know calls flush() before.
         (void)co_await flush_inside();
     }
-    co_await run_blocking(runtime_.blocking, [handle = std::move(handle_), snapshots = std::move(snapshots_)]() mutable {
-        for (const auto& [id, snapshot] : snapshots) handle->db->ReleaseSnapshot(snapshot);
-        handle->db->Close().PermitUncheckedError();
-        handle.reset();
-        return true;
-    });
+    co_await run_blocking(runtime_.blocking,
+                          [handle = std::move(handle_), snapshots = std::move(snapshots_)]() mutable {
+                              for (const auto& [id, snapshot] : snapshots) handle->db->ReleaseSnapshot(snapshot);
+                              handle->db->Close().PermitUncheckedError();
+                              handle.reset();
+                              return true;
+                          });
     handle_.reset();
     snapshots_.clear();
 }

@@ -93,7 +93,8 @@ public:
         std::map<std::string, Bytes> small;  // kept in memory instead of being read
     };
     Task<Result<Pin>> pin();
-    Task<Result<Bytes>> read_pinned(std::string name, std::uint64_t file_bytes, std::uint64_t offset, std::size_t length);
+    Task<Result<Bytes>> read_pinned(std::string name, std::uint64_t file_bytes, std::uint64_t offset,
+                                    std::size_t length);
     void unpin();
 
 private:
@@ -109,9 +110,8 @@ private:
     template <class F, class R = std::invoke_result_t<F&, DbHandle&>>
     Task<R> on_pool(F work) {
         MR_CO_TRY(const Gate::Pass pass, enter());
-        co_return co_await run_blocking(runtime_.blocking, [handle = handle_, work = std::move(work)]() mutable -> R {
-            return work(*handle);
-        });
+        co_return co_await run_blocking(
+            runtime_.blocking, [handle = handle_, work = std::move(work)]() mutable -> R { return work(*handle); });
     }
 
     const Runtime runtime_;

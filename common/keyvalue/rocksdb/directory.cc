@@ -26,7 +26,7 @@ Result<void> sync_names(rocksdb::FileSystem& files, const std::string& directory
 
 Result<void> make_with_parents(rocksdb::FileSystem& files, const std::string& path) {
     // "/a/b": "/a", then "/a/b".
-    for (std::size_t end = path.find('/', 1); ; end = path.find('/', end + 1)) {
+    for (std::size_t end = path.find('/', 1);; end = path.find('/', end + 1)) {
         const std::string part = path.substr(0, end);
         if (!files.FileExists(part, kPlain, nullptr).ok()) {
             const rocksdb::IOStatus made = files.CreateDirIfMissing(part, kPlain, nullptr);

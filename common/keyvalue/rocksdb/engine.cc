@@ -27,14 +27,15 @@ Result<void> check_format(DbHandle& handle) {
     const rocksdb::Status read = handle.db->Get(rocksdb::ReadOptions{}, text(kFormatKey), &found);
     if (read.ok()) {
         if (found == kFormat) return ok();
-        return Error{ErrorCode::kUnsupported,
-                     "the store " + directory + " has format " + found + "; this version knows " + std::string{kFormat}};
+        return Error{ErrorCode::kUnsupported, "the store " + directory + " has format " + found +
+                                                  "; this version knows " + std::string{kFormat}};
     }
     if (!read.IsNotFound()) return to_error(read, "reading the format of " + directory);
     const std::unique_ptr<rocksdb::Iterator> first{handle.db->NewIterator(rocksdb::ReadOptions{})};
     first->SeekToFirst();
     if (!first->status().ok()) return to_error(first->status(), "reading the format of " + directory);
-    if (first->Valid()) return Error{ErrorCode::kUnsupported, "the database in " + directory + " is none of ours: no format"};
+    if (first->Valid())
+        return Error{ErrorCode::kUnsupported, "the database in " + directory + " is none of ours: no format"};
     // Nobody could have written before the format was durable.
     if (handle.options.read_only) return ok();
     rocksdb::WriteOptions options;
@@ -128,9 +129,9 @@ public:
         : shared_{std::make_shared<SharedParts>(options, &environment)} {}
 
     Task<Result<std::unique_ptr<Store>>> open(Runtime runtime, StoreOptions options) override {
-        MR_CO_TRY(std::shared_ptr<DbHandle> handle, co_await run_blocking(runtime.blocking, [shared = shared_, options] {
-            return DbHandle::open(shared, options);
-        }));
+        MR_CO_TRY(std::shared_ptr<DbHandle> handle,
+                  co_await run_blocking(runtime.blocking,
+                                        [shared = shared_, options] { return DbHandle::open(shared, options); }));
         auto core = std::make_shared<Core>(runtime, std::move(handle));
         core->start();
         co_return std::unique_ptr<Store>{std::make_unique<RocksStore>(std::move(core))};
@@ -141,11 +142,12 @@ public:
     }
 
     Task<Result<void>> destroy(Runtime runtime, std::string directory) override {
-        co_return co_await run_blocking(runtime.blocking, [files = shared_->env->GetFileSystem(), directory]() -> Result<void> {
-            if (!files->FileExists(directory, rocksdb::IOOptions{}, nullptr).ok()) return ok();
-            MR_TRY(const std::unique_ptr<Directory> taken, Directory::take(files, directory, false));
-            return taken->destroy();
-        });
+        co_return co_await run_blocking(
+            runtime.blocking, [files = shared_->env->GetFileSystem(), directory]() -> Result<void> {
+                if (!files->FileExists(directory, rocksdb::IOOptions{}, nullptr).ok()) return ok();
+                MR_TRY(const std::unique_ptr<Directory> taken, Directory::take(files, directory, false));
+                return taken->destroy();
+            });
     }
 
     std::size_t cache_bytes_used() const override { return shared_->cache->GetUsage(); }

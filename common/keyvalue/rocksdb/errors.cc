@@ -9,8 +9,10 @@ namespace {
 
 ErrorCode code_of(const rocksdb::Status& status) {
     switch (status.code()) {
-        case rocksdb::Status::kCorruption: return ErrorCode::kCorrupt;
-        case rocksdb::Status::kNotFound: return ErrorCode::kNotFound;
+        case rocksdb::Status::kCorruption:
+            return ErrorCode::kCorrupt;
+        case rocksdb::Status::kNotFound:
+            return ErrorCode::kNotFound;
         case rocksdb::Status::kIOError:
             if (status.subcode() == rocksdb::Status::kNoSpace) return ErrorCode::kNoSpace;
             // RocksDB knows by its manifest which files there must be.
@@ -19,13 +21,18 @@ ErrorCode code_of(const rocksdb::Status& status) {
             if (status.ToString().find("Permission denied") != std::string::npos) return ErrorCode::kPermissionDenied;
             return ErrorCode::kIo;
         case rocksdb::Status::kInvalidArgument:
-        case rocksdb::Status::kNotSupported: return ErrorCode::kUnsupported;
-        case rocksdb::Status::kShutdownInProgress: return ErrorCode::kClosed;
-        case rocksdb::Status::kCompactionTooLarge: return ErrorCode::kNoSpace;
+        case rocksdb::Status::kNotSupported:
+            return ErrorCode::kUnsupported;
+        case rocksdb::Status::kShutdownInProgress:
+            return ErrorCode::kClosed;
+        case rocksdb::Status::kCompactionTooLarge:
+            return ErrorCode::kNoSpace;
         case rocksdb::Status::kBusy:
         case rocksdb::Status::kTryAgain:
-        case rocksdb::Status::kTimedOut: return ErrorCode::kUnavailable;
-        default: return ErrorCode::kInternal;
+        case rocksdb::Status::kTimedOut:
+            return ErrorCode::kUnavailable;
+        default:
+            return ErrorCode::kInternal;
     }
 }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// RocksDB's log: blocks of 32 KiB; in each, records {masked crc32c u32, length u16, type u8, payload}; a record that does
-// not fit is cut into a first, middle and last one; a rest of less than 7 bytes is zeros. A whole record is a batch:
-// {sequence u64, count u32, entries}. All integers little-endian.
+// RocksDB's log: blocks of 32 KiB; in each, records {masked crc32c u32, length u16, type u8, payload}; a record that
+// does not fit is cut into a first, middle and last one; a rest of less than 7 bytes is zeros. A whole record is a
+// batch: {sequence u64, count u32, entries}. All integers little-endian.
 #include "common/keyvalue/rocksdb/log_check.h"
 
 #include <algorithm>

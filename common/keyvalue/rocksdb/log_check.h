@@ -2,8 +2,8 @@
 //
 // Whether what is broken in a database's write-ahead log can be what a crash leaves. RocksDB by itself either refuses
 // every broken record, also the torn end of a write that nobody was told of, or drops all from the first broken one on,
-// also what was acknowledged. So each record says up to which sequence number the log was known to be synced when it was
-// written: who finds one behind a broken place knows whether that place may be dropped.
+// also what was acknowledged. So each record says up to which sequence number the log was known to be synced when it
+// was written: who finds one behind a broken place knows whether that place may be dropped.
 #pragma once
 
 #include <rocksdb/file_system.h>

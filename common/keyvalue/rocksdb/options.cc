@@ -34,9 +34,9 @@ SharedParts::SharedParts(const EngineOptions& options, rocksdb::Env* environment
       cache{rocksdb::NewLRUCache(options.cache_bytes)},
       // Nobody stalls for it: a store that writes above the sum moves its own part to disk.
       write_buffers{std::make_shared<rocksdb::WriteBufferManager>(options.write_buffers_bytes)},
-      rate_limiter{options.background_bytes_per_second == 0
-                       ? nullptr
-                       : rocksdb::NewGenericRateLimiter(static_cast<std::int64_t>(options.background_bytes_per_second))} {}
+      rate_limiter{options.background_bytes_per_second == 0 ? nullptr
+                                                            : rocksdb::NewGenericRateLimiter(static_cast<std::int64_t>(
+                                                                  options.background_bytes_per_second))} {}
 
 rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions& store, bool direct_io) {
     rocksdb::Options options;
@@ -47,7 +47,8 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     options.write_buffer_manager = shared.write_buffers;
     options.write_buffer_size = store.write_buffer_bytes;
     options.max_write_buffer_number = 4;
-    options.arena_block_size = std::min<std::size_t>(256 * 1024, std::max<std::size_t>(4096, store.write_buffer_bytes / 8));
+    options.arena_block_size =
+        std::min<std::size_t>(256 * 1024, std::max<std::size_t>(4096, store.write_buffer_bytes / 8));
     options.max_open_files = 128;
     rocksdb::BlockBasedTableOptions table;
     table.block_cache = shared.cache;

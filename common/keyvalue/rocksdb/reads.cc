@@ -19,7 +19,8 @@ rocksdb::ReadOptions reading_at(const rocksdb::Snapshot* snapshot) {
 
 // Whether all rows from the store's keys `begin` to before `end` can be read. While it looks for removed ranges RocksDB
 // 7.8 passes over files that it cannot read and reports success (rocksdb pull request 11782, mended in 8.7).
-rocksdb::Status check_readable(DbHandle& handle, rocksdb::ReadOptions options, const std::string& begin, const std::string& end) {
+rocksdb::Status check_readable(DbHandle& handle, rocksdb::ReadOptions options, const std::string& begin,
+                               const std::string& end) {
     options.ignore_range_deletions = true;
     const rocksdb::Slice bound{end.data(), end.size()};
     options.iterate_upper_bound = &bound;
@@ -46,10 +47,12 @@ Result<std::uint32_t> checksum_of(DbHandle& handle, const std::string& path, std
     constexpr std::size_t kPieceBytes = 1024 * 1024;
     std::uint32_t checksum = 0;
     for (std::uint64_t at = 0; at < size;) {
-        MR_TRY(const ByteBuffer piece, read_piece(handle.directory->files(), path, at,
-                                                  static_cast<std::size_t>(std::min<std::uint64_t>(kPieceBytes, size - at))));
+        MR_TRY(const ByteBuffer piece,
+               read_piece(handle.directory->files(), path, at,
+                          static_cast<std::size_t>(std::min<std::uint64_t>(kPieceBytes, size - at))));
         if (piece.empty()) {
-            return Error{ErrorCode::kCorrupt, path + " ends at " + std::to_string(at) + " of " + std::to_string(size) + " bytes"};
+            return Error{ErrorCode::kCorrupt,
+                         path + " ends at " + std::to_string(at) + " of " + std::to_string(size) + " bytes"};
         }
         checksum = crc32c(piece.view(), checksum);
         at += piece.size();
@@ -97,13 +100,14 @@ Result<const rocksdb::Snapshot*> Core::find_snapshot(std::optional<SnapshotId> a
 Task<Result<std::optional<std::string>>> Core::get(std::string key, std::optional<SnapshotId> at) {
     MR_CO_TRY_VOID(check_key(key));
     MR_CO_TRY(const rocksdb::Snapshot* snapshot, find_snapshot(at));
-    co_return co_await on_pool([key = stored_key(key), snapshot](DbHandle& handle) -> Result<std::optional<std::string>> {
-        std::string value;
-        const rocksdb::Status status = handle.db->Get(reading_at(snapshot), as_slice(key), &value);
-        if (status.IsNotFound()) return std::optional<std::string>{};
-        if (!status.ok()) return to_error(status, "reading from " + handle.options.directory);
-        return std::optional<std::string>{std::move(value)};
-    });
+    co_return co_await on_pool(
+        [key = stored_key(key), snapshot](DbHandle& handle) -> Result<std::optional<std::string>> {
+            std::string value;
+            const rocksdb::Status status = handle.db->Get(reading_at(snapshot), as_slice(key), &value);
+            if (status.IsNotFound()) return std::optional<std::string>{};
+            if (!status.ok()) return to_error(status, "reading from " + handle.options.directory);
+            return std::optional<std::string>{std::move(value)};
+        });
 }
 
 Task<Result<std::vector<std::optional<std::string>>>> Core::multi_get(std::vector<std::string> keys,
@@ -123,9 +127,12 @@ Task<Result<std::vector<std::optional<std::string>>>> Core::multi_get(std::vecto
         Values values;
         values.reserve(keys.size());
         for (std::size_t i = 0; i < keys.size(); ++i) {
-            if (states[i].IsNotFound()) values.emplace_back();
-            else if (!states[i].ok()) return to_error(states[i], "reading from " + handle.options.directory);
-            else values.emplace_back(as_view(found[i]));
+            if (states[i].IsNotFound())
+                values.emplace_back();
+            else if (!states[i].ok())
+                return to_error(states[i], "reading from " + handle.options.directory);
+            else
+                values.emplace_back(as_view(found[i]));
         }
         return values;
     });
@@ -137,33 +144,33 @@ Task<Result<Page>> Core::scan(std::string begin, std::string end, PageLimit limi
     MR_CO_TRY_VOID(check_limit(limit));
     MR_CO_TRY(const rocksdb::Snapshot* snapshot, find_snapshot(at));
     if (!end.empty() && begin >= end) co_return Page{};
-    co_return co_await on_pool([begin = stored_key(begin), end = stored_end(end), limit,
-                                snapshot](DbHandle& handle) -> Result<Page> {
-        rocksdb::ReadOptions options = reading_at(snapshot);
-        const rocksdb::Slice bound = as_slice(end);
-        options.iterate_upper_bound = &bound;
-        options.ignore_range_deletions = !handle.options.removes_ranges;
-        const std::unique_ptr<rocksdb::Iterator> at{handle.db->NewIterator(options)};
-        Page page;
-        std::size_t bytes = 0;
-        for (at->Seek(as_slice(begin)); at->Valid(); at->Next()) {
-            const std::string_view key = as_view(at->key()).substr(1);
-            const std::string_view value = as_view(at->value());
-            if (!page.rows.empty() &&
-                (page.rows.size() >= limit.rows || bytes + key.size() + value.size() > limit.bytes)) {
-                page.next = std::string{key};
-                break;
+    co_return co_await on_pool(
+        [begin = stored_key(begin), end = stored_end(end), limit, snapshot](DbHandle& handle) -> Result<Page> {
+            rocksdb::ReadOptions options = reading_at(snapshot);
+            const rocksdb::Slice bound = as_slice(end);
+            options.iterate_upper_bound = &bound;
+            options.ignore_range_deletions = !handle.options.removes_ranges;
+            const std::unique_ptr<rocksdb::Iterator> at{handle.db->NewIterator(options)};
+            Page page;
+            std::size_t bytes = 0;
+            for (at->Seek(as_slice(begin)); at->Valid(); at->Next()) {
+                const std::string_view key = as_view(at->key()).substr(1);
+                const std::string_view value = as_view(at->value());
+                if (!page.rows.empty() &&
+                    (page.rows.size() >= limit.rows || bytes + key.size() + value.size() > limit.bytes)) {
+                    page.next = std::string{key};
+                    break;
+                }
+                bytes += key.size() + value.size();
+                page.rows.push_back({std::string{key}, std::string{value}});
             }
-            bytes += key.size() + value.size();
-            page.rows.push_back({std::string{key}, std::string{value}});
-        }
-        rocksdb::Status status = at->status();
-        if (status.ok() && handle.options.removes_ranges) {
-            status = check_readable(handle, options, begin, page.next ? stored_key(*page.next) : end);
-        }
-        if (!status.ok()) return to_error(status, "reading from " + handle.options.directory);
-        return page;
-    });
+            rocksdb::Status status = at->status();
+            if (status.ok() && handle.options.removes_ranges) {
+                status = check_readable(handle, options, begin, page.next ? stored_key(*page.next) : end);
+            }
+            if (!status.ok()) return to_error(status, "reading from " + handle.options.directory);
+            return page;
+        });
 }
 
 Task<Result<Core::SnapshotId>> Core::take_snapshot() {

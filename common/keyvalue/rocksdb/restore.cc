@@ -12,7 +12,8 @@ namespace millrace::keyvalue {
 namespace {
 
 bool all_digits(std::string_view text) {
-    return !text.empty() && text.size() <= 20 && std::all_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
+    return !text.empty() && text.size() <= 20 &&
+           std::all_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
 }
 
 bool name_of_a_pin(std::string_view name) {
@@ -59,12 +60,14 @@ struct Restoring {
     Result<void> finish() {
         MR_TRY_VOID(end_file());
         if (!files->FileExists(path_of("CURRENT"), rocksdb::IOOptions{}, nullptr).ok()) {
-            return Error{ErrorCode::kInvalidArgument, "CURRENT was not among the files restored to " + directory->path()};
+            return Error{ErrorCode::kInvalidArgument,
+                         "CURRENT was not among the files restored to " + directory->path()};
         }
         MR_TRY_VOID(directory->sync(directory->restoring_path()));
         const rocksdb::IOStatus moved =
             files->RenameFile(directory->restoring_path(), directory->db_path(), rocksdb::IOOptions{}, nullptr);
-        if (!moved.ok()) return to_error(moved, "moving " + directory->restoring_path() + " to " + directory->db_path());
+        if (!moved.ok())
+            return to_error(moved, "moving " + directory->restoring_path() + " to " + directory->db_path());
         MR_TRY_VOID(directory->sync(directory->path()));
         directory.reset();
         finished = true;
@@ -77,7 +80,8 @@ public:
     RocksRestore(Runtime runtime, std::shared_ptr<Restoring> state) : runtime_{runtime}, state_{std::move(state)} {}
 
     Task<Result<void>> write(std::string name, Bytes piece) override {
-        if (!name_of_a_pin(name)) co_return Error{ErrorCode::kInvalidArgument, "\"" + name + "\" is no file of a store"};
+        if (!name_of_a_pin(name))
+            co_return Error{ErrorCode::kInvalidArgument, "\"" + name + "\" is no file of a store"};
         co_return co_await step([name = std::move(name), piece](Restoring& state) { return state.write(name, piece); });
     }
     Task<Result<void>> finish() override {
@@ -89,9 +93,8 @@ private:
     Task<Result<void>> step(F work) {
         if (state_->failed) co_return *state_->failed;
         if (state_->finished) co_return Error{ErrorCode::kClosed, "the restore has finished"};
-        Result<void> done = co_await run_blocking(runtime_.blocking, [state = state_, work = std::move(work)]() mutable {
-            return work(*state);
-        });
+        Result<void> done = co_await run_blocking(
+            runtime_.blocking, [state = state_, work = std::move(work)]() mutable { return work(*state); });
         if (!done) state_->failed = done.error();
         co_return done;
     }

@@ -91,10 +91,12 @@ private:
     std::shared_ptr<Engine> engine_;
 };
 
-INSTANTIATE_TEST_SUITE_P(RocksDb, KeyValueConformance,
-                         testing::Values([](std::uint64_t seed) { return std::make_unique<RocksHarness>(seed, false); }));
-INSTANTIATE_TEST_SUITE_P(RocksDbOnFaultDisk, KeyValueConformance,
-                         testing::Values([](std::uint64_t seed) { return std::make_unique<RocksHarness>(seed, true); }));
+INSTANTIATE_TEST_SUITE_P(RocksDb, KeyValueConformance, testing::Values([](std::uint64_t seed) {
+                             return std::make_unique<RocksHarness>(seed, false);
+                         }));
+INSTANTIATE_TEST_SUITE_P(RocksDbOnFaultDisk, KeyValueConformance, testing::Values([](std::uint64_t seed) {
+                             return std::make_unique<RocksHarness>(seed, true);
+                         }));
 
 struct RocksDbEngine : testing::Test {
     void open(StoreOptions options) {
@@ -107,7 +109,8 @@ struct RocksDbEngine : testing::Test {
     }
     Runtime runtime() {
         const Runtime real = harness.runtime();
-        return {real.executor, clock ? *clock : real.clock, real.disk, real.network, real.random, real.blocking, real.remote_disk};
+        return {real.executor,   clock ? *clock : real.clock, real.disk, real.network, real.random, real.blocking,
+                real.remote_disk};
     }
     StoreOptions options(bool log) {
         StoreOptions options;
@@ -176,7 +179,8 @@ TEST_F(RocksDbEngine, LeavesWholeBatchesInOrderAfterACrash) {
     for (const bool log : {false, true}) {
         for (std::uint64_t seed = 100; seed < 104; ++seed) {
             RocksHarness crashing{seed, true};
-            const auto wrong = run_history(crashing, HistoryOptions{.seed = seed, .log = log, .steps = crashing.steps()});
+            const auto wrong =
+                run_history(crashing, HistoryOptions{.seed = seed, .log = log, .steps = crashing.steps()});
             ASSERT_FALSE(wrong) << "seed " << seed << (log ? " with" : " without") << " log: " << *wrong;
         }
     }
@@ -184,7 +188,8 @@ TEST_F(RocksDbEngine, LeavesWholeBatchesInOrderAfterACrash) {
 
 TEST_F(RocksDbEngine, DamageInWhatWasSyncedIsFoundATornEndIsNot) {
     open(options(true));
-    for (int i = 0; i < 10; ++i) ASSERT_TRUE(put("k" + std::to_string(i), std::string(100, 'v'), Durability::kSynced).ok());
+    for (int i = 0; i < 10; ++i)
+        ASSERT_TRUE(put("k" + std::to_string(i), std::string(100, 'v'), Durability::kSynced).ok());
     close();
     const std::filesystem::path log = files(".log").back();
     const std::uint64_t size = std::filesystem::file_size(log);
@@ -205,7 +210,8 @@ TEST_F(RocksDbEngine, DamageInWhatWasSyncedIsFoundATornEndIsNot) {
 TEST_F(RocksDbEngine, UnsyncedBatchesMayTearWithoutBeingDamage) {
     open(options(true));
     ASSERT_TRUE(put("first", "", Durability::kSynced).ok());
-    for (int i = 0; i < 10; ++i) ASSERT_TRUE(put("k" + std::to_string(i), std::string(100, 'v'), Durability::kBuffered).ok());
+    for (int i = 0; i < 10; ++i)
+        ASSERT_TRUE(put("k" + std::to_string(i), std::string(100, 'v'), Durability::kBuffered).ok());
     close();
     flip(files(".log").back(), 400);
     // close() synced them, but no record behind says so.
@@ -223,7 +229,9 @@ TEST_F(RocksDbEngine, AFailedSyncStopsTheStore) {
     EXPECT_TRUE(failed.error().is(ErrorCode::kIo)) << failed.error().to_string();
     EXPECT_EQ(failed.error().fate(), Fate::kUnknown);
     ASSERT_TRUE(store->stopped());
-    EXPECT_TRUE(run_in(harness, [this]() -> Task<Result<bool>> { co_return (co_await store->failed()).is(ErrorCode::kIo); }).value());
+    EXPECT_TRUE(run_in(harness, [this]() -> Task<Result<bool>> {
+                    co_return (co_await store->failed()).is(ErrorCode::kIo);
+                }).value());
     EXPECT_TRUE(put("a", "3", Durability::kSynced).error().is(ErrorCode::kUnavailable));
     EXPECT_TRUE(get("a").error().is(ErrorCode::kUnavailable));
     close();
@@ -342,7 +350,8 @@ TEST_F(RocksDbEngine, AQuotaThatIsUsedUpIsAFullDisk) {
     harness.disk().limit_by_quota(harness.directory(), 0);
     Result<void> refused = ok();
     // Until the reserve had to give some.
-    for (int i = 0; i < 100 && refused; ++i) refused = put("a" + std::to_string(i), std::string(10'000, 'v'), Durability::kSynced);
+    for (int i = 0; i < 100 && refused; ++i)
+        refused = put("a" + std::to_string(i), std::string(10'000, 'v'), Durability::kSynced);
     ASSERT_FALSE(refused.ok());
     EXPECT_TRUE(refused.error().is(ErrorCode::kNoSpace)) << refused.error().to_string();
     EXPECT_EQ(refused.error().fate(), Fate::kNotApplied);
@@ -364,14 +373,17 @@ TEST_F(RocksDbEngine, AQuotaThatIsUsedUpIsAFullDisk) {
 
 TEST_F(RocksDbEngine, DamagedTablesAreNamed) {
     open(options(false));
-    for (int i = 0; i < 100; ++i) ASSERT_TRUE(put("k" + std::to_string(i), std::string(100, 'v'), Durability::kBuffered).ok());
+    for (int i = 0; i < 100; ++i)
+        ASSERT_TRUE(put("k" + std::to_string(i), std::string(100, 'v'), Durability::kBuffered).ok());
     close();
     const auto tables = files(".sst");
     ASSERT_FALSE(tables.empty());
     // The largest; another one holds the format only, and without it the store would not even open.
-    flip(*std::max_element(tables.begin(), tables.end(), [](const auto& a, const auto& b) {
-             return std::filesystem::file_size(a) < std::filesystem::file_size(b);
-         }), 20);
+    flip(*std::max_element(tables.begin(), tables.end(),
+                           [](const auto& a, const auto& b) {
+                               return std::filesystem::file_size(a) < std::filesystem::file_size(b);
+                           }),
+         20);
     open(options(false));
     const auto page = run_in(harness, [this] { return store->scan("", ""); });
     ASSERT_FALSE(page.ok());

@@ -10,8 +10,8 @@ namespace millrace::keyvalue {
 namespace {
 
 constexpr std::uint64_t kGuardMiB = 1024 * 1024;
-// For the database's own files, beside what the newest writes need once more to get from the log into files: their size, or
-// this much, as they are moved early.
+// For the database's own files, beside what the newest writes need once more to get from the log into files: their
+// size, or this much, as they are moved early.
 constexpr std::uint64_t kLeastSpace = 2 * kGuardMiB;
 constexpr std::uint64_t kNewestMost = 4 * kGuardMiB;
 // While space is short, the log is moved to files each time that it has grown by so much.

@@ -22,8 +22,8 @@ public:
     SpaceReserve(std::shared_ptr<rocksdb::FileSystem> files, std::string path, std::uint64_t bytes)
         : files_{std::move(files)}, path_{std::move(path)}, bytes_{bytes} {}
 
-    // Takes what is missing, or as much of it as the disk has. False: the disk gives nothing of what it says is free, as when the
-    // quota of this process is used up.
+    // Takes what is missing, or as much of it as the disk has. False: the disk gives nothing of what it says is free,
+    // as when the quota of this process is used up.
     bool fill();
     // Gives so much back to the file system, or what is left above `floor`. False: there was nothing to give.
     bool give(std::uint64_t bytes, std::uint64_t floor = 0);

@@ -84,7 +84,8 @@ protected:
     // All of a pin's files, into a new directory.
     void copy(PinnedFiles& pin, const std::string& to) {
         const Result<void> copied = run([this, &pin, to]() -> Task<Result<void>> {
-            MR_CO_TRY(const std::unique_ptr<Restore> restore, co_await harness_->engine().restore(harness_->runtime(), to));
+            MR_CO_TRY(const std::unique_ptr<Restore> restore,
+                      co_await harness_->engine().restore(harness_->runtime(), to));
             for (std::size_t i = 0; i < pin.files().size(); ++i) {
                 constexpr std::size_t kPieceBytes = 1000;
                 std::uint32_t checksum = 0;
@@ -247,7 +248,8 @@ TEST_P(KeyValueConformance, ConcurrentWritesTakeEffectInTheOrderOfTheCalls) {
                     WriteBatch batch;
                     batch.put("newest", std::to_string(i));
                     batch.put("w" + std::to_string(i), "");
-                    if (!(co_await store().write(batch, log ? Durability::kSynced : Durability::kBuffered)).ok()) ++*failures;
+                    if (!(co_await store().write(batch, log ? Durability::kSynced : Durability::kBuffered)).ok())
+                        ++*failures;
                 });
             }
             co_await writers.close();
@@ -338,7 +340,8 @@ TEST_P(KeyValueConformance, AClosedStoreSaysSo) {
     EXPECT_EQ(code(run([this] { return store().get("a"); })), ErrorCode::kClosed);
     EXPECT_EQ(code(run([this] { return store().flush(); })), ErrorCode::kClosed);
     EXPECT_EQ(code(run([this] { return store().snapshot(); })), ErrorCode::kClosed);
-    const Result<bool> failed = run([this]() -> Task<Result<bool>> { co_return (co_await store().failed()).is(ErrorCode::kClosed); });
+    const Result<bool> failed =
+        run([this]() -> Task<Result<bool>> { co_return (co_await store().failed()).is(ErrorCode::kClosed); });
     EXPECT_TRUE(failed.ok() && *failed);
     EXPECT_FALSE(store().stopped());
 }
@@ -424,7 +427,8 @@ TEST_P(KeyValueConformance, ARestoreIsNothingBeforeItsEnd) {
     there.read_only = true;
     EXPECT_EQ(code(try_open(there)), ErrorCode::kNotFound);
     copy(*pinned, to);
-    EXPECT_EQ(code(run([&] { return harness().engine().restore(harness().runtime(), to); })), ErrorCode::kAlreadyExists);
+    EXPECT_EQ(code(run([&] { return harness().engine().restore(harness().runtime(), to); })),
+              ErrorCode::kAlreadyExists);
     close();
     open(there);
     EXPECT_EQ(get("a"), "1");
@@ -450,7 +454,8 @@ TEST_P(KeyValueConformance, FollowsTheModelOnRandomHistories) {
     for (const bool log : {false, true}) {
         for (std::uint64_t seed = 1; seed <= 6; ++seed) {
             const auto harness = GetParam()(seed);
-            const auto wrong = run_history(*harness, HistoryOptions{.seed = seed, .log = log, .steps = harness->steps()});
+            const auto wrong =
+                run_history(*harness, HistoryOptions{.seed = seed, .log = log, .steps = harness->steps()});
             ASSERT_FALSE(wrong) << "seed " << seed << (log ? " with" : " without") << " log: " << *wrong;
         }
     }

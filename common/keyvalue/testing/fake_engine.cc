@@ -39,7 +39,8 @@ Page page_of(const FakeRows& rows, const std::string& begin, const std::string& 
 
 class FakeCore : public std::enable_shared_from_this<FakeCore> {
 public:
-    FakeCore(Runtime runtime, StoreOptions options, FakeOptions fake, std::unique_ptr<DirectoryLock> lock, FakeState state)
+    FakeCore(Runtime runtime, StoreOptions options, FakeOptions fake, std::unique_ptr<DirectoryLock> lock,
+             FakeState state)
         : runtime_{runtime},
           options_{std::move(options)},
           fake_{fake},
@@ -47,9 +48,8 @@ public:
           lock_{std::move(lock)},
           manifest_{std::move(state.manifest)},
           rows_{std::make_shared<FakeRows>(std::move(state.rows))},
-          queue_{runtime_.executor, [this](std::shared_ptr<const WriteQueue::Group> group) {
-                     return write_group(std::move(group));
-                 }} {}
+          queue_{runtime_.executor,
+                 [this](std::shared_ptr<const WriteQueue::Group> group) { return write_group(std::move(group)); }} {}
 
     const Runtime& runtime() const { return runtime_; }
     const StoreOptions& options() const { return options_; }
@@ -84,7 +84,8 @@ public:
             co_return Error{ErrorCode::kInvalidArgument, "the store " + options_.directory + " has no log: flush() it"};
         }
         if (batch.removes_ranges() && !options_.removes_ranges) {
-            co_return Error{ErrorCode::kInvalidArgument, "the store " + options_.directory + " was opened to remove no ranges"};
+            co_return Error{ErrorCode::kInvalidArgument,
+                            "the store " + options_.directory + " was opened to remove no ranges"};
         }
         MR_CO_TRY(const Gate::Pass pass, enter());
         co_return co_await queue_.write(std::move(batch), durability, purpose);
@@ -252,9 +253,12 @@ private:
                 unflushed_[i].for_each([&](WriteBatch::Kind kind, std::string_view key, std::string_view value) {
                     if (left == 0) return;
                     --left;
-                    if (kind == WriteBatch::Kind::kPut) merged.put(key, value);
-                    else if (kind == WriteBatch::Kind::kRemove) merged.remove(key);
-                    else merged.remove_range(key, value);
+                    if (kind == WriteBatch::Kind::kPut)
+                        merged.put(key, value);
+                    else if (kind == WriteBatch::Kind::kRemove)
+                        merged.remove(key);
+                    else
+                        merged.remove_range(key, value);
                 });
             } else {
                 merged.append(unflushed_[i]);
@@ -301,14 +305,16 @@ private:
 
     Task<Result<void>> add_layer(FakeManifest& manifest, ByteBuffer encoded) {
         FakeLayer layer{manifest.next_number++, encoded.size(), crc32c(encoded.view())};
-        MR_CO_TRY_VOID(co_await write_whole_file(runtime_.disk, options_.directory + "/" + layer.name(), Bytes{std::move(encoded)}));
+        MR_CO_TRY_VOID(co_await write_whole_file(runtime_.disk, options_.directory + "/" + layer.name(),
+                                                 Bytes{std::move(encoded)}));
         MR_CO_TRY_VOID(co_await runtime_.disk.sync_directory(options_.directory));
         manifest.layers.push_back(layer);
         co_return ok();
     }
 
     Task<Result<void>> commit(FakeManifest next) {
-        MR_CO_TRY_VOID(co_await replace_file(runtime_.disk, options_.directory, kFakeManifestName, Bytes{next.encode()}));
+        MR_CO_TRY_VOID(
+            co_await replace_file(runtime_.disk, options_.directory, kFakeManifestName, Bytes{next.encode()}));
         manifest_ = std::move(next);
         co_return ok();
     }
@@ -331,7 +337,7 @@ private:
     std::deque<WriteBatch> unflushed_;
     std::size_t unflushed_bytes_ = 0;
     std::uint64_t free_ = UINT64_MAX;  // as of the last look
-    std::uint64_t last_ = 0;  // the number of the newest batch
+    std::uint64_t last_ = 0;           // the number of the newest batch
     bool flushing_ = false;
     Signal flushed_changed_;
     std::optional<Error> failed_;
@@ -383,7 +389,8 @@ class FakePin final : public PinnedFiles {
 public:
     FakePin(std::shared_ptr<FakeCore> core, FakeManifest manifest)
         : core_{std::move(core)}, pinned_{std::move(manifest)}, manifest_bytes_{pinned_.encode()} {
-        for (const FakeLayer& layer : pinned_.layers) files_.push_back({layer.name(), layer.size, layer.checksum, true});
+        for (const FakeLayer& layer : pinned_.layers)
+            files_.push_back({layer.name(), layer.size, layer.checksum, true});
         files_.push_back({kFakeManifestName, manifest_bytes_.size(), crc32c(manifest_bytes_.view()), false});
     }
     ~FakePin() override { core_->unpin(pinned_); }
@@ -398,11 +405,13 @@ public:
         const auto count = static_cast<std::size_t>(std::min<std::uint64_t>(length, wanted.size - begin));
         if (!wanted.shareable) co_return manifest_bytes_.slice(static_cast<std::size_t>(begin), count);
         const std::string path = core_->options().directory + "/" + wanted.name;
-        MR_CO_TRY(const std::unique_ptr<::millrace::File> opened, co_await core_->runtime().disk.open(path, OpenOptions{}));
+        MR_CO_TRY(const std::unique_ptr<::millrace::File> opened,
+                  co_await core_->runtime().disk.open(path, OpenOptions{}));
         ByteBuffer piece;
         piece.resize(count);
         MR_CO_TRY(const std::size_t got, co_await opened->read_at(begin, piece.mutable_view()));
-        if (got != count) co_return Error{ErrorCode::kCorrupt, path + " ends before its " + std::to_string(wanted.size) + " bytes"};
+        if (got != count)
+            co_return Error{ErrorCode::kCorrupt, path + " ends before its " + std::to_string(wanted.size) + " bytes"};
         co_return Bytes{std::move(piece)};
     }
 
@@ -485,8 +494,8 @@ public:
         if (!lock_) co_return Error{ErrorCode::kClosed, "the restore has finished"};
         const auto manifest = files_.find(kFakeManifestName);
         if (manifest == files_.end()) {
-            co_return Error{ErrorCode::kInvalidArgument, std::string{kFakeManifestName} +
-                                                             " was not among the files restored to " + directory_};
+            co_return Error{ErrorCode::kInvalidArgument,
+                            std::string{kFakeManifestName} + " was not among the files restored to " + directory_};
         }
         Bytes contents{std::move(manifest->second)};
         files_.erase(manifest);
@@ -545,7 +554,8 @@ public:
             co_await runtime.disk.open(directory + "/" + kFakeManifestName, OpenOptions{});
         if (there) co_return Error{ErrorCode::kAlreadyExists, "there is a store in " + directory};
         if (!there.error().is(ErrorCode::kNotFound)) co_return there.error();
-        co_return std::unique_ptr<Restore>{std::make_unique<FakeRestore>(runtime, std::move(directory), std::move(lock))};
+        co_return std::unique_ptr<Restore>{
+            std::make_unique<FakeRestore>(runtime, std::move(directory), std::move(lock))};
     }
 
     Task<Result<void>> destroy(Runtime runtime, std::string directory) override {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The engine of simulations: rows in memory, and what was flushed in files of the runtime's Disk. So a node's crash, full
-// disk, I/O errors, damage and latency are those of its SimDisk, by the seed. Without a log a batch reaches the disk only
-// at a flush, or when the fake, at a random moment, flushes up to a random batch; a crash drops the rest.
+// The engine of simulations: rows in memory, and what was flushed in files of the runtime's Disk. So a node's crash,
+// full disk, I/O errors, damage and latency are those of its SimDisk, by the seed. Without a log a batch reaches the
+// disk only at a flush, or when the fake, at a random moment, flushes up to a random batch; a crash drops the rest.
 // Thread rule: the executor of the runtime.
 #pragma once
 

@@ -87,18 +87,23 @@ TEST_P(FakeEngineFaults, StopsAndLosesNothingDurable) {
         ASSERT_EQ(rows->rows.size(), found) << "each batch adds a row, with the number of the newest";
         written = durable = found;
         switch (random.between(0, 3)) {
-            case 0: harness.node().disk().faults().fail_write_in = random.between(1, 10); break;
-            case 1: harness.node().disk().faults().fail_sync_in = random.between(1, 10); break;
-            default: harness.node().disk().fill_up(random.between(0, 3000)); break;
+            case 0:
+                harness.node().disk().faults().fail_write_in = random.between(1, 10);
+                break;
+            case 1:
+                harness.node().disk().faults().fail_sync_in = random.between(1, 10);
+                break;
+            default:
+                harness.node().disk().fill_up(random.between(0, 3000));
+                break;
         }
         for (int i = 0; i < 40 && !store.stopped(); ++i) {
             WriteBatch batch;
             batch.put("newest", std::to_string(written + 1));
             batch.put("n/" + std::to_string(1'000'000 + written + 1), std::string(50, 'x'));
             const bool synced = options.log && random.one_in(2);
-            const auto done = run_in(harness, [&] {
-                return store.write(batch, synced ? Durability::kSynced : Durability::kBuffered);
-            });
+            const auto done = run_in(
+                harness, [&] { return store.write(batch, synced ? Durability::kSynced : Durability::kBuffered); });
             if (!done && done.error().fate() == Fate::kNotApplied) continue;
             ++written;
             if (done && synced) durable = written;

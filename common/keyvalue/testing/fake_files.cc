@@ -47,10 +47,17 @@ Result<void> apply_layer(FakeRows& rows, const std::string& path, ByteView bytes
         const std::string_view key = as_text(entries.first(key_bytes));
         const std::string_view value = as_text(entries.subspan(key_bytes, value_bytes));
         switch (static_cast<WriteBatch::Kind>(kind)) {
-            case WriteBatch::Kind::kPut: batch.put(key, value); break;
-            case WriteBatch::Kind::kRemove: batch.remove(key); break;
-            case WriteBatch::Kind::kRemoveRange: batch.remove_range(key, value); break;
-            default: return damaged(path, "kind");
+            case WriteBatch::Kind::kPut:
+                batch.put(key, value);
+                break;
+            case WriteBatch::Kind::kRemove:
+                batch.remove(key);
+                break;
+            case WriteBatch::Kind::kRemoveRange:
+                batch.remove_range(key, value);
+                break;
+            default:
+                return damaged(path, "kind");
         }
         entries = entries.subspan(key_bytes + value_bytes);
     }
@@ -79,8 +86,12 @@ Result<FakeManifest> decode_manifest(const std::string& path, ByteView bytes) {
 void apply_to(FakeRows& rows, const WriteBatch& batch) {
     batch.for_each([&rows](WriteBatch::Kind kind, std::string_view key, std::string_view value) {
         switch (kind) {
-            case WriteBatch::Kind::kPut: rows.insert_or_assign(std::string{key}, std::string{value}); break;
-            case WriteBatch::Kind::kRemove: rows.erase(std::string{key}); break;
+            case WriteBatch::Kind::kPut:
+                rows.insert_or_assign(std::string{key}, std::string{value});
+                break;
+            case WriteBatch::Kind::kRemove:
+                rows.erase(std::string{key});
+                break;
             case WriteBatch::Kind::kRemoveRange:
                 rows.erase(rows.lower_bound(std::string{key}),
                            value.empty() ? rows.end() : rows.lower_bound(std::string{value}));

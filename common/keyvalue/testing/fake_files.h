@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The fake engine's files, on the runtime's Disk. A *layer* is batches in order, never changed once written; the manifest
-// names the layers and is replaced as a whole, which is what makes a flush happen.
+// The fake engine's files, on the runtime's Disk. A *layer* is batches in order, never changed once written; the
+// manifest names the layers and is replaced as a whole, which is what makes a flush happen.
 //     layer: magic u32, entries {kind u8, key length u32, value length u32, key, value}, crc32c u32 of all before
 //     MANIFEST: magic u32, next layer u64, layers {number u64, size u64, crc32c u32}, crc32c u32 of all before
 #pragma once

@@ -97,19 +97,29 @@ private:
 
     void take_step() {
         switch (random_.between(0, 20)) {
-            case 0: return flush();
-            case 1: return reopen();
+            case 0:
+                return flush();
+            case 1:
+                return reopen();
             case 2:
-            case 3: return crash();
-            case 4: return take_snapshot();
-            case 5: return check_snapshots();
-            case 6: return random_.one_in(3) ? compact() : read_all(*store_, model_.rows());
-            case 7: return random_.one_in(3) ? copy() : read_all(*store_, model_.rows());
+            case 3:
+                return crash();
+            case 4:
+                return take_snapshot();
+            case 5:
+                return check_snapshots();
+            case 6:
+                return random_.one_in(3) ? compact() : read_all(*store_, model_.rows());
+            case 7:
+                return random_.one_in(3) ? copy() : read_all(*store_, model_.rows());
             case 8:
-            case 9: return read_some(*store_, model_.rows());
+            case 9:
+                return read_some(*store_, model_.rows());
             case 10:
-            case 11: return write_many();
-            default: return write_one();
+            case 11:
+                return write_many();
+            default:
+                return write_one();
         }
     }
 
@@ -129,9 +139,12 @@ private:
         // The number of the batch makes each state different from the one before.
         for (std::uint64_t i = random_.between(0, 8); i > 0; --i) {
             const std::string key = random_key();
-            if (random_.one_in(10)) batch.remove_range(key, random_.one_in(4) ? std::string{} : random_key());
-            else if (random_.one_in(4)) batch.remove(key);
-            else batch.put(key, random_value());
+            if (random_.one_in(10))
+                batch.remove_range(key, random_.one_in(4) ? std::string{} : random_key());
+            else if (random_.one_in(4))
+                batch.remove(key);
+            else
+                batch.put(key, random_value());
         }
         batch.put("number", std::to_string(model_.written()));
         return batch;
@@ -162,12 +175,11 @@ private:
             written.synced = synced && random_.one_in(2);
             written.number = model_.written() - batches.size() + i + 1;
             const Durability durability = written.synced ? Durability::kSynced : Durability::kBuffered;
-            writers.spawn(harness_.runtime().executor,
-                          [this, all, i, batch = batches[i], durability]() -> Task<void> {
-                              const Result<void> done = co_await store_->write(batch, durability);
-                              (*all)[i].ok = done.ok();
-                              if (!done) (*all)[i].error = done.error().to_string();
-                          });
+            writers.spawn(harness_.runtime().executor, [this, all, i, batch = batches[i], durability]() -> Task<void> {
+                const Result<void> done = co_await store_->write(batch, durability);
+                (*all)[i].ok = done.ok();
+                if (!done) (*all)[i].error = done.error().to_string();
+            });
         }
         co_await writers.close();
     }
@@ -200,7 +212,9 @@ private:
         const std::uint64_t number = model_.written();
         if (check(run_in(harness_, [this] { return store_->flush(); }), "flush")) model_.durable(number);
     }
-    void compact() { check(run_in(harness_, [this] { return store_->compact(); }), "compact"); }
+    void compact() {
+        check(run_in(harness_, [this] { return store_->compact(); }), "compact");
+    }
 
     void reopen() {
         kept_.clear();
@@ -290,13 +304,15 @@ private:
         }
         const std::string begin = random_key();
         const std::string end = random_key();
-        const auto page = run_in(harness_, [&] { return reader.scan(begin, end, {.rows = 1 << 20, .bytes = 1 << 30}); });
+        const auto page =
+            run_in(harness_, [&] { return reader.scan(begin, end, {.rows = 1 << 20, .bytes = 1 << 30}); });
         if (!check(page, "scan")) return;
         std::vector<Row> rows;
         for (auto at = expected.lower_bound(begin); at != expected.end() && (end.empty() || at->first < end); ++at) {
             rows.push_back({at->first, at->second});
         }
-        if (page->next || page->rows != rows) fail("scan from " + to_hex(as_bytes(begin)) + " to " + to_hex(as_bytes(end)));
+        if (page->next || page->rows != rows)
+            fail("scan from " + to_hex(as_bytes(begin)) + " to " + to_hex(as_bytes(end)));
     }
 
     // The store by its files, into another directory, is the store.

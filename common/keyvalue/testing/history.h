@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Random histories of one store against a model: what an engine must hold over writes, reads, snapshots, flushes, closing
-// and opening, pins, and crashes at any moment.
+// Random histories of one store against a model: what an engine must hold over writes, reads, snapshots, flushes,
+// closing and opening, pins, and crashes at any moment.
 #pragma once
 
 #include <cstdint>

@@ -48,7 +48,8 @@ struct QueueTest : testing::Test {
     bool synced = false;
     OneShot<bool> go;
     Gate gate;
-    WriteQueue queue{node.runtime().executor, [this](std::shared_ptr<const WriteQueue::Group> group) -> Task<Result<void>> {
+    WriteQueue queue{node.runtime().executor,
+                     [this](std::shared_ptr<const WriteQueue::Group> group) -> Task<Result<void>> {
                          groups.push_back(group->batches.size());
                          synced = group->synced;
                          if (groups.size() == 1) (void)co_await go.wait();
@@ -56,10 +57,11 @@ struct QueueTest : testing::Test {
                      }};
 
     void write(WriteBatch batch, Durability durability, std::shared_ptr<std::vector<ErrorCode>> results) {
-        gate.spawn(node.runtime().executor, [this, batch = std::move(batch), durability, results]() mutable -> Task<void> {
-            const Result<void> result = co_await queue.write(std::move(batch), durability);
-            results->push_back(result.ok() ? ErrorCode{} : result.error().code());
-        });
+        gate.spawn(node.runtime().executor,
+                   [this, batch = std::move(batch), durability, results]() mutable -> Task<void> {
+                       const Result<void> result = co_await queue.write(std::move(batch), durability);
+                       results->push_back(result.ok() ? ErrorCode{} : result.error().code());
+                   });
     }
     void finish() {
         go.set(true);

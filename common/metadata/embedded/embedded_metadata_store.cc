@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How reads meet writes. A batch becomes visible to reads a moment before its write returns, and only then are watches told.
-// Every read therefore also reads the position, that is, the id of the last change, at the same point in time. It completes
-// when that position is published: written, and everybody told. And a watch that would be set by a read that
+// How reads meet writes. A batch becomes visible to reads a moment before its write returns, and only then are watches
+// told. Every read therefore also reads the position, that is, the id of the last change, at the same point in time. It
+// completes when that position is published: written, and everybody told. And a watch that would be set by a read that
 // shows less than what was published meanwhile would have missed that: the read is made again.
 #include "common/metadata/embedded/embedded_metadata_store.h"
 
@@ -172,7 +172,10 @@ private:
     class Onlooker {
     public:
         Onlooker(EmbeddedStore& store, WatchTable::Kind kind, std::string path)
-            : store_{store}, kind_{kind}, path_{std::move(path)}, place_{store.onlookers_.insert(store.onlookers_.end(), this)} {}
+            : store_{store},
+              kind_{kind},
+              path_{std::move(path)},
+              place_{store.onlookers_.insert(store.onlookers_.end(), this)} {}
         Onlooker(const Onlooker&) = delete;
         Onlooker& operator=(const Onlooker&) = delete;
         ~Onlooker() { store_.onlookers_.erase(place_); }
@@ -347,7 +350,8 @@ Task<Result<EmbeddedStore::Found>> EmbeddedStore::find(std::string path, bool wi
 }
 
 // `onlooker`: null, or of the same path; it then missed nothing.
-Task<Result<EmbeddedStore::Found>> EmbeddedStore::find_published(std::string path, bool with_value, Onlooker* onlooker) {
+Task<Result<EmbeddedStore::Found>> EmbeddedStore::find_published(std::string path, bool with_value,
+                                                                 Onlooker* onlooker) {
     for (;;) {
         MR_CO_TRY(Found found, co_await find(path, with_value));
         MR_CO_TRY_VOID(co_await published(found.position));
@@ -391,7 +395,8 @@ Task<Result<EmbeddedStore::Listed>> EmbeddedStore::list(std::string path) {
     listed.exists = stat.has_value();
     if (!stat || stat->children == 0) co_return listed;
     const std::string prefix = children_prefix(path);
-    MR_CO_TRY(const keyvalue::Page page, co_await snapshot->scan(prefix, keyvalue::end_of_prefix(prefix), kAllChildren));
+    MR_CO_TRY(const keyvalue::Page page,
+              co_await snapshot->scan(prefix, keyvalue::end_of_prefix(prefix), kAllChildren));
     for (const keyvalue::Row& row : page.rows) listed.names.push_back(row.key.substr(prefix.size()));
     if (page.next || listed.names.size() != stat->children) {
         co_return Error{ErrorCode::kCorrupt, "the metadata store lists " + std::to_string(listed.names.size()) +
@@ -422,8 +427,8 @@ Task<Result<ChangeId>> EmbeddedStore::do_multi(std::vector<Operation> operations
     auto queued = std::make_shared<QueuedMulti>();
     for (const Operation& operation : operations) queued->bytes += weight_of(operation);
     if (queue_.size() >= kQueuedMultisMax || (!queue_.empty() && queued_bytes_ + queued->bytes > kQueuedBytesMax)) {
-        co_return Error{ErrorCode::kUnavailable, "the metadata store has " + std::to_string(queue_.size()) +
-                                                     " changes waiting; try again"};
+        co_return Error{ErrorCode::kUnavailable,
+                        "the metadata store has " + std::to_string(queue_.size()) + " changes waiting; try again"};
     }
     queued->operations = std::move(operations);
     queued->purpose = purpose;
@@ -444,7 +449,8 @@ Task<void> EmbeddedStore::write_groups() {
         std::size_t bytes = 0;
         const Purpose purpose = queue_.front()->purpose;
         // Apart, so that a full disk refuses none of them for what is in the other.
-        while (!queue_.empty() && queue_.front()->purpose == purpose && group.size() < kGroupMultisMax && bytes < kGroupBytesMax) {
+        while (!queue_.empty() && queue_.front()->purpose == purpose && group.size() < kGroupMultisMax &&
+               bytes < kGroupBytesMax) {
             bytes += queue_.front()->bytes;
             group.push_back(std::move(queue_.front()));
             queue_.pop_front();
@@ -534,19 +540,21 @@ void EmbeddedStore::publish(const std::vector<std::pair<ChangeId, std::vector<Tr
 
 }  // namespace
 
-Task<Result<std::unique_ptr<EmbeddedMetadataStore>>> EmbeddedMetadataStore::open(Runtime runtime,
-                                                                                 std::shared_ptr<keyvalue::Engine> engine,
-                                                                                 EmbeddedOptions options) {
+Task<Result<std::unique_ptr<EmbeddedMetadataStore>>> EmbeddedMetadataStore::open(
+    Runtime runtime, std::shared_ptr<keyvalue::Engine> engine, EmbeddedOptions options) {
     const std::string directory = options.directory;
     const Result<std::vector<std::string>> names = co_await runtime.disk.list(directory);
-    if (!names && !names.error().is(ErrorCode::kNotFound)) co_return Error{names.error()}.while_doing("the metadata store");
+    if (!names && !names.error().is(ErrorCode::kNotFound))
+        co_return Error{names.error()}.while_doing("the metadata store");
     if (options.was_used && (!names || is_fresh(*names))) {
-        co_return Error{ErrorCode::kNotFound, "'" + directory + "' is empty or missing, but there was something; is it mounted?"};
+        co_return Error{ErrorCode::kNotFound,
+                        "'" + directory + "' is empty or missing, but there was something; is it mounted?"};
     }
     if (names && std::binary_search(names->begin(), names->end(), "CURRENT")) {
-        co_return Error{ErrorCode::kUnsupported, "the metadata in " + directory +
-                                                     " is that of a version before the first release, which this one cannot "
-                                                     "read; begin with an empty data directory"};
+        co_return Error{ErrorCode::kUnsupported,
+                        "the metadata in " + directory +
+                            " is that of a version before the first release, which this one cannot "
+                            "read; begin with an empty data directory"};
     }
     keyvalue::StoreOptions rows;
     rows.directory = directory;

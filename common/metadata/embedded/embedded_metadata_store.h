@@ -3,10 +3,10 @@
 // The metadata store of a single process, in a key-value store of its own (docs/formats/metadata-store.md). It has one
 // session, which lasts from open() to close() or until the store stops, and is never suspended.
 // Multis that wait while others are being written go into one synced batch together, in the order in which they came.
-// While the disk has little free space, ordinary changes are refused with kNoSpace, certainly not applied; reading goes on, and
-// so do changes that make room, in the end from a reserve. A write that fails all the same stops the store: its fate is unknown
-// and the session expired, because only the next open() can tell what is on disk.
-// Thread rule: the executor of the runtime.
+// While the disk has little free space, ordinary changes are refused with kNoSpace, certainly not applied; reading goes
+// on, and so do changes that make room, in the end from a reserve. A write that fails all the same stops the store: its
+// fate is unknown and the session expired, because only the next open() can tell what is on disk. Thread rule: the
+// executor of the runtime.
 #pragma once
 
 #include <cstdint>
@@ -39,8 +39,8 @@ public:
                                                                      std::shared_ptr<keyvalue::Engine> engine,
                                                                      EmbeddedOptions options);
 
-    // Refuses new calls, completes the running ones, closes the files; the session is expired. Must have completed before
-    // destruction. May be called again.
+    // Refuses new calls, completes the running ones, closes the files; the session is expired. Must have completed
+    // before destruction. May be called again.
     virtual Task<void> close() = 0;
 
     // As those of keyvalue::Store.

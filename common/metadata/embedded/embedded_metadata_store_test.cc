@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The embedded store on the engine of simulations, whose process can crash at any moment and whose disk can fail, and on
-// the real one.
+// The embedded store on the engine of simulations, whose process can crash at any moment and whose disk can fail, and
+// on the real one.
 #include "common/metadata/embedded/embedded_metadata_store.h"
 
 #include <gtest/gtest.h>
@@ -44,7 +44,10 @@ using Opened = Result<std::unique_ptr<EmbeddedMetadataStore>>;
 class Machine {
 public:
     Machine(std::uint64_t seed, std::shared_ptr<keyvalue::Engine> engine, std::string directory)
-        : world_{seed}, node_{world_.add_node("n")}, engine_{std::move(engine)}, options_{.directory = std::move(directory)} {}
+        : world_{seed},
+          node_{world_.add_node("n")},
+          engine_{std::move(engine)},
+          options_{.directory = std::move(directory)} {}
     ~Machine() { close(); }
 
     Opened open() {
@@ -64,7 +67,8 @@ public:
         store.reset();
     }
     Result<ChangeId> create(std::string path, std::string value = "") {
-        return world_.run([this, path, value]() -> Task<Result<ChangeId>> { co_return co_await store->create(path, value); });
+        return world_.run(
+            [this, path, value]() -> Task<Result<ChangeId>> { co_return co_await store->create(path, value); });
     }
     Result<Node> get(std::string path) {
         return world_.run([this, path]() -> Task<Result<Node>> { co_return co_await store->get(path); });
@@ -111,16 +115,20 @@ public:
 };
 
 const HarnessFactory kOnFake{"OnFakeEngine", [](std::uint64_t seed) {
-                                 return std::make_unique<MachineHarness>(seed, keyvalue::make_fake_engine(), "/metadata");
+                                 return std::make_unique<MachineHarness>(seed, keyvalue::make_fake_engine(),
+                                                                         "/metadata");
                              }};
 const HarnessFactory kOnSlowEngine{"OnSlowEngine", [](std::uint64_t seed) {
-                                       auto engine = std::make_shared<keyvalue::SlowEngine>(keyvalue::make_fake_engine());
+                                       auto engine =
+                                           std::make_shared<keyvalue::SlowEngine>(keyvalue::make_fake_engine());
                                        return std::make_unique<MachineHarness>(seed, std::move(engine), "/metadata");
                                    }};
 const HarnessFactory kOnRocksDb{"OnRocksDb", [](std::uint64_t) { return std::make_unique<RocksDbHarness>(); }};
 
-INSTANTIATE_TEST_SUITE_P(Embedded, MetadataConformance, testing::Values(kOnFake, kOnSlowEngine, kOnRocksDb), factory_name);
-INSTANTIATE_TEST_SUITE_P(Embedded, MetadataHistories, testing::Values(kOnFake, kOnSlowEngine, kOnRocksDb), factory_name);
+INSTANTIATE_TEST_SUITE_P(Embedded, MetadataConformance, testing::Values(kOnFake, kOnSlowEngine, kOnRocksDb),
+                         factory_name);
+INSTANTIATE_TEST_SUITE_P(Embedded, MetadataHistories, testing::Values(kOnFake, kOnSlowEngine, kOnRocksDb),
+                         factory_name);
 
 // ---- Crashes and failing disks ----
 
@@ -141,10 +149,13 @@ Task<void> write_ledger(MetadataStore& store, std::shared_ptr<Ledger> ledger, in
         operations.emplace_back(Create{"/log/" + std::to_string(number), std::to_string(number)});
         operations.emplace_back(Set{"/one", std::to_string(number)});
         operations.emplace_back(Set{"/two", std::to_string(number)});
-        if (number % 5 == 0) operations.emplace_back(Create{"/log/e" + std::to_string(number), "", Lifetime::kEphemeral});
+        if (number % 5 == 0)
+            operations.emplace_back(Create{"/log/e" + std::to_string(number), "", Lifetime::kEphemeral});
         const Result<ChangeId> done = co_await store.multi(std::move(operations));
-        if (done) ledger->acknowledged[number] = *done;
-        else if (done.error().fate() == Fate::kNotApplied) ledger->refused.insert(number);
+        if (done)
+            ledger->acknowledged[number] = *done;
+        else if (done.error().fate() == Fate::kNotApplied)
+            ledger->refused.insert(number);
         if (store.state() == SessionState::kExpired) break;
     }
     --ledger->writing;
@@ -226,9 +237,11 @@ TEST_P(EmbeddedCrash, AFailedWriteEndsTheSession) {
     const auto lost = std::make_shared<bool>(false);
     const auto failed = std::make_shared<bool>(false);
     machine.world().run([&machine, lost]() -> Task<void> {
-        EXPECT_TRUE((co_await machine.store->stat("/never", {Freshness::kSession, [lost](const WatchEvent& event) {
-                                                                  *lost = event.kind == EventKind::kSessionLost;
-                                                              }})).ok());
+        EXPECT_TRUE((co_await machine.store->stat("/never", {Freshness::kSession,
+                                                             [lost](const WatchEvent& event) {
+                                                                 *lost = event.kind == EventKind::kSessionLost;
+                                                             }}))
+                        .ok());
     });
     machine.world().spawn_on(machine.node(), [store = machine.store.get(), failed]() -> Task<void> {
         *failed = !(co_await store->failed()).is(ErrorCode::kClosed);
@@ -369,8 +382,10 @@ TEST(EmbeddedMetadataStore, RefusesRowsThatItDoesNotKnow) {
     EXPECT_TRUE(open_after({{"f", "1"}, {"c", position}, {"e/a/", ""}}).is(ErrorCode::kCorrupt));
     EXPECT_TRUE(open_after({{"f", "1"}, {"c", position}, {"e/gone", ""}}).is(ErrorCode::kCorrupt));
     // A child of nobody, and one that its parent does not count.
-    const std::string child = embedded::encode_stat({Version{0}, 0, SessionId{5}, ChangeId{4}, ChangeId{4}, ChangeId{4}});
-    const std::string childless = embedded::encode_stat({Version{0}, 0, SessionId{}, ChangeId{3}, ChangeId{3}, ChangeId{3}});
+    const std::string child =
+        embedded::encode_stat({Version{0}, 0, SessionId{5}, ChangeId{4}, ChangeId{4}, ChangeId{4}});
+    const std::string childless =
+        embedded::encode_stat({Version{0}, 0, SessionId{}, ChangeId{3}, ChangeId{3}, ChangeId{3}});
     const std::vector<keyvalue::Row> orphan{
         {"f", "1"}, {"c", position}, {"e/a/b", ""}, {embedded::stat_key("/a/b"), child}};
     EXPECT_TRUE(open_after(orphan).is(ErrorCode::kCorrupt));

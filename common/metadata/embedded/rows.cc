@@ -16,8 +16,8 @@ Error broken(const std::string& what) {
 }
 
 Error from_later_version(const std::string& what, unsigned version, unsigned known) {
-    return {ErrorCode::kUnsupported, "the row for " + what + " has version " + std::to_string(version) + "; this one knows " +
-                                         std::to_string(known)};
+    return {ErrorCode::kUnsupported, "the row for " + what + " has version " + std::to_string(version) +
+                                         "; this one knows " + std::to_string(known)};
 }
 
 }  // namespace
@@ -63,8 +63,9 @@ Result<Stat> decode_stat(std::string_view path, std::string_view row) {
     stat.created = ChangeId{reader.u64()};
     stat.changed = ChangeId{reader.u64()};
     stat.children_changed = ChangeId{reader.u64()};
-    const bool sound = !reader.failed() && reader.remaining() == 0 && version == kStatVersion && stat.version >= Version{0} &&
-                       stat.changed >= stat.created && stat.children_changed >= stat.created;
+    const bool sound = !reader.failed() && reader.remaining() == 0 && version == kStatVersion &&
+                       stat.version >= Version{0} && stat.changed >= stat.created &&
+                       stat.children_changed >= stat.created;
     if (!sound) return broken(std::string{path});
     return stat;
 }
@@ -80,7 +81,8 @@ std::string encode_position(ChangeId id) {
 Result<ChangeId> decode_position(std::string_view row) {
     LittleEndianReader reader{as_bytes(row)};
     const std::uint8_t version = reader.u8();
-    if (!reader.failed() && version > kPositionVersion) return from_later_version("its last change", version, kPositionVersion);
+    if (!reader.failed() && version > kPositionVersion)
+        return from_later_version("its last change", version, kPositionVersion);
     const ChangeId id{reader.u64()};
     if (reader.failed() || reader.remaining() != 0 || version != kPositionVersion) return broken("its last change");
     return id;

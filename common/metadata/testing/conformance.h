@@ -15,9 +15,9 @@
 
 #include "common/base/unique_function.h"
 #include "common/metadata/metadata_store.h"
-#include "common/metadata/tree_rules.h"
 #include "common/metadata/testing/harness.h"
 #include "common/metadata/testing/workload.h"
+#include "common/metadata/tree_rules.h"
 #include "common/runtime/executor.h"
 #include "common/runtime/signal.h"
 #include "tests/sim/seeded_test.h"
@@ -196,7 +196,8 @@ TEST_P(MetadataConformance, MultiIsAllOrNothing) {
 }
 
 TEST_P(MetadataConformance, LaterOperationsOfAMultiSeeTheEarlierOnes) {
-    EXPECT_TRUE(multi_now({Create{"/a", "0"}, Create{"/a/b", ""}, Set{"/a", "1", Version{0}}, Check{"/a", Version{1}}}).ok());
+    EXPECT_TRUE(
+        multi_now({Create{"/a", "0"}, Create{"/a/b", ""}, Set{"/a", "1", Version{0}}, Check{"/a", Version{1}}}).ok());
     EXPECT_EQ(get("/a")->stat.version, Version{1});
     EXPECT_TRUE(multi_now({Remove{"/a/b"}, Remove{"/a"}, Create{"/a", "again"}}).ok());
     EXPECT_EQ(get("/a")->stat.version, Version{0});
@@ -216,8 +217,10 @@ TEST_P(MetadataConformance, ConcurrentMultisTakeEffectOneAfterTheOther) {
         for (int i = 0; i < kWriters; ++i) {
             spawn(harness().executor(), [this, i, all, successes, mismatches, ended]() -> Task<void> {
                 const Result<ChangeId> result = co_await store().set("/n", std::to_string(i), Version{0});
-                if (result) ++*successes;
-                else if (result.error().is(ErrorCode::kVersionMismatch)) ++*mismatches;
+                if (result)
+                    ++*successes;
+                else if (result.error().is(ErrorCode::kVersionMismatch))
+                    ++*mismatches;
                 ++*ended;
                 all->notify_all();
             });
@@ -435,14 +438,16 @@ TEST_P(MetadataConformance, AWatcherMayReadAndWatchAgain) {
         auto changed = std::make_shared<Signal>();
         auto events = std::make_shared<int>(0);
         spawn(harness().executor(), [this]() -> Task<void> {
-            for (int i = 1; i <= 20; ++i) EXPECT_TRUE((co_await store().set("/a", std::to_string(i), kAnyVersion)).ok());
+            for (int i = 1; i <= 20; ++i)
+                EXPECT_TRUE((co_await store().set("/a", std::to_string(i), kAnyVersion)).ok());
         });
         while (seen->empty() || seen->back() != "20") {
             const int before = *events;
-            const Result<Node> node = co_await store().get("/a", {Freshness::kSession, [changed, events](const WatchEvent&) {
-                                                                      ++*events;
-                                                                      changed->notify_all();
-                                                                  }});
+            const Result<Node> node =
+                co_await store().get("/a", {Freshness::kSession, [changed, events](const WatchEvent&) {
+                                                ++*events;
+                                                changed->notify_all();
+                                            }});
             if (!node.ok()) co_return;
             seen->push_back(node->value);
             if (node->value == "20") break;
@@ -580,7 +585,8 @@ class MetadataHistories : public testing::TestWithParam<HarnessFactory> {};
 
 TEST_P(MetadataHistories, KeepEveryPromise) {
     const std::uint64_t first = sim::number_from_environment("MILLRACE_SEED", 1);
-    const std::uint64_t count = std::getenv("MILLRACE_SEED") != nullptr ? 1 : sim::number_from_environment("MILLRACE_SEEDS", 20);
+    const std::uint64_t count =
+        std::getenv("MILLRACE_SEED") != nullptr ? 1 : sim::number_from_environment("MILLRACE_SEEDS", 20);
     std::size_t writes = 0;
     for (std::uint64_t seed = first; seed < first + count && !HasFailure(); ++seed) {
         const std::unique_ptr<ConformanceHarness> harness = GetParam().make(seed);

@@ -23,9 +23,7 @@ public:
     void run(UniqueFunction<Task<void>()> body) override { world_.run(std::move(body)); }
     bool reopen() override { return false; }
     bool has_sessions() const override { return true; }
-    Task<MetadataStore*> open_session() override {
-        co_return &others_.emplace_back(world_.clock(), ensemble_);
-    }
+    Task<MetadataStore*> open_session() override { co_return &others_.emplace_back(world_.clock(), ensemble_); }
     Task<void> end_session(MetadataStore& store, bool) override {
         static_cast<MemoryMetadataStore&>(store).expire();
         ended_[store.session()] = ensemble_->last_change;
@@ -74,8 +72,10 @@ public:
     bool has_sessions() const override { return true; }
     Task<MetadataStore*> open_session() override { co_return co_await open(); }
     Task<void> end_session(MetadataStore& store, bool orderly) override {
-        if (orderly) co_await static_cast<SimulatedMetadataStore&>(store).close();
-        else ensemble_.expire(store.session(), std::chrono::milliseconds{world_.random().between(0, 300)});
+        if (orderly)
+            co_await static_cast<SimulatedMetadataStore&>(store).close();
+        else
+            ensemble_.expire(store.session(), std::chrono::milliseconds{world_.random().between(0, 300)});
     }
     void trouble() override {
         const Defect defect = ensemble_.options().defect;

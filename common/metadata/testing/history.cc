@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The writes that took effect are put in the order of their ids and carried out on a model; everything else must fit some
-// moment between two of them. The model is deliberately not the code of tree_rules.
+// The writes that took effect are put in the order of their ids and carried out on a model; everything else must fit
+// some moment between two of them. The model is deliberately not the code of tree_rules.
 #include "common/metadata/testing/history.h"
 
 #include <algorithm>
@@ -146,15 +146,16 @@ private:
     }
     static std::string describe(const History::Read& read) {
         constexpr const char* kKinds[] = {"get ", "stat ", "children "};
-        std::string text = "session " + to_string(read.session) + " " + kKinds[static_cast<int>(read.kind)] + read.path +
-                           (read.latest ? " (latest)" : "") + " at " + std::to_string(read.ended) + " -> ";
+        std::string text = "session " + to_string(read.session) + " " + kKinds[static_cast<int>(read.kind)] +
+                           read.path + (read.latest ? " (latest)" : "") + " at " + std::to_string(read.ended) + " -> ";
         if (!read.found) return text + "nothing";
         if (read.kind == History::ReadKind::kChildren) {
             for (const std::string& name : read.names) text += name + " ";
             return text;
         }
-        return text + read.value + " version " + to_string(read.stat.version) + " created " + to_string(read.stat.created) +
-               " changed " + to_string(read.stat.changed) + " children " + std::to_string(read.stat.children);
+        return text + read.value + " version " + to_string(read.stat.version) + " created " +
+               to_string(read.stat.created) + " changed " + to_string(read.stat.changed) + " children " +
+               std::to_string(read.stat.children);
     }
 
     // steps_[i] leads from states_[i] to states_[i + 1].
@@ -171,7 +172,8 @@ private:
             Model state = states_.back();
             if (step.end != nullptr) {
                 state.end_session(step.end->session, step.id, step.triggers);
-            } else if (const auto refused = state.apply(step.write->operations, step.write->session, step.id, step.triggers)) {
+            } else if (const auto refused =
+                           state.apply(step.write->operations, step.write->session, step.id, step.triggers)) {
                 violation("took effect as change ", to_string(step.id), " but should have been refused with ",
                           to_string(*refused), ": ", describe(*step.write));
                 return;
@@ -186,11 +188,11 @@ private:
             if (!first.id) continue;
             for (const History::Write& second : history_.writes) {
                 if (!second.id || &first == &second) continue;
-                const bool before = first.ended < second.began ||
-                                    (first.session == second.session && first.began < second.began);
+                const bool before =
+                    first.ended < second.began || (first.session == second.session && first.began < second.began);
                 if (before && *first.id > *second.id) {
-                    violation("took effect in the wrong order: ", describe(first), " as ", to_string(*first.id), " and then ",
-                              describe(second), " as ", to_string(*second.id));
+                    violation("took effect in the wrong order: ", describe(first), " as ", to_string(*first.id),
+                              " and then ", describe(second), " as ", to_string(*second.id));
                 }
             }
         }
@@ -222,7 +224,8 @@ private:
                 std::vector<Trigger> unused;
                 possible = state.apply(write.operations, write.session, ChangeId{}, unused) == write.refused;
             }
-            if (!possible) violation("refused with ", to_string(*write.refused), " without a reason: ", describe(write));
+            if (!possible)
+                violation("refused with ", to_string(*write.refused), " without a reason: ", describe(write));
         }
     }
 
@@ -254,8 +257,8 @@ private:
                 place.highest = i;
             }
             if (place.lowest == states_.size()) {
-                violation("no state from ", std::to_string(first), " to ", std::to_string(last), " looks like this: ",
-                          describe(*read));
+                violation("no state from ", std::to_string(first), " to ", std::to_string(last),
+                          " looks like this: ", describe(*read));
                 return;
             }
             places_.push_back(place);
@@ -288,8 +291,10 @@ private:
         const History::Read& read = *place.read;
         const bool lost = watch.told == EventKind::kSessionLost;
         if (watch.times > 1) violation("told ", std::to_string(watch.times), " times: the watch of ", describe(read));
-        if (watch.told && watch.told_at < read.ended) violation("told before it was set: the watch of ", describe(read));
-        if (lost && history_.alive.contains(read.session)) violation("lost, but the session lives: the watch of ", describe(read));
+        if (watch.told && watch.told_at < read.ended)
+            violation("told before it was set: the watch of ", describe(read));
+        if (lost && history_.alive.contains(read.session))
+            violation("lost, but the session lives: the watch of ", describe(read));
 
         if (watch.told && !lost) check_reason(place, watch);
 
@@ -297,7 +302,8 @@ private:
         if (!trigger) return;
         // A node that came and went while nobody was connected is not missed.
         const auto may_be_missed = [&](std::size_t state) {
-            return !read.found && history_.suspended.contains(read.session) && !states_[state].nodes.contains(read.path);
+            return !read.found && history_.suspended.contains(read.session) &&
+                   !states_[state].nodes.contains(read.path);
         };
         if (!watch.told && history_.alive.contains(read.session) && !may_be_missed(states_.size() - 1)) {
             violation("never told of ", std::string{to_string(trigger->second)}, " by change ",
@@ -307,8 +313,8 @@ private:
             if (later.read->session != read.session || later.read->began < read.ended) continue;
             if (later.lowest < trigger->first || may_be_missed(later.lowest)) continue;
             if (watch.told_at > later.read->ended) {
-                violation("not yet told of ", std::string{to_string(trigger->second)}, " when it was seen: the watch of ",
-                          describe(read), " by ", describe(*later.read));
+                violation("not yet told of ", std::string{to_string(trigger->second)},
+                          " when it was seen: the watch of ", describe(read), " by ", describe(*later.read));
             }
         }
         for (const History::Write& write : history_.writes) {
@@ -316,8 +322,8 @@ private:
             const std::size_t state = index_.at(*write.id);
             if (state < trigger->first || may_be_missed(state)) continue;
             if (write.ended != History::kNever && watch.told_at > write.ended) {
-                violation("not yet told of ", std::string{to_string(trigger->second)}, " when a later write ended: the watch of ",
-                          describe(read), ", ", describe(write));
+                violation("not yet told of ", std::string{to_string(trigger->second)},
+                          " when a later write ended: the watch of ", describe(read), ", ", describe(write));
             }
         }
     }
@@ -332,7 +338,9 @@ private:
             // What is told after a connection was lost is a difference.
             if (trigger->second == *watch.told || history_.suspended.contains(read.session)) any = true;
         }
-        if (!any) violation("told of ", std::string{to_string(*watch.told)}, " without a reason: the watch of ", describe(read));
+        if (!any)
+            violation("told of ", std::string{to_string(*watch.told)}, " without a reason: the watch of ",
+                      describe(read));
     }
 
     const History& history_;
@@ -351,8 +359,10 @@ std::string to_string(const Operation& operation) {
         return "create " + create->path + "=" + create->value +
                (create->lifetime == Lifetime::kEphemeral ? " (ephemeral)" : "");
     }
-    if (const auto* set = std::get_if<Set>(&operation)) return "set " + set->path + version(set->expected) + "=" + set->value;
-    if (const auto* remove = std::get_if<Remove>(&operation)) return "remove " + remove->path + version(remove->expected);
+    if (const auto* set = std::get_if<Set>(&operation))
+        return "set " + set->path + version(set->expected) + "=" + set->value;
+    if (const auto* remove = std::get_if<Remove>(&operation))
+        return "remove " + remove->path + version(remove->expected);
     const auto& check = std::get<Check>(operation);
     return "check " + check.path + version(check.expected);
 }

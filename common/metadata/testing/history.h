@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What several sessions did to one tree, and whether the seam's promises allow it. A history is recorded by whoever makes the
-// calls; `at` counts everything that is recorded, so that it tells what came before what. Pure; any thread.
+// What several sessions did to one tree, and whether the seam's promises allow it. A history is recorded by whoever
+// makes the calls; `at` counts everything that is recorded, so that it tells what came before what. Pure; any thread.
 #pragma once
 
 #include <cstdint>

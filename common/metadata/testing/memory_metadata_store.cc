@@ -103,8 +103,7 @@ Task<Result<ChangeId>> MemoryMetadataStore::do_multi(std::vector<Operation> oper
         unsettled_[nonce] = std::nullopt;
         co_return memory_cut_off(Fate::kUnknown);
     }
-    const Result<TreeTransaction> decided =
-        ensemble_->tree.decide(operations, session_, next(ensemble_->last_change));
+    const Result<TreeTransaction> decided = ensemble_->tree.decide(operations, session_, next(ensemble_->last_change));
     if (decided) ensemble_->apply(*decided);
     if (outcome == Outcome::kAppliedUnheard) {
         unsettled_[nonce] = decided ? std::optional{decided->id} : std::nullopt;

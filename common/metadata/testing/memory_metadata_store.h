@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A metadata store in memory, for tests: well-behaved, forgets nothing until it is destroyed, and can be told to misbehave
-// at a chosen call. (simulated_ensemble.h misbehaves by chance.) Stores that share a tree are sessions of one ensemble.
-// Thread rule: one executor.
+// A metadata store in memory, for tests: well-behaved, forgets nothing until it is destroyed, and can be told to
+// misbehave at a chosen call. (simulated_ensemble.h misbehaves by chance.) Stores that share a tree are sessions of one
+// ensemble. Thread rule: one executor.
 #pragma once
 
 #include <functional>

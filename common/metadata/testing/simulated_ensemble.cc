@@ -73,16 +73,18 @@ public:
         connection_.reset();
         fail_calls();
         suspended();
-        runtime_.clock.schedule(runtime_.clock.now() + servers_->a_while(servers_->options.reconnect_max), runtime_.executor,
-                                [weak = weak_from_this()] {
+        runtime_.clock.schedule(runtime_.clock.now() + servers_->a_while(servers_->options.reconnect_max),
+                                runtime_.executor, [weak = weak_from_this()] {
                                     const auto self = weak.lock();
                                     if (!self || self->state() == SessionState::kExpired) return;
-                                    self->servers_->connect(self, self->runtime_.executor, self->session(), self->seen_);
+                                    self->servers_->connect(self, self->runtime_.executor, self->session(),
+                                                            self->seen_);
                                 });
     }
     void replied(std::uint64_t number, SimulatedReply reply) override {
         seen_ = std::max(seen_, reply.seen);
-        EnsembleSession::replied(number, {std::move(reply.error), std::move(reply.node), std::move(reply.names), reply.change});
+        EnsembleSession::replied(number,
+                                 {std::move(reply.error), std::move(reply.node), std::move(reply.names), reply.change});
     }
     void told(EventKind kind, std::string path) override { EnsembleSession::told(kind, std::move(path)); }
 
@@ -104,11 +106,16 @@ private:
     }
     static RequestKind kind_of(Kind kind) {
         switch (kind) {
-            case Kind::kGet: return RequestKind::kGet;
-            case Kind::kStat: return RequestKind::kStat;
-            case Kind::kChildren: return RequestKind::kChildren;
-            case Kind::kMulti: return RequestKind::kMulti;
-            case Kind::kClose: return RequestKind::kClose;
+            case Kind::kGet:
+                return RequestKind::kGet;
+            case Kind::kStat:
+                return RequestKind::kStat;
+            case Kind::kChildren:
+                return RequestKind::kChildren;
+            case Kind::kMulti:
+                return RequestKind::kMulti;
+            case Kind::kClose:
+                return RequestKind::kClose;
         }
         return RequestKind::kPing;
     }
@@ -132,18 +139,30 @@ private:
 
 std::string_view to_string(Defect defect) {
     switch (defect) {
-        case Defect::kNone: return "none";
-        case Defect::kDropsWatch: return "drops_watch";
-        case Defect::kForgetsWatches: return "forgets_watches";
-        case Defect::kAnswersBeforeEvent: return "answers_before_event";
-        case Defect::kIgnoresExpectedVersion: return "ignores_expected_version";
-        case Defect::kTearsMulti: return "tears_multi";
-        case Defect::kResurrectsEphemeral: return "resurrects_ephemeral";
-        case Defect::kLeavesEphemeral: return "leaves_ephemeral";
-        case Defect::kSkipsSync: return "skips_sync";
-        case Defect::kGoesBackInTime: return "goes_back_in_time";
-        case Defect::kLosesSlot: return "loses_slot";
-        case Defect::kAppliesLate: return "applies_late";
+        case Defect::kNone:
+            return "none";
+        case Defect::kDropsWatch:
+            return "drops_watch";
+        case Defect::kForgetsWatches:
+            return "forgets_watches";
+        case Defect::kAnswersBeforeEvent:
+            return "answers_before_event";
+        case Defect::kIgnoresExpectedVersion:
+            return "ignores_expected_version";
+        case Defect::kTearsMulti:
+            return "tears_multi";
+        case Defect::kResurrectsEphemeral:
+            return "resurrects_ephemeral";
+        case Defect::kLeavesEphemeral:
+            return "leaves_ephemeral";
+        case Defect::kSkipsSync:
+            return "skips_sync";
+        case Defect::kGoesBackInTime:
+            return "goes_back_in_time";
+        case Defect::kLosesSlot:
+            return "loses_slot";
+        case Defect::kAppliesLate:
+            return "applies_late";
     }
     return "unknown";
 }

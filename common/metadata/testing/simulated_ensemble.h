@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A metadata store that behaves like a ZooKeeper ensemble at its worst, for simulations: one leader that orders the writes,
-// followers that apply them later and answer reads, one connection of each session to a follower. By seed:
+// A metadata store that behaves like a ZooKeeper ensemble at its worst, for simulations: one leader that orders the
+// writes, followers that apply them later and answer reads, one connection of each session to a follower. By seed:
 // - messages take time; those of one connection stay in order, those of different ones do not;
 // - followers lag behind, so that reads are stale; a session never goes back in time, also not at another follower;
-// - connections break before a request arrives, before its write takes effect, or before the reply is heard (unknown fate);
+// - connections break before a request arrives, before its write takes effect, or before the reply is heard (unknown
+// fate);
 // - events of watches, and the replies behind them, are late; what a watch missed while its session had no connection
 //   is told from the difference, as ZooKeeper tells it;
 // - sessions expire while their owner thinks they live, and for a while goes on to read.
@@ -33,17 +34,17 @@ namespace millrace::metadata {
 // Planted, to see whether tests would notice.
 enum class Defect : std::uint8_t {
     kNone,
-    kDropsWatch,            // now and then an event is not told
-    kForgetsWatches,        // those of a session that connects again are not compared with what happened
-    kAnswersBeforeEvent,    // events overtake nothing, replies overtake events
+    kDropsWatch,          // now and then an event is not told
+    kForgetsWatches,      // those of a session that connects again are not compared with what happened
+    kAnswersBeforeEvent,  // events overtake nothing, replies overtake events
     kIgnoresExpectedVersion,
-    kTearsMulti,            // its last operation is left out
-    kResurrectsEphemeral,   // of a session that ended, some time later
-    kLeavesEphemeral,       // of a session that ended
-    kSkipsSync,             // Freshness::kLatest shows what the follower happens to have
-    kGoesBackInTime,        // a session connects to a follower that lags behind what it has seen
-    kLosesSlot,             // the nonce of a write is not stored with it
-    kAppliesLate,           // a write of a broken connection can take effect after the session is connected again
+    kTearsMulti,           // its last operation is left out
+    kResurrectsEphemeral,  // of a session that ended, some time later
+    kLeavesEphemeral,      // of a session that ended
+    kSkipsSync,            // Freshness::kLatest shows what the follower happens to have
+    kGoesBackInTime,       // a session connects to a follower that lags behind what it has seen
+    kLosesSlot,            // the nonce of a write is not stored with it
+    kAppliesLate,          // a write of a broken connection can take effect after the session is connected again
 };
 inline constexpr std::size_t kDefectCount = 12;
 std::string_view to_string(Defect defect);

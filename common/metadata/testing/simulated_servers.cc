@@ -58,13 +58,14 @@ void SimulatedEnsemble::Servers::arrive_at_follower(std::shared_ptr<SimulatedCli
         connect(std::move(client), std::move(client_executor), session, seen);
         return;
     }
-    after(latency(), [this, client = std::move(client), client_executor = std::move(client_executor), session,
-                      follower]() mutable { accept(std::move(client), std::move(client_executor), session, follower); });
+    after(latency(),
+          [this, client = std::move(client), client_executor = std::move(client_executor), session,
+           follower]() mutable { accept(std::move(client), std::move(client_executor), session, follower); });
 }
 
 // At the leader, which from here on takes nothing from the session's earlier connection.
-void SimulatedEnsemble::Servers::accept(std::shared_ptr<SimulatedClient> client, Executor client_executor,
-                                        SessionId id, std::size_t follower) {
+void SimulatedEnsemble::Servers::accept(std::shared_ptr<SimulatedClient> client, Executor client_executor, SessionId id,
+                                        std::size_t follower) {
     if (id == SessionId{}) {
         id = last_session_ = next(last_session_);
         sessions[id].heard = clock_.now();
@@ -131,10 +132,11 @@ void SimulatedEnsemble::Servers::down(const Connection& connection, UniqueFuncti
     if (strikes(options.delay_one_in)) way += a_while(options.delay_max);
     // Never at one instant, so that a client has dealt with each before the next comes.
     connection->down = std::max(connection->down + std::chrono::nanoseconds{1}, clock_.now() + way);
-    clock_.schedule(connection->down, connection->client_executor, [connection, message = std::move(message)]() mutable {
-        const auto client = connection->client.lock();
-        if (client && connection->open) message(*client);
-    });
+    clock_.schedule(connection->down, connection->client_executor,
+                    [connection, message = std::move(message)]() mutable {
+                        const auto client = connection->client.lock();
+                        if (client && connection->open) message(*client);
+                    });
 }
 
 // ---- Requests ----
@@ -166,9 +168,14 @@ void SimulatedEnsemble::Servers::serve(const Connection& connection) {
         switch (request.kind) {
             case Kind::kMulti:
             case Kind::kSync:
-            case Kind::kClose: to_leader(connection, std::move(request)); break;
-            case Kind::kSetWatches: set_watches(connection, request); break;
-            default: reply(connection, request.number, read(*connection, request));
+            case Kind::kClose:
+                to_leader(connection, std::move(request));
+                break;
+            case Kind::kSetWatches:
+                set_watches(connection, request);
+                break;
+            default:
+                reply(connection, request.number, read(*connection, request));
         }
     }
 }
@@ -179,9 +186,8 @@ void SimulatedEnsemble::Servers::to_leader(const Connection& connection, Simulat
     std::chrono::nanoseconds way = latency();
     if (options.defect == Defect::kAppliesLate && random_.one_in(8)) way += std::chrono::milliseconds{400};
     follower.to_leader = std::max(follower.to_leader + std::chrono::nanoseconds{1}, clock_.now() + way);
-    at(follower.to_leader, [this, connection, request = std::move(request)]() mutable {
-        lead(connection, std::move(request));
-    });
+    at(follower.to_leader,
+       [this, connection, request = std::move(request)]() mutable { lead(connection, std::move(request)); });
 }
 
 void SimulatedEnsemble::Servers::lead(const Connection& connection, SimulatedRequest request) {
@@ -249,19 +255,27 @@ void SimulatedEnsemble::Servers::set_watches(const Connection& connection, const
     const bool compare = options.defect != Defect::kForgetsWatches;
     for (const std::string& path : request.nodes) {
         const Node* node = seen.find(path);
-        if (compare && node == nullptr) tell(connection, EventKind::kDeleted, path);
-        else if (compare && node->stat.changed > request.seen) tell(connection, EventKind::kChanged, path);
-        else connection->node_watches.insert(path);
+        if (compare && node == nullptr)
+            tell(connection, EventKind::kDeleted, path);
+        else if (compare && node->stat.changed > request.seen)
+            tell(connection, EventKind::kChanged, path);
+        else
+            connection->node_watches.insert(path);
     }
     for (const std::string& path : request.missing) {
-        if (compare && seen.find(path) != nullptr) tell(connection, EventKind::kCreated, path);
-        else connection->node_watches.insert(path);
+        if (compare && seen.find(path) != nullptr)
+            tell(connection, EventKind::kCreated, path);
+        else
+            connection->node_watches.insert(path);
     }
     for (const std::string& path : request.parents) {
         const Node* node = seen.find(path);
-        if (compare && node == nullptr) tell(connection, EventKind::kDeleted, path);
-        else if (compare && node->stat.children_changed > request.seen) tell(connection, EventKind::kChildrenChanged, path);
-        else connection->children_watches.insert(path);
+        if (compare && node == nullptr)
+            tell(connection, EventKind::kDeleted, path);
+        else if (compare && node->stat.children_changed > request.seen)
+            tell(connection, EventKind::kChildrenChanged, path);
+        else
+            connection->children_watches.insert(path);
     }
 }
 
@@ -321,7 +335,8 @@ void SimulatedEnsemble::Servers::apply(Follower& follower, const TreeTransaction
     // Events before the answers that follow from the same write.
     for (const auto& [id, connection] : follower.connections) {
         for (const TreeEvent& event : transaction.events) {
-            const bool node = event.kind != EventKind::kChildrenChanged && connection->node_watches.erase(event.path) > 0;
+            const bool node =
+                event.kind != EventKind::kChildrenChanged && connection->node_watches.erase(event.path) > 0;
             const bool children = (event.kind == EventKind::kChildrenChanged || event.kind == EventKind::kDeleted) &&
                                   connection->children_watches.erase(event.path) > 0;
             if (node || children) tell(connection, event.kind, event.path);

@@ -117,7 +117,8 @@ private:
 
     void arrive_at_follower(std::shared_ptr<SimulatedClient> client, Executor client_executor, SessionId session,
                             ChangeId seen, std::size_t follower);
-    void accept(std::shared_ptr<SimulatedClient> client, Executor client_executor, SessionId session, std::size_t follower);
+    void accept(std::shared_ptr<SimulatedClient> client, Executor client_executor, SessionId session,
+                std::size_t follower);
     void serve(const std::shared_ptr<SimulatedConnection>& connection);
     void to_leader(const std::shared_ptr<SimulatedConnection>& connection, SimulatedRequest request);
     void lead(const std::shared_ptr<SimulatedConnection>& connection, SimulatedRequest request);

@@ -212,8 +212,8 @@ Task<void> Workload::write(MetadataStore& store, std::vector<Operation> operatio
     } else if (result.error().fate() == Fate::kUnknown) {
         known = false;
         if (random_.one_in(2)) {
-            const auto fate = co_await settle(store, harness_.clock(), nonce,
-                                              Deadline::after(harness_.clock(), kSettlePatience));
+            const auto fate =
+                co_await settle(store, harness_.clock(), nonce, Deadline::after(harness_.clock(), kSettlePatience));
             if (fate) {
                 known = true;
                 id = *fate;

@@ -2,11 +2,11 @@
 //
 // The metadata store of a cluster: one session with an Apache ZooKeeper ensemble. docs/formats/zookeeper.md lists its
 // nodes. The tree lies below the address's path. "/bookkeeper" is the root of BookKeeper's ledgers, wherever that lies
-// in the same ensemble; lists of "/" do not show it, and nodes below it may have more than 1,000 children. Names must be
-// UTF-8 text (node_names.h). Nothing is encrypted.
+// in the same ensemble; lists of "/" do not show it, and nodes below it may have more than 1,000 children. Names must
+// be UTF-8 text (node_names.h). Nothing is encrypted.
 //
-// A lost connection comes back by itself. While it is away the session is suspended, and calls fail with a sentence that
-// names the servers and the reason. An expired session stays so: open() another store.
+// A lost connection comes back by itself. While it is away the session is suspended, and calls fail with a sentence
+// that names the servers and the reason. An expired session stays so: open() another store.
 //
 // Thread rule: the executor of the runtime. The threads of ZooKeeper's client only post to it.
 #pragma once

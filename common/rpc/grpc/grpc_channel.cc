@@ -30,7 +30,7 @@ struct OutgoingCall {
     grpc::ByteBuffer reply;
     grpc::Status status;  // written by the library before its tag comes out
     std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader;
-    OneShot<bool> done;   // on the executor
+    OneShot<bool> done;  // on the executor
 };
 
 Result<std::string> channel_body(const grpc::ByteBuffer& buffer) {
@@ -55,13 +55,15 @@ bool from_the_server(const grpc::Status& status) {
     switch (status.error_code()) {
         case grpc::StatusCode::UNAVAILABLE:
         case grpc::StatusCode::DEADLINE_EXCEEDED:
-        case grpc::StatusCode::CANCELLED: return false;
-        default: return true;
+        case grpc::StatusCode::CANCELLED:
+            return false;
+        default:
+            return true;
     }
 }
 
-// The libraries at both ends say RESOURCE_EXHAUSTED as well, of a call that a server short of memory ended while it ran,
-// and of a reply that is too large: only our server's own refusal says that nothing was done.
+// The libraries at both ends say RESOURCE_EXHAUSTED as well, of a call that a server short of memory ended while it
+// ran, and of a reply that is too large: only our server's own refusal says that nothing was done.
 Fate fate_of_call(const OutgoingCall& call) {
     if (certainly_never_left(call.status)) return Fate::kNotApplied;
     const bool refused = call.context.GetServerTrailingMetadata().contains(kRefusedKey);
@@ -72,15 +74,20 @@ Fate fate_of_call(const OutgoingCall& call) {
 class GrpcChannel final : public Channel {
 public:
     GrpcChannel(Runtime runtime, std::shared_ptr<Poller> poller, Endpoint target, ChannelOptions options)
-        : runtime_{runtime}, poller_{std::move(poller)}, name_{target.to_string()}, routes_{runtime, std::move(target), options} {
+        : runtime_{runtime},
+          poller_{std::move(poller)},
+          name_{target.to_string()},
+          routes_{runtime, std::move(target), options} {
         redirect_library_log();
     }
 
-    Task<Result<std::string>> call(std::string method, std::string body, Deadline deadline, Metadata metadata) override {
+    Task<Result<std::string>> call(std::string method, std::string body, Deadline deadline,
+                                   Metadata metadata) override {
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
         if (body.size() > kMaxMessageBytes) {
             co_return Error{ErrorCode::kTooLarge, "a request of " + std::to_string(body.size()) +
-                                                      " bytes; the protocol allows " + std::to_string(kMaxMessageBytes)};
+                                                      " bytes; the protocol allows " +
+                                                      std::to_string(kMaxMessageBytes)};
         }
         MR_CO_TRY_VOID(check_metadata(metadata));
         if (deadline.passed(runtime_.clock)) {
@@ -111,14 +118,15 @@ public:
     }
 
 private:
-    Task<std::shared_ptr<OutgoingCall>> attempt(RoutePtr route, std::string method, grpc::Slice request, Deadline deadline,
-                                                Metadata metadata) {
+    Task<std::shared_ptr<OutgoingCall>> attempt(RoutePtr route, std::string method, grpc::Slice request,
+                                                Deadline deadline, Metadata metadata) {
         auto outgoing = std::make_shared<OutgoingCall>();
         if (!deadline.is_never()) {
             using std::chrono::system_clock;
             const std::chrono::nanoseconds left =
                 std::min<std::chrono::nanoseconds>(deadline.left(runtime_.clock), std::chrono::hours{24});
-            outgoing->context.set_deadline(system_clock::now() + std::chrono::duration_cast<system_clock::duration>(left));
+            outgoing->context.set_deadline(system_clock::now() +
+                                           std::chrono::duration_cast<system_clock::duration>(left));
         }
         outgoing->context.set_wait_for_ready(false);
         for (const auto& [key, value] : metadata) outgoing->context.AddMetadata(key, value);
@@ -126,7 +134,8 @@ private:
 
         running_.insert(outgoing);
         const bool begun = poller_->begin([&] {
-            outgoing->reader = route->stub->PrepareUnaryCall(&outgoing->context, method, outgoing->request, poller_->queue());
+            outgoing->reader =
+                route->stub->PrepareUnaryCall(&outgoing->context, method, outgoing->request, poller_->queue());
             outgoing->reader->StartCall();
             outgoing->reader->Finish(&outgoing->reply, &outgoing->status,
                                      Poller::tag([held = outgoing, executor = runtime_.executor](bool) mutable {
@@ -152,7 +161,8 @@ private:
                 // The library's words for our own deadline say nothing; a server's are its reason.
                 if (status.error_message() != kDeadlinePassed) break;
                 return Error{code, name_ + " did not answer in time", fate_of_call(call)};
-            default: break;
+            default:
+                break;
         }
         return Error{code, status.error_message(), fate_of_call(call)};
     }

@@ -14,7 +14,8 @@ public:
 
     Task<Result<std::unique_ptr<Server>>> serve(Endpoint listen, std::map<std::string, Handler> handlers,
                                                 Handler otherwise) override {
-        return start_grpc_server(runtime_, std::move(listen), options_.connections, std::move(handlers), std::move(otherwise));
+        return start_grpc_server(runtime_, std::move(listen), options_.connections, std::move(handlers),
+                                 std::move(otherwise));
     }
     std::unique_ptr<Channel> channel(Endpoint target) override {
         if (!poller_) poller_ = std::make_shared<Poller>(std::make_unique<grpc::CompletionQueue>());

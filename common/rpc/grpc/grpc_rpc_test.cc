@@ -64,7 +64,8 @@ protected:
             Handler otherwise = [](Request request) -> Task<Result<std::string>> {
                 co_return Error{ErrorCode::kUnsupported, "no " + request.method + " here"};
             };
-            Result<std::unique_ptr<Server>> server = co_await rpc_->serve(listen, std::move(handlers), std::move(otherwise));
+            Result<std::unique_ptr<Server>> server =
+                co_await rpc_->serve(listen, std::move(handlers), std::move(otherwise));
             if (!server) co_return std::move(server).error();
             servers_.push_back(std::move(*server));
             co_return servers_.back()->local();
@@ -229,7 +230,8 @@ TEST_F(GrpcRpc, RefusesCallsBeyondItsNumberUntilOthersEnd) {
         Gate gate;
         for (int i = 0; i < kMost; ++i) {
             gate.spawn(runtime_.executor(), [&, i, this]() -> Task<void> {
-                if ((co_await channels_[static_cast<std::size_t>(i % kChannels)]->call("/t.T/wait", "", after(60s))).ok()) {
+                if ((co_await channels_[static_cast<std::size_t>(i % kChannels)]->call("/t.T/wait", "", after(60s)))
+                        .ok()) {
                     ++released;
                 }
             });
@@ -286,9 +288,8 @@ TEST_F(GrpcRpc, ClosingAServerLetsRunningCallsEnd) {
     Result<std::string> reply;
     run([&, this]() -> Task<bool> {
         Gate gate;
-        gate.spawn(runtime_.executor(), [&, this]() -> Task<void> {
-            reply = co_await to.call("/t.T/wait", "", after(30s));
-        });
+        gate.spawn(runtime_.executor(),
+                   [&, this]() -> Task<void> { reply = co_await to.call("/t.T/wait", "", after(30s)); });
         while (waiting_ == 0) co_await changed_.wait();
         gate.spawn(runtime_.executor(), [&, this]() -> Task<void> { co_await servers_.back()->close(after(30s)); });
         co_await sleep_for(runtime_.bundle().clock, 10ms);
@@ -325,9 +326,8 @@ TEST_F(GrpcRpc, ClosingAChannelCancelsItsCalls) {
     Result<std::string> reply;
     run([&, this]() -> Task<bool> {
         Gate gate;
-        gate.spawn(runtime_.executor(), [&, this]() -> Task<void> {
-            reply = co_await to.call("/t.T/wait", "", after(30s));
-        });
+        gate.spawn(runtime_.executor(),
+                   [&, this]() -> Task<void> { reply = co_await to.call("/t.T/wait", "", after(30s)); });
         while (waiting_ == 0) co_await changed_.wait();
         co_await to.close();
         co_await gate.close();

@@ -156,17 +156,19 @@ public:
             call->finish(Error{ErrorCode::kUnavailable, "this server is shutting down"});
             return;
         }
-        spawn(runtime_.executor, [this, call = std::move(call), request = std::move(request),
-                                  pass = std::move(pass).value()]() mutable -> Task<void> {
-            const auto found = handlers_.find(request.method);
-            const Handler& handler = found == handlers_.end() ? otherwise_ : found->second;
-            Result<std::string> result = co_await handler(std::move(request));
-            if (result && result->size() > kMaxMessageBytes) {
-                result = Error{ErrorCode::kTooLarge, "the reply has " + std::to_string(result->size()) +
-                                                         " bytes; the protocol allows " + std::to_string(kMaxMessageBytes)};
-            }
-            call->finish(std::move(result));
-        });
+        spawn(runtime_.executor,
+              [this, call = std::move(call), request = std::move(request),
+               pass = std::move(pass).value()]() mutable -> Task<void> {
+                  const auto found = handlers_.find(request.method);
+                  const Handler& handler = found == handlers_.end() ? otherwise_ : found->second;
+                  Result<std::string> result = co_await handler(std::move(request));
+                  if (result && result->size() > kMaxMessageBytes) {
+                      result = Error{ErrorCode::kTooLarge, "the reply has " + std::to_string(result->size()) +
+                                                               " bytes; the protocol allows " +
+                                                               std::to_string(kMaxMessageBytes)};
+                  }
+                  call->finish(std::move(result));
+              });
     }
 
     const Executor& executor() const { return runtime_.executor; }
@@ -232,8 +234,8 @@ void Call::on_accepted(bool ok) {
     std::make_shared<Call>(server_)->accept();
     counted_ = server_.calls().take(1);
     if (!counted_) {
-        finish(Error{ErrorCode::kNoSpace, "this server runs " + std::to_string(kMaxRunningCalls) +
-                                              " calls already: try again"});
+        finish(Error{ErrorCode::kNoSpace,
+                     "this server runs " + std::to_string(kMaxRunningCalls) + " calls already: try again"});
         return;
     }
     server_.poller().begin([this, self = shared_from_this()] {

@@ -47,8 +47,8 @@ grpc::ChannelArguments arguments_of(const Endpoint& server, const ChannelOptions
 
 }  // namespace
 
-// A target has one family, so IPv4 addresses go in IPv6's notation. The library connects to them over IPv4 all the same,
-// also where the machine has no IPv6.
+// A target has one family, so IPv4 addresses go in IPv6's notation. The library connects to them over IPv4 all the
+// same, also where the machine has no IPv6.
 std::string target_of(const std::vector<std::string>& addresses, std::uint16_t port) {
     std::string target = "ipv6:";
     for (const std::string& address : addresses) {
@@ -76,7 +76,8 @@ Task<bool> Routes::replace(RoutePtr failed, Deadline deadline) {
     Result<Addresses> addresses = co_await look_up(deadline);
     if (route_ != failed) co_return true;
     // Name servers give the same addresses in a new order each time.
-    if (!addresses || std::is_permutation(addresses->begin(), addresses->end(), failed->addresses.begin(), failed->addresses.end())) {
+    if (!addresses ||
+        std::is_permutation(addresses->begin(), addresses->end(), failed->addresses.begin(), failed->addresses.end())) {
         co_return false;
     }
     route_ = make(std::move(*addresses));

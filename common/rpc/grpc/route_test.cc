@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a channel finds its server, and again when the way there is gone. Real sockets on the loopback interface; the names
-// are the tests' own.
+// How a channel finds its server, and again when the way there is gone. Real sockets on the loopback interface; the
+// names are the tests' own.
 #include "common/rpc/grpc/route.h"
 
 #include <gmock/gmock.h>
@@ -38,7 +38,9 @@ public:
     Task<Result<std::unique_ptr<ByteStream>>> connect(Endpoint endpoint, Deadline deadline) override {
         return inner_.connect(std::move(endpoint), deadline);
     }
-    Task<Result<std::unique_ptr<Listener>>> listen(Endpoint endpoint) override { return inner_.listen(std::move(endpoint)); }
+    Task<Result<std::unique_ptr<Listener>>> listen(Endpoint endpoint) override {
+        return inner_.listen(std::move(endpoint));
+    }
 
 private:
     Network& inner_;
@@ -143,7 +145,8 @@ protected:
         return run([&]() -> Task<Endpoint> {
             std::map<std::string, Handler> handlers;
             handlers["/t.T/who"] = [name](Request) -> Task<Result<std::string>> { co_return name; };
-            Result<std::unique_ptr<Server>> server = co_await make_grpc_rpc(bundle_)->serve(listen, std::move(handlers), {});
+            Result<std::unique_ptr<Server>> server =
+                co_await make_grpc_rpc(bundle_)->serve(listen, std::move(handlers), {});
             MR_CHECK(server.ok());
             servers_.push_back(std::move(*server));
             co_return servers_.back()->local();
@@ -184,7 +187,7 @@ protected:
 
     AsioRuntime runtime_;
     NamedNetwork network_{(runtime_.start_thread("test"), runtime_.bundle().network)};
-    Runtime bundle_{runtime_.executor(),       runtime_.bundle().clock,    runtime_.bundle().disk,       network_,
+    Runtime bundle_{runtime_.executor(),      runtime_.bundle().clock,    runtime_.bundle().disk,       network_,
                     runtime_.bundle().random, runtime_.bundle().blocking, runtime_.bundle().remote_disk};
     std::vector<std::unique_ptr<Server>> servers_;
     std::vector<std::unique_ptr<Channel>> channels_;
@@ -270,8 +273,9 @@ TEST_F(GrpcRoute, NobodyKnowsTheFateOfACallThatTheLibraryEndedForLackOfMemory) {
     constexpr std::string_view kReset{"\0\0\4\3\0\0\0\0\1\0\0\0\xb", 13};
     Gate gate;
     std::unique_ptr<ByteStream> client;
-    const auto listener =
-        run([this]() -> Task<std::unique_ptr<Listener>> { co_return (co_await network_.listen({"127.0.0.1", 0})).value(); });
+    const auto listener = run([this]() -> Task<std::unique_ptr<Listener>> {
+        co_return (co_await network_.listen({"127.0.0.1", 0})).value();
+    });
     run([&, this]() -> Task<bool> {
         gate.spawn(runtime_.executor(), [&]() -> Task<void> {
             client = (co_await listener->accept()).value();

@@ -26,9 +26,7 @@ class HeapClock final : public AsioClock {
 public:
     explicit HeapClock(boost::asio::io_context& io) : io_{&io}, alarm_{std::in_place, io} {}
 
-    MonotonicTime now() const override {
-        return MonotonicTime{std::chrono::steady_clock::now().time_since_epoch()};
-    }
+    MonotonicTime now() const override { return MonotonicTime{std::chrono::steady_clock::now().time_since_epoch()}; }
     WallTime wall_now() const override {
         return std::chrono::floor<std::chrono::milliseconds>(std::chrono::system_clock::now());
     }
@@ -56,8 +54,10 @@ public:
             if (when >= alarm_at_) return id;
             alarm_at_ = when;
         }
-        if (io_->get_executor().running_in_this_thread()) set_alarm();
-        else boost::asio::post(*io_, [this] { set_alarm(); });
+        if (io_->get_executor().running_in_this_thread())
+            set_alarm();
+        else
+            boost::asio::post(*io_, [this] { set_alarm(); });
         return id;
     }
 
@@ -90,9 +90,7 @@ private:
         MonotonicTime when;
         TimerId id;
         // std's heaps have the largest on top; equal times fire in the order of scheduling.
-        bool operator<(const Due& other) const {
-            return when != other.when ? when > other.when : id > other.id;
-        }
+        bool operator<(const Due& other) const { return when != other.when ? when > other.when : id > other.id; }
     };
 
     // On the shard.

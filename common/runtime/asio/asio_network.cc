@@ -7,8 +7,8 @@
 #include <sys/socket.h>
 #include <sys/uio.h>
 
-#include <array>
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <limits>
 #include <system_error>
@@ -185,7 +185,8 @@ public:
         const auto needed = std::chrono::ceil<std::chrono::milliseconds>(limit) + kStallMargin;
         if (closed_ || needed <= kUnanswered) return;
         constexpr std::chrono::milliseconds kMost{std::numeric_limits<int>::max()};
-        set_option(socket_.native_handle(), IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(std::min(needed, kMost).count()));
+        set_option(socket_.native_handle(), IPPROTO_TCP, TCP_USER_TIMEOUT,
+                   static_cast<int>(std::min(needed, kMost).count()));
     }
 
     std::optional<int> release() override {
@@ -380,12 +381,16 @@ private:
 
     static ErrorCode listen_code(const error_code& error) {
         switch (error.value()) {
-            case EADDRINUSE: return ErrorCode::kInUse;
+            case EADDRINUSE:
+                return ErrorCode::kInUse;
             case EADDRNOTAVAIL:
-            case EAFNOSUPPORT: return ErrorCode::kInvalidArgument;
+            case EAFNOSUPPORT:
+                return ErrorCode::kInvalidArgument;
             case EACCES:
-            case EPERM: return ErrorCode::kPermissionDenied;
-            default: return ErrorCode::kUnavailable;
+            case EPERM:
+                return ErrorCode::kPermissionDenied;
+            default:
+                return ErrorCode::kUnavailable;
         }
     }
 

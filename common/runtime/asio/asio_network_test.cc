@@ -301,9 +301,8 @@ TEST_F(AsioNetworkTest, ClosedListenerEndsItsAccept) {
     on_shard([this]() -> Task<void> {
         auto listener = co_await listen();
         Gate gate;
-        gate.spawn(runtime_.executor(), [&]() -> Task<void> {
-            EXPECT_TRUE((co_await listener->accept()).error().is(ErrorCode::kClosed));
-        });
+        gate.spawn(runtime_.executor(),
+                   [&]() -> Task<void> { EXPECT_TRUE((co_await listener->accept()).error().is(ErrorCode::kClosed)); });
         co_await yield();
         listener->close();
         co_await gate.close();

@@ -93,8 +93,8 @@ AsioRuntime::AsioRuntime(AsioRuntimeOptions options) : parts_{std::make_unique<P
 AsioRuntime::~AsioRuntime() = default;
 
 Runtime AsioRuntime::bundle() {
-    return Runtime{executor(),      *parts_->clock,  *parts_->disk,
-                   *parts_->network, parts_->random, parts_->blocking_pool, *parts_->remote_disk};
+    return Runtime{executor(),     *parts_->clock,        *parts_->disk,       *parts_->network,
+                   parts_->random, parts_->blocking_pool, *parts_->remote_disk};
 }
 
 Executor AsioRuntime::executor() { return parts_->io->get_executor(); }

@@ -81,7 +81,8 @@ TEST(AsioRuntime, RunMainReturnsTheResult) {
     EXPECT_EQ(runtime.run_main([&]() -> Task<int> {
         co_await sleep_for(bundle.clock, 1ms);
         co_return 7;
-    }), 7);
+    }),
+              7);
 }
 
 TEST(AsioRuntime, BlockingWorkComesBackToTheShard) {
@@ -91,7 +92,7 @@ TEST(AsioRuntime, BlockingWorkComesBackToTheShard) {
     const bool right = block_on(runtime.executor(), [&]() -> Task<bool> {
         const auto shard = std::this_thread::get_id();
         const auto worker = co_await run_blocking(bundle.blocking, [] { return std::this_thread::get_id(); });
-        co_return worker != shard && std::this_thread::get_id() == shard;
+        co_return worker != shard&& std::this_thread::get_id() == shard;
     });
     EXPECT_TRUE(right);
 }
@@ -124,7 +125,8 @@ TEST(AsioRuntime, WhatHangsOnTheRemoteDiskDoesNotHoldUpTheOther) {
         const Runtime runtime = asio.bundle();
         Gate hanging;
         for (int i = 0; i < 4; ++i) {
-            hanging.spawn(runtime.executor, [&]() -> Task<void> { (void)co_await runtime.remote_disk.open(fifo, OpenOptions{}); });
+            hanging.spawn(runtime.executor,
+                          [&]() -> Task<void> { (void)co_await runtime.remote_disk.open(fifo, OpenOptions{}); });
         }
         const auto names = co_await runtime.disk.list(::testing::TempDir());
         // Lets them go: two at a time wait for a writer.

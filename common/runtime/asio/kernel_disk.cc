@@ -57,15 +57,20 @@ Task<R> on_disk_thread(BlockingPool& pool, F work) {
 
 ErrorCode disk_code(int number) {
     switch (number) {
-        case ENOENT: return ErrorCode::kNotFound;
-        case EEXIST: return ErrorCode::kAlreadyExists;
+        case ENOENT:
+            return ErrorCode::kNotFound;
+        case EEXIST:
+            return ErrorCode::kAlreadyExists;
         case ENOSPC:
         case EDQUOT:
-        case EFBIG: return ErrorCode::kNoSpace;
+        case EFBIG:
+            return ErrorCode::kNoSpace;
         case EACCES:
         case EPERM:
-        case EROFS: return ErrorCode::kPermissionDenied;
-        default: return ErrorCode::kIo;
+        case EROFS:
+            return ErrorCode::kPermissionDenied;
+        default:
+            return ErrorCode::kIo;
     }
 }
 
@@ -131,8 +136,8 @@ Result<std::size_t> read_fully(OpenFile& file, std::uint64_t offset, MutableByte
     std::size_t done = 0;
     bool retried_buffered = false;
     while (done < into.size()) {
-        const ssize_t count = ::pread(file.fd(), into.data() + done, into.size() - done,
-                                      static_cast<off_t>(offset + done));
+        const ssize_t count =
+            ::pread(file.fd(), into.data() + done, into.size() - done, static_cast<off_t>(offset + done));
         if (count < 0) {
             if (errno == EINTR) continue;
             if (errno == EINVAL && file.direct_asked && !retried_buffered) {
@@ -202,11 +207,12 @@ Result<void> fill_with_zeros(OpenFile& file, std::uint64_t length) {
 }
 
 Result<void> allocate_space(OpenFile& file, std::uint64_t length) {
-    struct stat status {};
+    struct stat status{};
     if (::fstat(file.fd(), &status) != 0) return disk_error(errno, "stat", file.path);
     const auto before = static_cast<std::uint64_t>(status.st_size);
     if (length < before || length == 0) MR_TRY_VOID(set_length(file, length));
-    if (length == 0 || uninterrupted([&] { return ::fallocate(file.fd(), 0, 0, static_cast<off_t>(length)); }) == 0) return ok();
+    if (length == 0 || uninterrupted([&] { return ::fallocate(file.fd(), 0, 0, static_cast<off_t>(length)); }) == 0)
+        return ok();
     const int why = errno;
     Result<void> done;
     if (why != EOPNOTSUPP && why != ENOSYS) {
@@ -264,7 +270,7 @@ public:
     }
     Task<Result<std::uint64_t>> size() override {
         return on_disk_thread(pool_, [file = file_]() -> Result<std::uint64_t> {
-            struct stat status {};
+            struct stat status{};
             if (::fstat(file->fd(), &status) != 0) return disk_error(errno, "stat", file->path);
             return static_cast<std::uint64_t>(status.st_size);
         });
@@ -279,10 +285,14 @@ private:
 
 int open_flags(OpenMode mode) {
     switch (mode) {
-        case OpenMode::kReadOnly: return O_RDONLY | O_CLOEXEC;
-        case OpenMode::kReadWrite: return O_RDWR | O_CLOEXEC;
-        case OpenMode::kCreate: return O_RDWR | O_CREAT | O_CLOEXEC;
-        case OpenMode::kCreateNew: return O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC;
+        case OpenMode::kReadOnly:
+            return O_RDONLY | O_CLOEXEC;
+        case OpenMode::kReadWrite:
+            return O_RDWR | O_CLOEXEC;
+        case OpenMode::kCreate:
+            return O_RDWR | O_CREAT | O_CLOEXEC;
+        case OpenMode::kCreateNew:
+            return O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC;
     }
     MR_CHECK(false);
 }
@@ -335,7 +345,7 @@ Result<void> make_directories(const std::string& path) {
         made /= part;
         last_was_there = false;
         last_parent = parent.native();
-        struct stat status {};
+        struct stat status{};
         if (::stat(made.c_str(), &status) == 0) {
             if (!S_ISDIR(status.st_mode)) return disk_error(ENOTDIR, "create directory", made.native());
             last_was_there = true;
@@ -350,7 +360,8 @@ Result<void> make_directories(const std::string& path) {
     // Who made it before may have died just before this. A parent that we may pass but not read is
     // none that such a run could have made it in.
     if (last_was_there) {
-        if (auto synced = sync_names(last_parent); !synced && !synced.error().is(ErrorCode::kPermissionDenied)) return synced;
+        if (auto synced = sync_names(last_parent); !synced && !synced.error().is(ErrorCode::kPermissionDenied))
+            return synced;
     }
     return ok();
 }
@@ -381,7 +392,7 @@ Result<std::unique_ptr<DirectoryLock>> take_lock(const std::string& directory) {
     const int fd = uninterrupted([&] { return ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644); });
     if (fd < 0) return disk_error(errno, "open", path);
     // Bound to the open file, not to the process: a second lock in this process conflicts too.
-    struct flock whole {};
+    struct flock whole{};
     whole.l_type = F_WRLCK;
     whole.l_whence = SEEK_SET;
     if (uninterrupted([&] { return ::fcntl(fd, F_OFD_SETLK, &whole); }) != 0) {
@@ -395,7 +406,8 @@ Result<std::unique_ptr<DirectoryLock>> take_lock(const std::string& directory) {
     const std::string pid = std::to_string(::getpid()) + "\n";
     if (::ftruncate(fd, 0) != 0) return disk_error(errno, "write", path);
     // On a full disk the lock holds as well; only the pid is missing from the next process's message.
-    if (uninterrupted([&] { return ::pwrite(fd, pid.data(), pid.size(), 0); }) < 0 && errno != ENOSPC && errno != EDQUOT) {
+    if (uninterrupted([&] { return ::pwrite(fd, pid.data(), pid.size(), 0); }) < 0 && errno != ENOSPC &&
+        errno != EDQUOT) {
         return disk_error(errno, "write", path);
     }
     return std::unique_ptr<DirectoryLock>{std::move(lock)};
@@ -435,7 +447,7 @@ public:
     }
     Task<Result<DiskSpace>> space(std::string path) override {
         return on_disk_thread(pool_, [path = std::move(path)]() -> Result<DiskSpace> {
-            struct statvfs status {};
+            struct statvfs status{};
             if (uninterrupted([&] { return ::statvfs(path.c_str(), &status); }) != 0) {
                 return disk_error(errno, "look up free space of", path);
             }

@@ -103,7 +103,7 @@ TEST_F(KernelDiskTest, ZeroFillWritesEveryByteAndSetsTheLength) {
         const auto file = open(name, OpenMode::kReadWrite, direct);
         ASSERT_TRUE(run([&] { return file->zero_fill(length); }).ok());
         EXPECT_EQ(contents(name), std::string(length, '\0'));
-        struct stat status {};
+        struct stat status{};
         ASSERT_EQ(::stat(name.c_str(), &status), 0);
         EXPECT_GE(static_cast<std::uint64_t>(status.st_blocks) * 512, length);
     }
@@ -196,9 +196,8 @@ TEST(KernelDisk, MisalignedDirectCallsAreABugEvenWhereDirectWasNotGranted) {
     AsioRuntime runtime;
     runtime.start_thread("shard");
     Disk& disk = runtime.bundle().disk;
-    auto file = block_on(runtime.executor(), [&] {
-        return disk.open("/proc/self/status", OpenOptions{OpenMode::kReadOnly, true});
-    });
+    auto file = block_on(runtime.executor(),
+                         [&] { return disk.open("/proc/self/status", OpenOptions{OpenMode::kReadOnly, true}); });
     ASSERT_TRUE(file.ok());
     EXPECT_FALSE(file.value()->direct());
     AlignedBuffer buffer{kDirectAlignment};

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The shards of a process: each one thread with one event loop and seams of its own. What is born on a shard stays there;
-// crossing is on() (common/runtime/crossing.h), for whole batches, one post each way. A small machine has one shard and
-// never crosses: a hop there and back between idle loops costs more than most of what it would spread.
+// The shards of a process: each one thread with one event loop and seams of its own. What is born on a shard stays
+// there; crossing is on() (common/runtime/crossing.h), for whole batches, one post each way. A small machine has one
+// shard and never crosses: a hop there and back between idle loops costs more than most of what it would spread.
 // Lifetime: as AsioRuntime, for each shard.
 #pragma once
 

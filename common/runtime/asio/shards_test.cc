@@ -72,9 +72,9 @@ TEST(Shards, DrawDifferentNumbersFromOneSeed) {
     Shards shards{2, options};
     const int equal = shards.run_main([&]() -> Task<int> {
         const std::uint64_t here = shards.bundle(0).random.next();
-        const std::uint64_t there =
-            co_await on(shards.bundle(1).executor,
-                        [&shards]() -> Task<std::uint64_t> { co_return shards.bundle(1).random.next(); });
+        const std::uint64_t there = co_await on(shards.bundle(1).executor, [&shards]() -> Task<std::uint64_t> {
+            co_return shards.bundle(1).random.next();
+        });
         co_return here == there ? 1 : 0;
     });
     EXPECT_EQ(equal, 0);

@@ -8,8 +8,7 @@
 
 namespace millrace {
 
-ThreadPool::ThreadPool(std::string name, std::size_t threads_max)
-    : name_{std::move(name)}, threads_max_{threads_max} {
+ThreadPool::ThreadPool(std::string name, std::size_t threads_max) : name_{std::move(name)}, threads_max_{threads_max} {
     MR_CHECK(threads_max_ > 0 && name_.size() <= 15);
 }
 

@@ -39,14 +39,14 @@ public:
         changed_.notify_all();
     }
 
-    ByteBuffer taken;                // everything that was written
-    std::size_t writes = 0;          // calls of write()
-    std::size_t most_pieces = 0;     // of one write()
-    std::size_t most_offered = 0;    // room of one read_some()
+    ByteBuffer taken;              // everything that was written
+    std::size_t writes = 0;        // calls of write()
+    std::size_t most_pieces = 0;   // of one write()
+    std::size_t most_offered = 0;  // room of one read_some()
     bool closed = false;
-    bool tries = false;              // whether some is written at once
-    bool told_end = false;           // our end has ended its direction
-    bool closes_when_told = true;    // then the peer ends its own
+    bool tries = false;            // whether some is written at once
+    bool told_end = false;         // our end has ended its direction
+    bool closes_when_told = true;  // then the peer ends its own
 
 private:
     friend class FakeStream;
@@ -71,8 +71,10 @@ public:
                 Bytes& front = peer_->incoming_.front();
                 const std::size_t count = std::min(front.size(), into.size());
                 std::copy_n(front.data(), count, into.begin());
-                if (count == front.size()) peer_->incoming_.pop_front();
-                else front = front.slice(count);
+                if (count == front.size())
+                    peer_->incoming_.pop_front();
+                else
+                    front = front.slice(count);
                 co_return count;
             }
             if (peer_->broken_) co_return Error{ErrorCode::kUnavailable, "broken"};

@@ -148,8 +148,8 @@ struct ConditionalBlockEnd {
 struct DataAppended {
     WriterId writer_id;
     std::int64_t event_number = 0;
-    std::int64_t previous_event_number = -1;  // since 3
-    RequestId request_id = -1;  // since 8
+    std::int64_t previous_event_number = -1;         // since 3
+    RequestId request_id = -1;                       // since 8
     std::int64_t current_segment_write_offset = -1;  // since 9
 
     static constexpr FrameType kType = FrameType::kDataAppended;

@@ -32,7 +32,7 @@ struct SegmentIsSealed {
     RequestId request_id = 0;
     std::string segment;
     std::string server_stack_trace;  // since 6
-    std::int64_t offset = -1;  // since 8; the offset read, or the event number that failed
+    std::int64_t offset = -1;        // since 8; the offset read, or the event number that failed
 
     static constexpr FrameType kType = FrameType::kSegmentIsSealed;
     bool operator==(const SegmentIsSealed&) const = default;
@@ -64,7 +64,7 @@ struct NoSuchSegment {
     RequestId request_id = 0;
     std::string segment;
     std::string server_stack_trace;  // since 6
-    std::int64_t offset = -1;  // since 8; reads must echo theirs
+    std::int64_t offset = -1;        // since 8; reads must echo theirs
 
     static constexpr FrameType kType = FrameType::kNoSuchSegment;
     bool operator==(const NoSuchSegment&) const = default;
@@ -99,7 +99,7 @@ struct SegmentIsTruncated {
     std::string segment;
     std::int64_t start_offset = 0;
     std::string server_stack_trace;  // since 6
-    std::int64_t offset = -1;  // since 8
+    std::int64_t offset = -1;        // since 8
 
     static constexpr FrameType kType = FrameType::kSegmentIsTruncated;
     bool operator==(const SegmentIsTruncated&) const = default;
@@ -131,7 +131,7 @@ struct OperationUnsupported {
 struct AuthTokenCheckFailed {
     RequestId request_id = 0;
     std::string server_stack_trace;  // since 6
-    std::int32_t error_code = -1;  // since 9; -1 unspecified, 0 check failed, 1 expired
+    std::int32_t error_code = -1;    // since 9; -1 unspecified, 0 check failed, 1 expired
 
     static constexpr FrameType kType = FrameType::kAuthTokenCheckFailed;
     bool operator==(const AuthTokenCheckFailed&) const = default;

@@ -64,8 +64,8 @@ struct CreateTableSegment {
     RequestId request_id = 0;
     std::string segment;
     std::string delegation_token;
-    bool sorted_deprecated = false;  // since 10
-    std::int32_t key_length = 0;  // since 12; 0: keys of any length, hashed
+    bool sorted_deprecated = false;        // since 10
+    std::int32_t key_length = 0;           // since 12; 0: keys of any length, hashed
     std::int64_t rollover_size_bytes = 0;  // since 14
 
     static constexpr FrameType kType = FrameType::kCreateTableSegment;

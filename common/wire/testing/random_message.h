@@ -52,8 +52,14 @@ public:
     void operator()(const char*, WriterId& v) { fill(v.bytes); }
     void operator()(const char*, AttributeId& v) { fill(v.bytes); }
     void operator()(const char*, std::string& text) {
-        static const std::string kParts[] = {"a",        "scope/stream/0.#epoch.7", std::string(1, '\0'), "\xC3\xA9",
-                                             "\xE2\x82\xAC", "\xF0\x9F\x98\x80",        "\x7F",               " "};
+        static const std::string kParts[] = {"a",
+                                             "scope/stream/0.#epoch.7",
+                                             std::string(1, '\0'),
+                                             "\xC3\xA9",
+                                             "\xE2\x82\xAC",
+                                             "\xF0\x9F\x98\x80",
+                                             "\x7F",
+                                             " "};
         text.clear();
         for (std::size_t n = dice_.below(5); n > 0; --n) text += kParts[dice_.below(std::size(kParts))];
     }
@@ -72,8 +78,10 @@ public:
     void list(const char* name, std::vector<E>& items, std::size_t = SIZE_MAX) {
         items.resize(dice_.below(4));
         for (E& item : items) {
-            if constexpr (requires { E::walk(*this, item); }) E::walk(*this, item);
-            else (*this)(name, item);
+            if constexpr (requires { E::walk(*this, item); })
+                E::walk(*this, item);
+            else
+                (*this)(name, item);
         }
     }
     void table_key(Bytes& key, std::int64_t& version) {

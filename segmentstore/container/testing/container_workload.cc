@@ -12,7 +12,8 @@ constexpr std::uint64_t kWorkloadMiB = 1024 * 1024;
 
 }  // namespace
 
-ContainerWorkload::ContainerWorkload(std::uint64_t seed, ContainerMutations mutations) : world_{seed}, mutations_{mutations} {
+ContainerWorkload::ContainerWorkload(std::uint64_t seed, ContainerMutations mutations)
+    : world_{seed}, mutations_{mutations} {
     Random& random = world_.random();
     sim::DiskOptions disk;
     disk.tear_bytes = random.one_in(4) ? 512 : 4096;
@@ -63,8 +64,10 @@ std::string ContainerWorkload::run() {
             };
             if (!world_.run_until(all_committed, 1min)) violation("what was admitted is never committed");
             end(life);
-            if (world_.random().one_in(2)) node_->crash();
-            else node_->kill();
+            if (world_.random().one_in(2))
+                node_->crash();
+            else
+                node_->kill();
             continue;
         }
         world_.run_until([done] { return *done; }, std::chrono::microseconds{world_.random().between(0, 60'000)});
@@ -74,8 +77,10 @@ std::string ContainerWorkload::run() {
             for (const auto& container : life->containers) gaps_.note_crash(container->tiering_step());
             co_return;
         });
-        if (world_.random().one_in(3)) node_->kill();
-        else node_->crash();
+        if (world_.random().one_in(3))
+            node_->kill();
+        else
+            node_->crash();
         if (!world_.run_until([done] { return *done; }, 10min)) violation("the workload does not end after a crash");
         end(life);
     }
@@ -146,8 +151,8 @@ Task<bool> ContainerWorkload::open(LifePtr life) {
         client.large_one_in = large_one_in_;
         for (std::size_t name = i; name < kNames; name += kContainers) client.names.push_back(name);
         life->clients.push_back(std::make_unique<ContainerClient>(world_.executor(), world_.clock(), world_.random(),
-                                                                  *life->containers.back(), models_[i], supply_, judges_[i],
-                                                                  std::move(client)));
+                                                                  *life->containers.back(), models_[i], supply_,
+                                                                  judges_[i], std::move(client)));
     }
     co_return true;
 }
@@ -234,9 +239,9 @@ Task<void> ContainerWorkload::work(LifePtr life, std::shared_ptr<bool> done) {
             ++full_disks_;
             co_await sleep_for(clock, 300ms);
             node_->disk().options().capacity_bytes += 8 * kWorkloadMiB;
-            while (!life->dead && !life->failed && std::any_of(life->containers.begin(), life->containers.end(), [](const auto& container) {
-                       return container->full();
-                   })) {
+            while (!life->dead && !life->failed &&
+                   std::any_of(life->containers.begin(), life->containers.end(),
+                               [](const auto& container) { return container->full(); })) {
                 co_await sleep_for(clock, 50ms);
             }
         }

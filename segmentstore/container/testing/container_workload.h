@@ -62,7 +62,7 @@ private:
         std::unique_ptr<DataCache> cache;
         std::vector<std::unique_ptr<log::DurableLog>> logs;
         std::vector<std::unique_ptr<Container>> containers;
-        std::vector<std::uint64_t> recovered;  // LSN that each container came back with
+        std::vector<std::uint64_t> recovered;                   // LSN that each container came back with
         std::vector<std::unique_ptr<ContainerClient>> clients;  // one a container
         bool failed = false;
         bool dead = false;

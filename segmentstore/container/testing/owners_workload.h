@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // For tests: a container that one owner after the other takes over, on a log and a long-term storage that they share.
-// The previous owner may be dead, alive, or paused in the middle of something; when it wakes up it does not know that it
-// was replaced, and goes on. The test checks that every answer of any owner stays true for all later owners; that a
+// The previous owner may be dead, alive, or paused in the middle of something; when it wakes up it does not know that
+// it was replaced, and goes on. The test checks that every answer of any owner stays true for all later owners; that a
 // replaced owner sends nothing but committed bytes, and removes and overwrites nothing; and that the objects which dead
 // owners left in long-term storage are removed in the end.
 // Thread rule: the world's thread.

@@ -26,8 +26,8 @@ enum class Fence : std::uint8_t {
     kYes,  // the bookie refuses ordinary entries of this ledger from now on; certain only when it answers with an entry
 };
 
-// One connection, never repaired: when it breaks, every call on it ends, and connect() makes another one. Several logs share
-// it. Whoever relies on what a bookie said or stored before has to check that again on another connection.
+// One connection, never repaired: when it breaks, every call on it ends, and connect() makes another one. Several logs
+// share it. Whoever relies on what a bookie said or stored before has to check that again on another connection.
 class BookieConnection {
 public:
     virtual ~BookieConnection() = default;
@@ -36,8 +36,8 @@ public:
     virtual bool is_open() const = 0;
 
     // Completes when the bookie has the entry on disk. `encoded` is shared until then. Calls overlap.
-    // Errors: kFenced [not applied], kNoSpace (the bookie takes no new entries) [not applied], kPermissionDenied (another
-    // cluster's ledger), kIo [unknown], kUnavailable [unknown; the connection is over].
+    // Errors: kFenced [not applied], kNoSpace (the bookie takes no new entries) [not applied], kPermissionDenied
+    // (another cluster's ledger), kIo [unknown], kUnavailable [unknown; the connection is over].
     virtual Task<Result<void>> add(LedgerId ledger, EntryId entry, std::vector<Bytes> encoded) = 0;
 
     // kNoEntry asks for the last entry that this bookie has. The digest has been checked.
@@ -56,7 +56,8 @@ public:
     // Bookies that are registered and take new entries, as last heard.
     virtual std::vector<BookieId> writable() const = 0;
 
-    // The open connection to this bookie, or a new one. kUnavailable names the bookie, its address and the reason; kClosed.
+    // The open connection to this bookie, or a new one. kUnavailable names the bookie, its address and the reason;
+    // kClosed.
     virtual Task<Result<std::shared_ptr<BookieConnection>>> connect(BookieId bookie, Deadline deadline) = 0;
 
     virtual Task<void> close() = 0;

@@ -37,8 +37,8 @@ Task<Result<StorageId>> FileStorage::format(Runtime runtime, std::string root) {
     const std::string unfinished = mark_path("") + ".tmp";
     for (const std::string& name : names) {
         if ("/" + name == unfinished || left_by_file_system(name)) continue;
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "'" + root + "' cannot become a storage directory: it has '" + name + "' in it, and must be empty"};
+        co_return Error{ErrorCode::kFailedPrecondition, "'" + root + "' cannot become a storage directory: it has '" +
+                                                            name + "' in it, and must be empty"};
     }
     StorageId id;
     runtime.random.fill(id);
@@ -62,7 +62,8 @@ Task<Result<bool>> FileStorage::used() {
     MR_CO_TRY(const auto names, co_await runtime_.remote_disk.list(root_));
     co_return std::any_of(names.begin(), names.end(), [&](const std::string& name) {
         const std::string path = root_ + "/" + name;
-        return path != mark_path(root_) && path != mark_path(root_) + ".tmp" && name != kReserveName && name != kOwnerName && !left_by_file_system(name);
+        return path != mark_path(root_) && path != mark_path(root_) + ".tmp" && name != kReserveName &&
+               name != kOwnerName && !left_by_file_system(name);
     });
 }
 
@@ -86,8 +87,9 @@ Task<void> FileStorage::look_at_space() {
 }
 
 Error FileStorage::no_space() const {
-    return {ErrorCode::kNoSpace, "the disk of '" + root_ + "' is full: it has " + std::to_string(free_) + " bytes free, and " +
-                                     std::to_string(keep_free_) + " are kept; free some space, or truncate and delete streams"};
+    return {ErrorCode::kNoSpace, "the disk of '" + root_ + "' is full: it has " + std::to_string(free_) +
+                                     " bytes free, and " + std::to_string(keep_free_) +
+                                     " are kept; free some space, or truncate and delete streams"};
 }
 
 std::string FileStorage::lack_of_space() const { return free_ < keep_free_ ? no_space().detail() : std::string{}; }
@@ -111,9 +113,9 @@ Task<bool> FileStorage::make_space(ErrorCode error, Claim claim, std::uint64_t b
 Task<Result<void>> FileStorage::check_mark() {
     const Result<StorageId> id = co_await read_mark(runtime_.remote_disk, root_);
     if (id && *id == id_) co_return ok();
-    co_return Error{ErrorCode::kUnavailable,
-                    "'" + root_ + "' is not this store's long-term storage any more" +
-                        (id ? ": another one is there" : ": " + id.error().to_string()) + "; is it mounted?"};
+    co_return Error{ErrorCode::kUnavailable, "'" + root_ + "' is not this store's long-term storage any more" +
+                                                 (id ? ": another one is there" : ": " + id.error().to_string()) +
+                                                 "; is it mounted?"};
 }
 
 Task<Error> FileStorage::explain(Error error) {

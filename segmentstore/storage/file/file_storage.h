@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Long-term storage in a directory: a local file system or NFS. One file an object, `<root>/<container>/<epoch>/<sequence>`,
-// written past the page cache, synced, and only then given its name. `<root>/STORAGE` says whose the directory is
-// (docs/formats/storage-directory.md): an empty directory in place of a mount that went away is noticed, not filled.
-// On a disk that fills up, ordinary objects leave some of it free, and what makes room has a reserve.
-// Thread rule: one executor. Lifetime: outlives its writers and calls.
+// Long-term storage in a directory: a local file system or NFS. One file an object,
+// `<root>/<container>/<epoch>/<sequence>`, written past the page cache, synced, and only then given its name.
+// `<root>/STORAGE` says whose the directory is (docs/formats/storage-directory.md): an empty directory in place of a
+// mount that went away is noticed, not filled. On a disk that fills up, ordinary objects leave some of it free, and
+// what makes room has a reserve. Thread rule: one executor. Lifetime: outlives its writers and calls.
 #pragma once
 
 #include <array>
@@ -28,14 +28,14 @@ Result<StorageId> decode_storage_mark(ByteView bytes);
 
 class FileStorage final : public ObjectStorage {
 public:
-    // Makes `root` a storage directory. It may exist, but must be empty, apart from what file systems put there themselves.
-    // kFailedPrecondition, kIo, kNoSpace.
+    // Makes `root` a storage directory. It may exist, but must be empty, apart from what file systems put there
+    // themselves. kFailedPrecondition, kIo, kNoSpace.
     static Task<Result<StorageId>> format(Runtime runtime, std::string root);
     // kNotFound: `root` is not a storage directory; kCorrupt, kUnsupported.
     static Task<Result<std::unique_ptr<FileStorage>>> open(Runtime runtime, std::string root);
 
-    // Once, before the first object is written: `reserve` bytes are held for what makes room, and ordinary objects leave
-    // `keep_free` bytes. Both are a 16th of the disk at most, and the reserve is what the disk has.
+    // Once, before the first object is written: `reserve` bytes are held for what makes room, and ordinary objects
+    // leave `keep_free` bytes. Both are a 16th of the disk at most, and the reserve is what the disk has.
     Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free);
     std::string lack_of_space() const override;
     // Also fills the reserve up.

@@ -24,9 +24,9 @@ constexpr ObjectName kName{ContainerId{3}, OwnerEpoch{18}, 26};
 TEST(ObjectNameTest, IsReadBackStrictly) {
     EXPECT_EQ(kName.to_string(), "00000003/0000000000000012/000000000000001a");
     EXPECT_EQ(*ObjectName::parse(kName.to_string()), kName);
-    for (const char* other : {"", "3/18/26", "00000003/0000000000000012/000000000000001A",
-                              "00000003/0000000000000012/000000000000001a.tmp",
-                              "00000003-0000000000000012/000000000000001a"}) {
+    for (const char* other :
+         {"", "3/18/26", "00000003/0000000000000012/000000000000001A", "00000003/0000000000000012/000000000000001a.tmp",
+          "00000003-0000000000000012/000000000000001a"}) {
         EXPECT_TRUE(ObjectName::parse(other).error().is(ErrorCode::kInvalidArgument)) << other;
     }
 }
@@ -35,7 +35,10 @@ TEST(StorageMark, HasTheDocumentedBytes) {
     StorageId id;
     for (std::size_t i = 0; i < id.size(); ++i) id[i] = static_cast<std::byte>(i);
     const ByteBuffer mark = encode_storage_mark(id);
-    EXPECT_EQ(to_hex(mark.view().first(28)), "6d722d6c74730000" "01000000" "000102030405060708090a0b0c0d0e0f");
+    EXPECT_EQ(to_hex(mark.view().first(28)),
+              "6d722d6c74730000"
+              "01000000"
+              "000102030405060708090a0b0c0d0e0f");
     EXPECT_EQ(mark.size(), 32u);
     EXPECT_EQ(*decode_storage_mark(mark.view()), id);
     for (std::size_t i = 0; i < mark.size(); ++i) {
@@ -64,8 +67,8 @@ ByteBuffer pattern(std::size_t size) {
     return bytes;
 }
 
-Task<Result<void>> write_object(FileStorage& storage, ObjectName name, std::vector<Bytes> pieces, bool hands_over = false,
-                                Claim claim = Claim::kOrdinary) {
+Task<Result<void>> write_object(FileStorage& storage, ObjectName name, std::vector<Bytes> pieces,
+                                bool hands_over = false, Claim claim = Claim::kOrdinary) {
     MR_CO_TRY(auto writer, co_await storage.create(name, claim));
     for (const Bytes& piece : pieces) {
         std::vector<Bytes> one{piece};
@@ -96,7 +99,8 @@ Task<Result<void>> exercise(Runtime runtime, std::string root, bool hands_over) 
         EXPECT_TRUE(std::ranges::equal(all.view(), whole)) << size;
         const std::size_t offset = size / 2 + (size > 5 ? 1 : 0);
         MR_CO_TRY(const Bytes part, co_await storage->read(name, offset, 5));
-        EXPECT_TRUE(std::ranges::equal(part.view(), whole.view().subspan(offset, std::min<std::size_t>(5, size - offset))));
+        EXPECT_TRUE(
+            std::ranges::equal(part.view(), whole.view().subspan(offset, std::min<std::size_t>(5, size - offset))));
         MR_CO_TRY(const Bytes beyond, co_await storage->read(name, size + 100'000, 5));
         EXPECT_TRUE(beyond.empty());
         const auto twice = co_await storage->create(name);
@@ -117,9 +121,8 @@ Task<Result<void>> exercise(Runtime runtime, std::string root, bool hands_over) 
 }
 
 class FileStorageTest : public ::testing::TestWithParam<bool> {};
-INSTANTIATE_TEST_SUITE_P(Writers, FileStorageTest, ::testing::Bool(), [](const auto& each) {
-    return each.param ? "HandOverAsTheyGo" : "GatherWhatTheyWrite";
-});
+INSTANTIATE_TEST_SUITE_P(Writers, FileStorageTest, ::testing::Bool(),
+                         [](const auto& each) { return each.param ? "HandOverAsTheyGo" : "GatherWhatTheyWrite"; });
 
 TEST_P(FileStorageTest, KeepsObjectsOnASimulatedDisk) {
     sim::World world{1};
@@ -267,7 +270,8 @@ TEST_F(SimulatedStorage, ListsObjectsBesideWhatOthersPutThere) {
     ASSERT_TRUE(write(kName, 100).ok());
     const std::string path = "/lts/" + kName.to_string();
     const std::string container = path.substr(0, path.find('/', 5));
-    ASSERT_TRUE(world.run([&] { return node.runtime().disk.open(container + "/.nfs0001", {.mode = OpenMode::kCreate}); }).ok());
+    ASSERT_TRUE(
+        world.run([&] { return node.runtime().disk.open(container + "/.nfs0001", {.mode = OpenMode::kCreate}); }).ok());
     const auto listed = world.run([&] { return storage->list(kName.container); });
     ASSERT_TRUE(listed.ok()) << listed.error().to_string();
     EXPECT_EQ(listed->size(), 1u);

@@ -31,8 +31,9 @@ Result<StorageId> decode_storage_mark(ByteView bytes) {
     const std::uint32_t crc = in.u32();
     if (in.failed() || as_text(text) != kMarkText) return Error{ErrorCode::kCorrupt, "it is not a storage mark"};
     if (version > kMarkVersion) {
-        return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote it (version " + std::to_string(version) +
-                                                  ", this one knows up to " + std::to_string(kMarkVersion) + ")"};
+        return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote it (version " +
+                                                  std::to_string(version) + ", this one knows up to " +
+                                                  std::to_string(kMarkVersion) + ")"};
     }
     if (crc != crc32c(bytes.first(checked)) || in.remaining() > 0 || version != kMarkVersion) {
         return Error{ErrorCode::kCorrupt, "its checksum does not match its contents"};

@@ -33,9 +33,11 @@ private:
     Task<Result<std::optional<metadata::Stat>>> do_stat(std::string path, metadata::ReadOptions options) override;
     Task<Result<std::vector<std::string>>> do_children(std::string path, metadata::ReadOptions options) override;
     Task<Result<metadata::ChangeId>> do_multi(std::vector<metadata::Operation> operations, metadata::Nonce nonce,
-                                                Purpose purpose) override;
+                                              Purpose purpose) override;
 
-    std::chrono::nanoseconds a_while(std::uint64_t most_us) { return std::chrono::microseconds{random_.between(1, most_us + 1)}; }
+    std::chrono::nanoseconds a_while(std::uint64_t most_us) {
+        return std::chrono::microseconds{random_.between(1, most_us + 1)};
+    }
     // Writes take effect one after the other, in the order of their calls.
     Task<Result<void>> wait_for_turn();
     // kClosed once the process is dead.

@@ -86,9 +86,12 @@ std::string SimCluster::describe() const {
     std::string text;
     for (const auto& machine : machines_) {
         text += machine->node->name() + ": ";
-        if (machine->down) text += "down";
-        else if (!machine->process) text += "to be started";
-        else text += machine->process->serving ? "serving" : "starting";
+        if (machine->down)
+            text += "down";
+        else if (!machine->process)
+            text += "to be started";
+        else
+            text += machine->process->serving ? "serving" : "starting";
         text += ", boot " + std::to_string(machine->node->boots()) + "; ";
     }
     return text + std::to_string(burials_) + " being buried";
@@ -99,11 +102,13 @@ void SimCluster::begin(std::size_t index) {
     if (machine.down || machine.process || stopping_) return;
     machine.process = std::make_shared<Process>(machine.node->runtime(), random_.next(), reply_faults_);
     if (machine.has_controller) {
-        machine.process->metadata = std::make_unique<EmbeddedMetadata>(machine.process->runtime, metadata_, random_.next());
+        machine.process->metadata =
+            std::make_unique<EmbeddedMetadata>(machine.process->runtime, metadata_, random_.next());
         machine.process->rpc = std::make_unique<sim::SimRpc>(world_, *machine.node, rpc_faults_);
     }
-    world_.spawn_on(*machine.node, [this, index, process = machine.process] { return run(index, process); },
-                    machine.node->name() + " starts");
+    world_.spawn_on(
+        *machine.node, [this, index, process = machine.process] { return run(index, process); },
+        machine.node->name() + " starts");
 }
 
 Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr<Process> process) {
@@ -131,8 +136,8 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         options.advertise = {.host = host, .port = kControllerPort};
         options.segment_store = store();
         options.containers = options_.containers;
-        MR_CO_TRY(process->controller, co_await controller::Controller::start(process->runtime, *process->rpc,
-                                                                              *process->metadata, options));
+        MR_CO_TRY(process->controller,
+                  co_await controller::Controller::start(process->runtime, *process->rpc, *process->metadata, options));
     }
     co_return ok();
 }
@@ -148,16 +153,17 @@ Task<void> SimCluster::run(std::size_t index, std::shared_ptr<Process> process) 
     }
     process->serving = true;
     if (process->store == nullptr) co_return;
-    world_.spawn([this, weak = std::weak_ptr<Process>{process}] { return move_containers(weak); }, "containers that move");
+    world_.spawn([this, weak = std::weak_ptr<Process>{process}] { return move_containers(weak); },
+                 "containers that move");
     // Ends with the store, if it does not fail before.
-    spawn(process->runtime.executor, [this, index, weak = std::weak_ptr<Process>{process},
-                                      store = process->store.get()]() -> Task<void> {
-        (void)co_await store->failed();
-        const auto failed = weak.lock();
-        if (!failed || failed->dead) co_return;
-        ++counts_.fail_stops;
-        give_up(index, failed, "disk failed");
-    });
+    spawn(process->runtime.executor,
+          [this, index, weak = std::weak_ptr<Process>{process}, store = process->store.get()]() -> Task<void> {
+              (void)co_await store->failed();
+              const auto failed = weak.lock();
+              if (!failed || failed->dead) co_return;
+              ++counts_.fail_stops;
+              give_up(index, failed, "disk failed");
+          });
 }
 
 // Ends with the process.
@@ -194,8 +200,10 @@ void SimCluster::end(std::size_t index, sim::Death death) {
     Machine& machine = *machines_[index];
     machine.down = true;
     ++(death == sim::Death::kKill ? counts_.kills : counts_.power_cuts);
-    if (death == sim::Death::kKill) machine.node->kill();
-    else machine.node->crash();
+    if (death == sim::Death::kKill)
+        machine.node->kill();
+    else
+        machine.node->crash();
     history_.add(history::Fault{death == sim::Death::kKill ? "kill" : "power cut", machine.node->name()});
     if (!machine.process) return;
     history_.add(history::Exit{machine.node->name(), history::ExitKind::kInjected, ""});

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Controller and segment store in a simulated world, on one machine or on two, with programs that are killed, lose power,
-// stop themselves when their disk fails, and are started again by something like an init system.
-// Thread rule: the world's thread. Lifetime: the world outlives it; stop() before destruction.
+// Controller and segment store in a simulated world, on one machine or on two, with programs that are killed, lose
+// power, stop themselves when their disk fails, and are started again by something like an init system. Thread rule:
+// the world's thread. Lifetime: the world outlives it; stop() before destruction.
 #pragma once
 
 #include <memory>

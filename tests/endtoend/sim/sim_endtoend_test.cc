@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: whatever happens to controller, segment store and network, each acknowledged event is in the stream once, in its
-// key's order, across splits and merges; nothing is left over and nothing hangs.
-// Method: StreamWorkload by seed. The workload itself is tried on clients with one rule broken.
+// Goal: whatever happens to controller, segment store and network, each acknowledged event is in the stream once, in
+// its key's order, across splits and merges; nothing is left over and nothing hangs. Method: StreamWorkload by seed.
+// The workload itself is tried on clients with one rule broken.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -28,7 +28,8 @@ TEST_P(SimEndToEnd, KeepsWhatItAcknowledgedOnceAndInOrder) {
     // The objects of a process that was killed live until they are buried, and may complain to nobody.
     expect_error_lines("process is dead");
     if (workload.disks_fail()) {
-        for (const char* line : {"journal failed", "segment store failed", "committed bytes cannot be read error=\"i/o error"}) {
+        for (const char* line :
+             {"journal failed", "segment store failed", "committed bytes cannot be read error=\"i/o error"}) {
             expect_error_lines(line);
         }
     }
@@ -52,9 +53,15 @@ TEST(SimEndToEndRun, EndsOnTheSameDigestForTheSameSeed) {
 
 // What the workload is there for; none of it may quietly stop happening.
 constexpr const char* kToBeReached[] = {
-    "endtoend.metadata.died_after_write", "endtoend.reader_goes_on_from_position",
-    "endtoend.reply_doubled", "endtoend.reply_late", "endtoend.reply_lost",
-    "endtoend.reader_was_truncated", "endtoend.scale_failed", "endtoend.writer_gave_up", "endtoend.writer_was_truncated",
+    "endtoend.metadata.died_after_write",
+    "endtoend.reader_goes_on_from_position",
+    "endtoend.reply_doubled",
+    "endtoend.reply_late",
+    "endtoend.reply_lost",
+    "endtoend.reader_was_truncated",
+    "endtoend.scale_failed",
+    "endtoend.writer_gave_up",
+    "endtoend.writer_was_truncated",
 };
 
 TEST(SimEndToEndRun, MeetsWhatItIsThereFor) {
@@ -82,8 +89,14 @@ TEST(SimEndToEndRun, MeetsWhatItIsThereFor) {
         for (const char* name : kToBeReached) {
             if (sim::probe_count(name) == 0) missing.emplace_back(name);
         }
-        for (const auto& [name, count] : {std::pair{"kills", sum.kills}, {"power cuts", sum.power_cuts}, {"fail-stops", sum.fail_stops},
-                                          {"failed starts", sum.failed_starts}, {"container moves", sum.container_moves}, {"scales", scales}, {"truncations", truncations}, {"reconnects", reconnects},
+        for (const auto& [name, count] : {std::pair{"kills", sum.kills},
+                                          {"power cuts", sum.power_cuts},
+                                          {"fail-stops", sum.fail_stops},
+                                          {"failed starts", sum.failed_starts},
+                                          {"container moves", sum.container_moves},
+                                          {"scales", scales},
+                                          {"truncations", truncations},
+                                          {"reconnects", reconnects},
                                           {"unknown outcomes", unknown}}) {
             if (count == 0) missing.emplace_back(name);
         }

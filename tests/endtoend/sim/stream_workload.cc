@@ -29,7 +29,8 @@ std::chrono::milliseconds random_ms(Random& random, std::uint64_t low, std::uint
 }
 
 // An event says who wrote it: "<writer> <key> <sequence> ", then anything.
-std::string make_payload(const std::string& writer, const std::string& key, std::uint64_t sequence, std::size_t filler) {
+std::string make_payload(const std::string& writer, const std::string& key, std::uint64_t sequence,
+                         std::size_t filler) {
     std::string payload = writer + " " + key + " " + std::to_string(sequence) + " ";
     for (std::size_t i = 0; i < filler; ++i) payload += static_cast<char>('a' + (sequence + i) % 26);
     return payload;
@@ -93,7 +94,8 @@ public:
         auto core = co_await client::ReaderCore::open(*w_.client_, kStream, options);
         if (!core) co_return std::move(core).error();
         core_ = std::move(core).value();
-        consumer_ = std::make_unique<client::Consumer>(core_->handover(), core_->start_position(), [core = core_] { core->resume(); });
+        consumer_ = std::make_unique<client::Consumer>(core_->handover(), core_->start_position(),
+                                                       [core = core_] { core->resume(); });
         co_return ok();
     }
     // True: the end of the stream has come.
@@ -121,17 +123,17 @@ public:
         // As one that was saved.
         const std::string saved = consumer_->position().to_string();
         auto position = Position::parse(saved);
-        if (position) position_ = std::move(position).value();
-        else w_.problems_.insert("reader " + name + " stands at '" + saved + "', which is no position");
+        if (position)
+            position_ = std::move(position).value();
+        else
+            w_.problems_.insert("reader " + name + " stands at '" + saved + "', which is no position");
         co_await core_->stop();
         consumer_.reset();
         core_.reset();
     }
 
     // Behind the last event that was taken; none while it is closed.
-    std::optional<Position> position() const {
-        return consumer_ ? std::optional{consumer_->position()} : std::nullopt;
-    }
+    std::optional<Position> position() const { return consumer_ ? std::optional{consumer_->position()} : std::nullopt; }
     const std::set<SegmentId>& segments() const { return segments_; }
 
     const std::string name;
@@ -178,16 +180,18 @@ StreamWorkload::StreamWorkload(std::uint64_t seed, Options options)
       plan_{draw_plan(random_, options_.plan, stretch_)},
       client_node_{world_.add_node("client")},
       cluster_{make_servers()},
-      network_{client_node_.runtime().network, client_node_.runtime().clock, random_.next(), cluster_->shared_reply_faults()},
+      network_{client_node_.runtime().network, client_node_.runtime().clock, random_.next(),
+               cluster_->shared_reply_faults()},
       runtime_{with_network(client_node_.runtime(), network_)},
       truncates_{random_.one_in(2)},
       rpc_{world_, client_node_, cluster_->shared_rpc_faults()} {}
 
 std::unique_ptr<SimServers> StreamWorkload::make_servers() {
     if (options_.on_nodes) {
-        return std::make_unique<SimNodes>(world_, SimNodes::Options{.containers = static_cast<std::uint32_t>(random_.between(1, 7)),
-                                                                    .rebalance_after = std::chrono::seconds{random_.between(1, 20)},
-                                                                    .tiering_window_bytes = 64u * 1024 << random_.between(0, 6)});
+        return std::make_unique<SimNodes>(
+            world_, SimNodes::Options{.containers = static_cast<std::uint32_t>(random_.between(1, 7)),
+                                      .rebalance_after = std::chrono::seconds{random_.between(1, 20)},
+                                      .tiering_window_bytes = 64u * 1024 << random_.between(0, 6)});
     }
     const SimCluster::Options options{.one_machine = random_.one_in(2),
                                       .containers = static_cast<std::uint32_t>(random_.between(1, 5)),
@@ -222,8 +226,9 @@ StreamWorkload::~StreamWorkload() {
 std::string StreamWorkload::wait(UniqueFunction<bool()> done, std::chrono::nanoseconds limit, const std::string& what) {
     const bool reached = world_.run_until(std::move(done), limit);
     if (reached && problems_.empty()) return {};
-    std::string text = reached ? "" : "waited in vain for " + what + "; cluster: " + cluster_->describe() + "; tasks: " +
-                                          world_.blocked_tasks() + "\n";
+    std::string text = reached ? ""
+                               : "waited in vain for " + what + "; cluster: " + cluster_->describe() +
+                                     "; tasks: " + world_.blocked_tasks() + "\n";
     for (const std::string& one : problems_) text += one + "\n";
     return text;
 }
@@ -251,10 +256,12 @@ Task<Result<void>> StreamWorkload::make_stream() {
 std::string StreamWorkload::set_up() {
     world_.enable_rare();
     cluster_->start();
-    if (auto problem = wait([this] { return cluster_->serving(); }, 1min, "the cluster's first start"); !problem.empty()) return problem;
-    client_ = std::make_unique<client::ClientCore>(runtime_, client::Home{runtime_.executor, std::this_thread::get_id()},
-                                                   rpc_, cluster_->controllers(),
-                                                   client::Timeouts{.connect = 1min, .retry = 0s}, options_.mutations);
+    if (auto problem = wait([this] { return cluster_->serving(); }, 1min, "the cluster's first start");
+        !problem.empty())
+        return problem;
+    client_ = std::make_unique<client::ClientCore>(
+        runtime_, client::Home{runtime_.executor, std::this_thread::get_id()}, rpc_, cluster_->controllers(),
+        client::Timeouts{.connect = 1min, .retry = 0s}, options_.mutations);
     admin_ = std::make_unique<client::StreamAdmin>(*client_);
     const Result<void> made = world_.run([this] { return make_stream(); });
     if (!made) return "making a stream: " + made.error().to_string();
@@ -291,19 +298,20 @@ Task<void> StreamWorkload::write_events(std::shared_ptr<Writer> writer) {
         write.begin = time();
         ++writer->outstanding;
         const double place = routing_position(write.key);
-        const Result<void> taken = writer->core->write(place, payload, [this, writer, write](const Result<void>& outcome) mutable {
-            --writer->outstanding;
-            write.end = time();
-            if (outcome) {
-                ++acked_;
-                write.outcome = history::Outcome::kAcked;
-            } else if (outcome.error().fate() == Fate::kNotApplied) {
-                write.outcome = history::Outcome::kFailed;
-            } else {
-                ++unknown_;
-            }
-            history_.add(write);
-        });
+        const Result<void> taken =
+            writer->core->write(place, payload, [this, writer, write](const Result<void>& outcome) mutable {
+                --writer->outstanding;
+                write.end = time();
+                if (outcome) {
+                    ++acked_;
+                    write.outcome = history::Outcome::kAcked;
+                } else if (outcome.error().fate() == Fate::kNotApplied) {
+                    write.outcome = history::Outcome::kFailed;
+                } else {
+                    ++unknown_;
+                }
+                history_.add(write);
+            });
         if (!taken) {
             // The writer says that it never took it.
             --writer->outstanding;
@@ -365,8 +373,10 @@ Task<void> StreamWorkload::scale_now_and_then() {
         co_await sleep_for(runtime_.clock, stretch_ * random_ms(random_, 50, 3000));
         if (stop_scaling_) break;
         const Result<void> scaled = co_await scale_once();
-        if (scaled) ++scales_;
-        else MR_PROBE("endtoend.scale_failed");
+        if (scaled)
+            ++scales_;
+        else
+            MR_PROBE("endtoend.scale_failed");
         if (!scaled && (scaled.error().is(ErrorCode::kInternal) || scaled.error().is(ErrorCode::kBadRequest))) {
             problems_.insert("scale: " + scaled.error().to_string());
         }
@@ -384,7 +394,8 @@ Task<Result<void>> StreamWorkload::truncate_once() {
         cut.push_back({.stream = kStream.to_string(), .segment = spell_segment(segment), .offset = offset});
     }
     for (const SegmentId segment : reader.segments()) {
-        if (!position->offsets.contains(segment)) cut.push_back({.stream = kStream.to_string(), .segment = spell_segment(segment)});
+        if (!position->offsets.contains(segment))
+            cut.push_back({.stream = kStream.to_string(), .segment = spell_segment(segment)});
     }
     const Result<void> done = co_await admin_->truncate(kStream, *position);
     if (done) ++truncations_;
@@ -478,18 +489,24 @@ std::string StreamWorkload::settle() {
     cluster_->set_own_faults(false);
     stop_scaling_ = true;
     const history::Time healed = time();
-    if (auto problem = wait([this] { return cluster_->serving(); }, kSettleMax, "the cluster to serve again"); !problem.empty()) {
+    if (auto problem = wait([this] { return cluster_->serving(); }, kSettleMax, "the cluster to serve again");
+        !problem.empty()) {
         return problem;
     }
-    if (auto problem = wait([this] { return writing_ == 0; }, kSettleMax, "the writers"); !problem.empty()) return problem;
-    history_.add(history::Measure{"ns until all is acknowledged after healing", "", static_cast<std::uint64_t>(time() - healed),
+    if (auto problem = wait([this] { return writing_ == 0; }, kSettleMax, "the writers"); !problem.empty())
+        return problem;
+    history_.add(history::Measure{"ns until all is acknowledged after healing", "",
+                                  static_cast<std::uint64_t>(time() - healed),
                                   static_cast<std::uint64_t>(std::chrono::nanoseconds{1min}.count())});
-    if (auto problem = wait([this] { return !scaling_ && !truncating_; }, kSettleMax, "the last scale and truncation"); !problem.empty()) {
+    if (auto problem = wait([this] { return !scaling_ && !truncating_; }, kSettleMax, "the last scale and truncation");
+        !problem.empty()) {
         return problem;
     }
     if (!truncates_) return {};
     // In good weather a reader's place is one where a stream can be cut.
-    if (auto problem = wait([this] { return readers_.front()->position().has_value(); }, kSettleMax, "the first reader"); !problem.empty()) {
+    if (auto problem =
+            wait([this] { return readers_.front()->position().has_value(); }, kSettleMax, "the first reader");
+        !problem.empty()) {
         return problem;
     }
     const Result<void> cut = world_.run([this] { return truncate_once(); });
@@ -509,7 +526,8 @@ std::string StreamWorkload::read_all() {
     readers_.push_back(std::make_shared<Reader>(*this, "afterwards", 0));
     ++following_;
     world_.spawn_on(client_node_, [this] { return follow(readers_.back()); }, "reader afterwards");
-    if (auto problem = wait([this] { return following_ == 0; }, kSettleMax, "readers at the end"); !problem.empty()) return problem;
+    if (auto problem = wait([this] { return following_ == 0; }, kSettleMax, "readers at the end"); !problem.empty())
+        return problem;
     for (const auto& reader : readers_) {
         if (reader->skipped) continue;
         history_.add(history::ReadToEnd{.reader = reader->name, .stream = kStream.to_string(), .begin = reader->began});
@@ -535,8 +553,10 @@ Task<Result<std::uint64_t>> StreamWorkload::segments_left() {
             }
             ++id;
             auto reply = co_await connection->call(wire::GetStreamSegmentInfo{id, name, ""}, id, deadline);
-            if (!reply) failed = std::move(reply).error();
-            else if (const auto* info = std::get_if<wire::StreamSegmentInfo>(&*reply)) left += info->exists ? 1 : 0;
+            if (!reply)
+                failed = std::move(reply).error();
+            else if (const auto* info = std::get_if<wire::StreamSegmentInfo>(&*reply))
+                left += info->exists ? 1 : 0;
         }
     }
     for (const auto& [host, connection] : connections) co_await connection->close();
@@ -558,7 +578,9 @@ std::string StreamWorkload::clean_up() {
         names += path + " ";
     }
     history_.add(history::Measure{"workflows stuck", names, unfinished, 0});
-    if (auto problem = wait([this] { return cluster_->at_rest(); }, kSettleMax, "balance and all copies"); !problem.empty()) return problem;
+    if (auto problem = wait([this] { return cluster_->at_rest(); }, kSettleMax, "balance and all copies");
+        !problem.empty())
+        return problem;
     const auto left = world_.run([this] { return segments_left(); });
     if (!left) return "looking for segments: " + left.error().to_string();
     history_.add(history::Measure{"segments leaked", kStream.to_string(), *left, 0});
@@ -575,9 +597,12 @@ std::string StreamWorkload::run() {
     const std::uint64_t readers = random_.between(1, 3);
     for (std::uint64_t i = 0; i <= readers; ++i) {
         // The first never stops.
-        readers_.push_back(std::make_shared<Reader>(*this, "r" + std::to_string(i), i == 0 ? 0 : random_.between(20, 300)));
+        readers_.push_back(
+            std::make_shared<Reader>(*this, "r" + std::to_string(i), i == 0 ? 0 : random_.between(20, 300)));
         ++following_;
-        world_.spawn_on(client_node_, [this, reader = readers_.back()] { return follow(reader); }, "reader " + readers_.back()->name);
+        world_.spawn_on(
+            client_node_, [this, reader = readers_.back()] { return follow(reader); },
+            "reader " + readers_.back()->name);
     }
     scaling_ = true;
     world_.spawn_on(client_node_, [this] { return scale_now_and_then(); }, "scaler");

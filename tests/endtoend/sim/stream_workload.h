@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writers, readers, scalers and truncators on simulated servers by seed, while servers and network fail. A history records the outcome.
+// Writers, readers, scalers and truncators on simulated servers by seed, while servers and network fail. A history
+// records the outcome.
 //
-// 1. A stream is made. Writers write keyed events of many sizes, some of them give up half-way (their outcomes are then what
-//    the client says of them). Segments split and merge. One reader follows from the head, others stop and go on from their
-//    positions, now and then. In half of the seeds the stream is truncated, where the first reader is.
+// 1. A stream is made. Writers write keyed events of many sizes, some of them give up half-way (their outcomes are then
+// what
+//    the client says of them). Segments split and merge. One reader follows from the head, others stop and go on from
+//    their positions, now and then. In half of the seeds the stream is truncated, where the first reader is.
 // 2. Everything heals. Writers flush, the stream is sealed, all readers come to its end, one more reads all of it.
 // 3. The stream is removed; no segment of it may be left, and no workflow be unfinished.
 // Thread rule: the world's thread.
@@ -94,8 +96,8 @@ private:
     std::vector<std::shared_ptr<Reader>> readers_;
     bool stop_writing_ = false;
     bool stop_scaling_ = false;
-    std::size_t writing_ = 0;   // writers that still write
-    std::size_t following_ = 0; // readers that have not come to the end
+    std::size_t writing_ = 0;    // writers that still write
+    std::size_t following_ = 0;  // readers that have not come to the end
     bool scaling_ = false;
     bool truncating_ = false;
     std::set<std::string> problems_;

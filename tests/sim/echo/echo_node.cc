@@ -175,7 +175,8 @@ Task<void> EchoNode::lead() {
 Task<void> EchoNode::choose_log() {
     const std::size_t others = (peers_.size() + 1) / 2;  // with the leader a majority
     const auto answers = [this] {
-        return static_cast<std::size_t>(std::count_if(peers_.begin(), peers_.end(), [](auto& p) { return p.answered; }));
+        return static_cast<std::size_t>(
+            std::count_if(peers_.begin(), peers_.end(), [](auto& p) { return p.answered; }));
     };
     while (!closing_ && answers() < others) co_await closed_or_changed_.wait();
     // Sometimes more of them answer before the choice.
@@ -270,8 +271,8 @@ Task<void> EchoNode::write_own_log() {
 
 Task<void> EchoNode::replicate(Peer& peer) {
     while (!closing_) {
-        auto connected = co_await runtime_.network.connect(Endpoint{peer.name, kReplicaPort},
-                                                           Deadline::after(runtime_.clock, 1s));
+        auto connected =
+            co_await runtime_.network.connect(Endpoint{peer.name, kReplicaPort}, Deadline::after(runtime_.clock, 1s));
         if (closing_) co_return;
         if (connected) {
             const StreamPtr stream = std::move(connected).value();
@@ -343,8 +344,8 @@ void EchoNode::advance() {
 std::string EchoNode::state() const {
     std::string text = name_ + (closing_ ? " closing" : failed_ ? " failed" : "");
     if (log_) {
-        text += " promised " + std::to_string(log_->promised()) + " log epoch " + std::to_string(log_->epoch()) + " last " +
-                std::to_string(log_->last());
+        text += " promised " + std::to_string(log_->promised()) + " log epoch " + std::to_string(log_->epoch()) +
+                " last " + std::to_string(log_->last());
     } else {
         text += " without a log";
     }

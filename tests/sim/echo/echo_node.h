@@ -6,9 +6,9 @@
 // A life of the leader: it promises itself the next epoch, asks the followers to promise it too, and from the
 // answers of a quorum (itself included) takes the log with the highest (epoch, length): whatever was ever
 // acknowledged is in it, for that was durable on a quorum under the epoch of the log. It makes that log its own under
-// the new epoch. A follower gets the whole log first (adopt), then appends. A number counts as committed once it is durable
-// on a quorum under this epoch; then the client is told.
-// A follower serves whoever shows the highest epoch it promised.
+// the new epoch. A follower gets the whole log first (adopt), then appends. A number counts as committed once it is
+// durable on a quorum under this epoch; then the client is told. A follower serves whoever shows the highest epoch it
+// promised.
 //
 // A disk error ends the process (fail stop; the owner begins a new one); a full disk only the conversation.
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
@@ -86,9 +86,9 @@ private:
         std::string name;
         bool answered = false;  // in this epoch
         std::uint64_t log_epoch = 0;
-        Records records;             // of the answer, until the log is chosen
-        std::uint64_t synced = 0;    // under this epoch
-        bool counts = false;         // its log is of this epoch
+        Records records;           // of the answer, until the log is chosen
+        std::uint64_t synced = 0;  // under this epoch
+        bool counts = false;       // its log is of this epoch
     };
     using StreamPtr = std::shared_ptr<ByteStream>;
 

@@ -49,20 +49,60 @@ TEST(EchoWorkloadTest, EndsOnTheSameDigestForTheSameSeed) {
 
 // Each fault of the simulator, and what the faults are there for, in as far as some hundred seeds are sure to have it.
 constexpr const char* kToBeReached[] = {
-    "sim.disk.call_stalled", "sim.disk.corrupted_at_crash", "sim.disk.full", "sim.disk.name_lost",
-    "sim.disk.read_failed", "sim.disk.slow", "sim.disk.stalled", "sim.disk.sync_failed", "sim.disk.write_failed",
-    "sim.disk.write_lost", "sim.disk.write_reordered", "sim.disk.write_torn", "sim.message.blocked",
-    "sim.message.dropped", "sim.message.network_full", "sim.message.queue_full", "sim.message.reordered", "sim.message.repeated", "sim.message.returned", "sim.network.broken",
-    "sim.network.clogged", "sim.network.closed_with_bytes_unread", "sim.network.connect_blocked",
-    "sim.network.connect_hangs", "sim.network.connect_refused", "sim.network.cut", "sim.network.delay_spike",
-    "sim.network.half_open", "sim.network.partitioned", "sim.network.partitioned_one_way",
-    "sim.network.process_died_in_silence", "sim.network.silent_death", "sim.network.slow_way",
-    "sim.network.window_full", "sim.network.writer_waits", "sim.node.clock_drifts", "sim.node.crashed",
-    "sim.node.killed", "sim.node.paused", "sim.node.wall_clock_jumped",
-    "echo.acknowledged_again", "echo.bad_frame", "echo.bad_record_length", "echo.committed_by_followers",
-    "echo.conversation_ended", "echo.cut_uncommitted_tail", "echo.fail_stop", "echo.follower_adopted",
-    "echo.follower_went_on", "echo.frame_too_long", "echo.log.recovered_bad_tail", "echo.log_of_a_follower_chosen",
-    "echo.stopped_in_order", "echo.write_out_of_turn",
+    "sim.disk.call_stalled",
+    "sim.disk.corrupted_at_crash",
+    "sim.disk.full",
+    "sim.disk.name_lost",
+    "sim.disk.read_failed",
+    "sim.disk.slow",
+    "sim.disk.stalled",
+    "sim.disk.sync_failed",
+    "sim.disk.write_failed",
+    "sim.disk.write_lost",
+    "sim.disk.write_reordered",
+    "sim.disk.write_torn",
+    "sim.message.blocked",
+    "sim.message.dropped",
+    "sim.message.network_full",
+    "sim.message.queue_full",
+    "sim.message.reordered",
+    "sim.message.repeated",
+    "sim.message.returned",
+    "sim.network.broken",
+    "sim.network.clogged",
+    "sim.network.closed_with_bytes_unread",
+    "sim.network.connect_blocked",
+    "sim.network.connect_hangs",
+    "sim.network.connect_refused",
+    "sim.network.cut",
+    "sim.network.delay_spike",
+    "sim.network.half_open",
+    "sim.network.partitioned",
+    "sim.network.partitioned_one_way",
+    "sim.network.process_died_in_silence",
+    "sim.network.silent_death",
+    "sim.network.slow_way",
+    "sim.network.window_full",
+    "sim.network.writer_waits",
+    "sim.node.clock_drifts",
+    "sim.node.crashed",
+    "sim.node.killed",
+    "sim.node.paused",
+    "sim.node.wall_clock_jumped",
+    "echo.acknowledged_again",
+    "echo.bad_frame",
+    "echo.bad_record_length",
+    "echo.committed_by_followers",
+    "echo.conversation_ended",
+    "echo.cut_uncommitted_tail",
+    "echo.fail_stop",
+    "echo.follower_adopted",
+    "echo.follower_went_on",
+    "echo.frame_too_long",
+    "echo.log.recovered_bad_tail",
+    "echo.log_of_a_follower_chosen",
+    "echo.stopped_in_order",
+    "echo.write_out_of_turn",
 };
 
 TEST(EchoWorkloadTest, ReachesEveryFault) {
@@ -94,13 +134,9 @@ std::string first_violation(Bugs bugs) {
     return {};
 }
 
-TEST(EchoMutants, AcknowledgingBeforeTheSyncIsCaught) {
-    EXPECT_NE(first_violation({.ack_before_sync = true}), "");
-}
+TEST(EchoMutants, AcknowledgingBeforeTheSyncIsCaught) { EXPECT_NE(first_violation({.ack_before_sync = true}), ""); }
 
-TEST(EchoMutants, TrustingAnUnsyncedTailIsCaught) {
-    EXPECT_NE(first_violation({.trust_unsynced_tail = true}), "");
-}
+TEST(EchoMutants, TrustingAnUnsyncedTailIsCaught) { EXPECT_NE(first_violation({.trust_unsynced_tail = true}), ""); }
 
 TEST(EchoMutants, ALostWakeUpIsCaught) {
     // Nobody is hurt, but nothing goes on, or nothing ends.

@@ -25,14 +25,14 @@ namespace millrace::sim::echo {
 
 // Each is a mistake that a test plants and the seeds must catch.
 struct Bugs {
-    bool trust_length = false;         // a length from the network is used unchecked
-    bool lose_wake_up = false;         // looks, does something else, then waits
-    bool use_after_close = false;      // the log is closed before its users have ended
+    bool trust_length = false;     // a length from the network is used unchecked
+    bool lose_wake_up = false;     // looks, does something else, then waits
+    bool use_after_close = false;  // the log is closed before its users have ended
     // The same two without a guard in the way, for the address sanitizer.
-    bool read_beyond_frame = false;    // copies what a length from the network says
+    bool read_beyond_frame = false;      // copies what a length from the network says
     bool free_before_users_end = false;  // destroys the log under a call
-    bool ack_before_sync = false;      // written counts as durable
-    bool trust_unsynced_tail = false;  // what a restart finds in the file counts as durable
+    bool ack_before_sync = false;        // written counts as durable
+    bool trust_unsynced_tail = false;    // what a restart finds in the file counts as durable
 };
 
 struct Record {

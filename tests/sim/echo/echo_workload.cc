@@ -34,7 +34,8 @@ EchoWorkload::EchoWorkload(std::uint64_t seed, Bugs bugs, std::optional<FaultPla
     disk.tear_bytes = random_.one_in(2) ? 512 : 4096;
     disk.slow_one_in = random_.one_in(2) ? 50 : 0;
     disk.capacity_bytes = 64 * 1024 * 1024;
-    for (const std::string& name : node_names()) slots_.push_back(Slot{.node = &world_.add_node(name, disk), .life = {}});
+    for (const std::string& name : node_names())
+        slots_.push_back(Slot{.node = &world_.add_node(name, disk), .life = {}});
     client_node_ = &world_.add_node("client");
     vandal_node_ = &world_.add_node("vandal");
     NetworkOptions& network = world_.network().options();
@@ -73,8 +74,8 @@ void EchoWorkload::start(std::size_t index) {
                             .bugs = bugs_,
                             .failed = [this, index, life = ++slot.lives](const Error&) { failed(index, life); },
                             .committed = [this](std::uint64_t number) { check_committed(number); }};
-    slot.life = std::make_unique<EchoNode>(slot.node->name(), slot.node->runtime(), slot.node->messages(),
-                                           std::move(config));
+    slot.life =
+        std::make_unique<EchoNode>(slot.node->name(), slot.node->runtime(), slot.node->messages(), std::move(config));
     slot.life->start();
 }
 
@@ -241,7 +242,8 @@ std::string EchoWorkload::run() {
     std::vector<FaultTarget> targets;
     for (std::size_t i = 0; i < slots_.size(); ++i) {
         start(i);
-        targets.push_back(FaultTarget{slots_[i].node, [this, i](Death death) { stop(i, death); }, [this, i] { start(i); }});
+        targets.push_back(
+            FaultTarget{slots_[i].node, [this, i](Death death) { stop(i, death); }, [this, i] { start(i); }});
     }
     targets.push_back(FaultTarget{client_node_, {}, {}});
     socket_ = std::move(client_node_->messages().open(0)).value();

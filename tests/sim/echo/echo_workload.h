@@ -2,8 +2,8 @@
 //
 // Three replicated-echo nodes, a client that writes numbered records and somebody who sends nonsense, under a fault
 // plan; then everything heals.
-// Promises: what is committed is durable on a quorum at that instant (looked up on the platters); what was acknowledged is
-// there, in order and whole, on a quorum after all machines lost power at once; and once faults end the client gets
+// Promises: what is committed is durable on a quorum at that instant (looked up on the platters); what was acknowledged
+// is there, in order and whole, on a quorum after all machines lost power at once; and once faults end the client gets
 // through. Thread rule: one world at a time.
 #pragma once
 

@@ -16,7 +16,8 @@ Task<Result<std::unique_ptr<rpc::Server>>> SimRpc::serve(Endpoint listen, std::m
                                                          rpc::Handler otherwise) {
     const std::string& host = listen.host;
     if (host != node_.name() && host != "localhost" && host != "127.0.0.1" && host != "0.0.0.0" && host != "::") {
-        co_return Error{ErrorCode::kInvalidArgument, "cannot listen on " + listen.to_string() + ": not an address of this machine"};
+        co_return Error{ErrorCode::kInvalidArgument,
+                        "cannot listen on " + listen.to_string() + ": not an address of this machine"};
     }
     MR_CO_TRY(auto socket, messages_.open(listen.port));
     const Endpoint local{host, socket->local().port};

@@ -7,13 +7,14 @@
 //     auto server = co_await rpc.serve({"a", 9090}, handlers, otherwise);
 //     auto channel = rpc.channel({"a", 9090});
 //
-// As with the real library a call ends by its reply, its deadline, the channel's close(), or the knowledge that the other
-// side no longer knows of it: the server's process is gone, or request or reply were lost (a connection that broke).
-// The caller then knows nothing: Fate::kUnknown, and the handler may run still or later. Only a request that reached no
-// socket at all certainly never left (kNotApplied). Codes, details and bounds are those of rpc/grpc.
+// As with the real library a call ends by its reply, its deadline, the channel's close(), or the knowledge that the
+// other side no longer knows of it: the server's process is gone, or request or reply were lost (a connection that
+// broke). The caller then knows nothing: Fate::kUnknown, and the handler may run still or later. Only a request that
+// reached no socket at all certainly never left (kNotApplied). Codes, details and bounds are those of rpc/grpc.
 // Handlers run on the server's executor; a handler whose call is over goes on to its end.
 // Not simulated: what depends on gRPC's connections (back-off, streams per connection, keep-alive pings of its own).
-// Thread rule: the world's thread. Servers and channels are closed before they are destroyed; they may outlive the SimRpc.
+// Thread rule: the world's thread. Servers and channels are closed before they are destroyed; they may outlive the
+// SimRpc.
 #pragma once
 
 #include <cstdint>

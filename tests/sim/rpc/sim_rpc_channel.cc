@@ -30,11 +30,13 @@ public:
         gate_.spawn(seams_.runtime.executor, [this] { return receive_all(); });
     }
 
-    Task<Result<std::string>> call(std::string method, std::string body, Deadline deadline, rpc::Metadata metadata) override {
+    Task<Result<std::string>> call(std::string method, std::string body, Deadline deadline,
+                                   rpc::Metadata metadata) override {
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
         if (body.size() > rpc::kMaxMessageBytes) {
             co_return Error{ErrorCode::kTooLarge, "a request of " + std::to_string(body.size()) +
-                                                      " bytes; the protocol allows " + std::to_string(rpc::kMaxMessageBytes)};
+                                                      " bytes; the protocol allows " +
+                                                      std::to_string(rpc::kMaxMessageBytes)};
         }
         MR_CO_TRY_VOID(rpc::check_metadata(metadata));
         Clock& clock = seams_.runtime.clock;
@@ -45,7 +47,8 @@ public:
         const std::uint64_t id = random_.next();
         OutgoingSimCall outgoing;
         calls_[id] = &outgoing;
-        RpcMessage request{RpcKind::kRequest, id, rpc::StatusCode::kOk, std::move(method), std::move(body), std::move(metadata), 0};
+        RpcMessage request{RpcKind::kRequest,   id, rpc::StatusCode::kOk, std::move(method), std::move(body),
+                           std::move(metadata), 0};
         send_request(std::move(request));
         MonotonicTime ask_at = clock.now() + ask_interval();
         while (!outgoing.result && outgoing.denials < 2) {
@@ -77,7 +80,8 @@ public:
 private:
     std::chrono::nanoseconds ask_interval() { return std::chrono::milliseconds{random_.between(250, 500)}; }
     std::chrono::nanoseconds late() {
-        return std::chrono::milliseconds{random_.between(0, static_cast<std::uint64_t>(seams_.faults->late_max.count()) + 1)};
+        return std::chrono::milliseconds{
+            random_.between(0, static_cast<std::uint64_t>(seams_.faults->late_max.count()) + 1)};
     }
     bool strikes(std::uint32_t one_in) { return one_in > 0 && random_.one_in(one_in); }
 
@@ -109,10 +113,11 @@ private:
 
     // Also after the channel is closed: it is under way already.
     void send_later(Bytes request, std::chrono::nanoseconds after) {
-        seams_.runtime.clock.schedule(seams_.runtime.clock.now() + after, seams_.runtime.executor,
-                                      [socket = std::weak_ptr<MessageSocket>{socket_}, to = target_, request = std::move(request)] {
-                                          if (const auto open = socket.lock()) (void)open->send(to, request);
-                                      });
+        seams_.runtime.clock.schedule(
+            seams_.runtime.clock.now() + after, seams_.runtime.executor,
+            [socket = std::weak_ptr<MessageSocket>{socket_}, to = target_, request = std::move(request)] {
+                if (const auto open = socket.lock()) (void)open->send(to, request);
+            });
     }
 
     Task<void> receive_all() {
@@ -127,10 +132,14 @@ private:
                 continue;
             }
             OutgoingSimCall& call = *found->second;
-            if (message->returned) returned(call, decoded->kind);
-            else if (decoded->kind == RpcKind::kReply) replied(call, *decoded);
-            else if (decoded->kind == RpcKind::kRunning) call.denials = 0;
-            else if (decoded->kind == RpcKind::kUnknown) denied(call);
+            if (message->returned)
+                returned(call, decoded->kind);
+            else if (decoded->kind == RpcKind::kReply)
+                replied(call, *decoded);
+            else if (decoded->kind == RpcKind::kRunning)
+                call.denials = 0;
+            else if (decoded->kind == RpcKind::kUnknown)
+                denied(call);
         }
         // Nothing comes any more: close() has told the calls, or the process is dead.
         for (const auto& [id, call] : calls_) end(*call, dead());
@@ -150,7 +159,8 @@ private:
     void replied(OutgoingSimCall& call, const RpcMessage& reply) {
         if (reply.status == rpc::StatusCode::kOk) return end(call, reply.body);
         const ErrorCode code = rpc::from_status(reply.status);
-        const std::string detail = code == ErrorCode::kUnavailable ? name_ + " cannot be reached: " + reply.body : reply.body;
+        const std::string detail =
+            code == ErrorCode::kUnavailable ? name_ + " cannot be reached: " + reply.body : reply.body;
         end(call, Error{code, detail, rpc::fate_of(reply.status)});
     }
 
@@ -165,7 +175,8 @@ private:
 
 }  // namespace
 
-std::unique_ptr<rpc::Channel> make_sim_channel(RpcSeams seams, Result<std::unique_ptr<MessageSocket>> socket, Endpoint target) {
+std::unique_ptr<rpc::Channel> make_sim_channel(RpcSeams seams, Result<std::unique_ptr<MessageSocket>> socket,
+                                               Endpoint target) {
     return std::make_unique<SimChannel>(std::move(seams), std::move(socket), std::move(target));
 }
 

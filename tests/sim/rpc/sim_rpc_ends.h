@@ -14,7 +14,8 @@ struct RpcSeams {
     std::shared_ptr<const RpcFaults> faults;
 };
 
-std::unique_ptr<rpc::Channel> make_sim_channel(RpcSeams seams, Result<std::unique_ptr<MessageSocket>> socket, Endpoint target);
+std::unique_ptr<rpc::Channel> make_sim_channel(RpcSeams seams, Result<std::unique_ptr<MessageSocket>> socket,
+                                               Endpoint target);
 std::unique_ptr<rpc::Server> make_sim_server(RpcSeams seams, std::unique_ptr<MessageSocket> socket, Endpoint local,
                                              std::map<std::string, rpc::Handler> handlers, rpc::Handler otherwise);
 

@@ -47,7 +47,8 @@ public:
 private:
     bool strikes(std::uint32_t one_in) { return one_in > 0 && random_.one_in(one_in); }
     std::chrono::nanoseconds late() {
-        return std::chrono::milliseconds{random_.between(0, static_cast<std::uint64_t>(seams_.faults->late_max.count()) + 1)};
+        return std::chrono::milliseconds{
+            random_.between(0, static_cast<std::uint64_t>(seams_.faults->late_max.count()) + 1)};
     }
 
     Task<void> receive_all() {
@@ -119,8 +120,9 @@ private:
         passed.peer = "sim:" + peer.to_string();
         Result<std::string> result = co_await handler(std::move(passed));
         if (result && result->size() > rpc::kMaxMessageBytes) {
-            result = Error{ErrorCode::kTooLarge, "the reply has " + std::to_string(result->size()) +
-                                                     " bytes; the protocol allows " + std::to_string(rpc::kMaxMessageBytes)};
+            result =
+                Error{ErrorCode::kTooLarge, "the reply has " + std::to_string(result->size()) +
+                                                " bytes; the protocol allows " + std::to_string(rpc::kMaxMessageBytes)};
         }
         co_return result;
     }

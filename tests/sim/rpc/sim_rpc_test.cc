@@ -151,10 +151,13 @@ TEST(SimRpc, ADyingServerEndsItsCalls) {
         CallWorld w{1};
         w.handler_takes = 1h;
         std::optional<Result<std::string>> reply;
-        w.world.spawn([&]() -> Task<void> { reply = co_await w.channel->call("/t.T/add", "x", Deadline::never(), {}); });
+        w.world.spawn(
+            [&]() -> Task<void> { reply = co_await w.channel->call("/t.T/add", "x", Deadline::never(), {}); });
         ASSERT_TRUE(w.world.run_until([&] { return w.runs["x"] == 1; }, 1s));
-        if (crash) w.s.crash();
-        else w.s.kill();
+        if (crash)
+            w.s.crash();
+        else
+            w.s.kill();
         EXPECT_TRUE(w.world.run_until([&] { return reply.has_value(); }, 5s));
         EXPECT_TRUE(reply->error().is(ErrorCode::kUnavailable)) << reply->error().to_string();
         EXPECT_EQ(reply->error().fate(), Fate::kUnknown);
@@ -196,13 +199,18 @@ TEST(SimRpc, SilenceEndsACallAtItsDeadline) {
 int run_calls(std::uint64_t seed) {
     CallWorld w{seed};
     Random& random = w.world.random();
-    const auto chance = [&]() -> std::uint32_t { return random.one_in(2) ? static_cast<std::uint32_t>(random.between(2, 20)) : 0; };
+    const auto chance = [&]() -> std::uint32_t {
+        return random.one_in(2) ? static_cast<std::uint32_t>(random.between(2, 20)) : 0;
+    };
     *w.faults = {chance(), chance(), chance(), chance(), 3000ms, chance(), chance()};
-    FaultInjector injector{w.world, FaultPlan::draw(random),
+    FaultInjector injector{w.world,
+                           FaultPlan::draw(random),
                            {{&w.s,
                              [&](Death death) {
-                                 if (death == Death::kKill) w.s.kill();
-                                 else w.s.crash();
+                                 if (death == Death::kKill)
+                                     w.s.kill();
+                                 else
+                                     w.s.crash();
                                  w.bury_server();
                              },
                              [&] { w.start_server(); }},
@@ -252,16 +260,16 @@ class SimRpcSeeds : public SeededTest {};
 
 TEST_P(SimRpcSeeds, EveryCallEndsWithAFateThatIsTrue) { (void)run_calls(seed()); }
 
-
 INSTANTIATE_TEST_SUITE_P(Seeds, SimRpcSeeds, seeds(50), seed_name);
 
 TEST(SimRpc, ReachesEveryFault) {
     int succeeded = 0;
     for (std::uint64_t seed = 1; seed <= 60; ++seed) succeeded += run_calls(seed);
     EXPECT_GT(succeeded, 1000);
-    for (const char* name : {"sim.rpc.connection_broke", "sim.rpc.copy_dropped", "sim.rpc.nobody_listens", "sim.rpc.reply_doubled",
-                             "sim.rpc.reply_late", "sim.rpc.reply_lost", "sim.rpc.reply_too_late_or_double", "sim.rpc.request_late",
-                             "sim.rpc.request_lost", "sim.rpc.run_twice", "sim.rpc.timed_out"}) {
+    for (const char* name :
+         {"sim.rpc.connection_broke", "sim.rpc.copy_dropped", "sim.rpc.nobody_listens", "sim.rpc.reply_doubled",
+          "sim.rpc.reply_late", "sim.rpc.reply_lost", "sim.rpc.reply_too_late_or_double", "sim.rpc.request_late",
+          "sim.rpc.request_lost", "sim.rpc.run_twice", "sim.rpc.timed_out"}) {
         EXPECT_GT(probe_count(name), 0u) << name;
     }
 }

@@ -26,7 +26,7 @@ constexpr std::uint64_t kPageBytes = 4096;
 
 // What a file takes, also beyond its end; nothing when it is not there.
 std::uint64_t taken_by(const std::string& path) {
-    struct stat status {};
+    struct stat status{};
     return ::stat(path.c_str(), &status) == 0 ? static_cast<std::uint64_t>(status.st_blocks) * 512 : 0;
 }
 
@@ -65,7 +65,8 @@ IOStatus FaultDisk::room_for(const std::string& path, std::uint64_t end) const {
     const std::optional<std::uint64_t> free = free_bytes();
     const std::uint64_t needed = (end + kPageBytes - 1) / kPageBytes * kPageBytes;
     if (!free || needed <= taken_by(path) + *free) return IOStatus::OK();
-    return by_quota_ ? IOStatus::IOError("While allocating " + path, "Disk quota exceeded") : IOStatus::NoSpace("no room", path);
+    return by_quota_ ? IOStatus::IOError("While allocating " + path, "Disk quota exceeded")
+                     : IOStatus::NoSpace("no room", path);
 }
 
 void FaultDisk::fail_in(std::uint64_t calls, Fault fault, bool for_good) {
@@ -103,7 +104,8 @@ bool FaultDisk::dead(std::uint64_t generation) const {
 FaultDisk::Call::Call(FaultDisk& disk, std::uint64_t generation, const std::string& path) {
     {
         std::unique_lock lock{disk.mutex_};
-        disk.released_.wait(lock, [&] { return disk.held_.empty() || !path.ends_with(disk.held_) || disk.dead(generation); });
+        disk.released_.wait(lock,
+                            [&] { return disk.held_.empty() || !path.ends_with(disk.held_) || disk.dead(generation); });
     }
     under_way_ = std::shared_lock{disk.calls_};
 }
@@ -139,9 +141,14 @@ void FaultDisk::lose_bytes(const std::string& path, const Tracked& file) {
     if (!std::filesystem::exists(path, gone) || file.written <= file.synced) return;
     std::uint64_t length = file.written;
     switch (random_.between(0, 4)) {
-        case 0: length = file.synced; break;
-        case 1: break;
-        default: length = random_.between(file.synced, file.written + 1); break;
+        case 0:
+            length = file.synced;
+            break;
+        case 1:
+            break;
+        default:
+            length = random_.between(file.synced, file.written + 1);
+            break;
     }
     if (random_.one_in(2)) {
         const int fd = ::open(path.c_str(), O_RDWR);
@@ -150,7 +157,8 @@ void FaultDisk::lose_bytes(const std::string& path, const Tracked& file) {
         for (std::uint64_t at = file.synced; at < length;) {
             const std::uint64_t end = std::min(length, (at / kPageBytes + 1) * kPageBytes);
             if (random_.one_in(2)) {
-                MR_CHECK(::pwrite(fd, zeros.data(), end - at, static_cast<off_t>(at)) == static_cast<ssize_t>(end - at));
+                MR_CHECK(::pwrite(fd, zeros.data(), end - at, static_cast<off_t>(at)) ==
+                         static_cast<ssize_t>(end - at));
             }
             at = end;
         }
@@ -162,9 +170,15 @@ void FaultDisk::lose_bytes(const std::string& path, const Tracked& file) {
 void FaultDisk::undo(const NameChange& change) {
     std::error_code ignored;
     switch (change.kind) {
-        case NameChange::Kind::kMade: std::filesystem::remove(change.path, ignored); break;
-        case NameChange::Kind::kMadeDirectory: std::filesystem::remove_all(change.path, ignored); break;
-        case NameChange::Kind::kRenamed: std::filesystem::rename(change.path, change.before, ignored); [[fallthrough]];
+        case NameChange::Kind::kMade:
+            std::filesystem::remove(change.path, ignored);
+            break;
+        case NameChange::Kind::kMadeDirectory:
+            std::filesystem::remove_all(change.path, ignored);
+            break;
+        case NameChange::Kind::kRenamed:
+            std::filesystem::rename(change.path, change.before, ignored);
+            [[fallthrough]];
         case NameChange::Kind::kRemoved:
             if (!change.kept.empty()) std::filesystem::rename(change.kept, change.path, ignored);
             break;
@@ -235,11 +249,13 @@ public:
         }
         return status;
     }
-    void PrepareWrite(std::size_t offset, std::size_t length, const IOOptions& options, IODebugContext* context) override {
+    void PrepareWrite(std::size_t offset, std::size_t length, const IOOptions& options,
+                      IODebugContext* context) override {
         // It would take what the limit leaves without asking.
         if (!disk_.free_bytes()) target()->PrepareWrite(offset, length, options, context);
     }
-    IOStatus Allocate(std::uint64_t offset, std::uint64_t length, const IOOptions& options, IODebugContext* context) override {
+    IOStatus Allocate(std::uint64_t offset, std::uint64_t length, const IOOptions& options,
+                      IODebugContext* context) override {
         const FaultDisk::Call call{disk_, generation_, path_};
         IOStatus allowed = disk_.room_for(path_, offset + length);
         return allowed.ok() ? target()->Allocate(offset, length, options, context) : allowed;
@@ -247,8 +263,12 @@ public:
     // Nothing is really synced: the tests would only be slower.
     IOStatus Sync(const IOOptions&, IODebugContext*) override { return sync(); }
     IOStatus Fsync(const IOOptions&, IODebugContext*) override { return sync(); }
-    IOStatus RangeSync(std::uint64_t, std::uint64_t, const IOOptions&, IODebugContext*) override { return IOStatus::OK(); }
-    IOStatus Flush(const IOOptions& options, IODebugContext* context) override { return target()->Flush(options, context); }
+    IOStatus RangeSync(std::uint64_t, std::uint64_t, const IOOptions&, IODebugContext*) override {
+        return IOStatus::OK();
+    }
+    IOStatus Flush(const IOOptions& options, IODebugContext* context) override {
+        return target()->Flush(options, context);
+    }
 
 private:
     template <class Write>
@@ -290,7 +310,8 @@ private:
 
 class FaultDirectory final : public rocksdb::FSDirectoryWrapper {
 public:
-    FaultDirectory(FaultDisk& disk, std::uint64_t generation, std::string path, std::unique_ptr<rocksdb::FSDirectory> target)
+    FaultDirectory(FaultDisk& disk, std::uint64_t generation, std::string path,
+                   std::unique_ptr<rocksdb::FSDirectory> target)
         : FSDirectoryWrapper{std::move(target)}, disk_{disk}, generation_{generation}, path_{std::move(path)} {}
 
     IOStatus Fsync(const IOOptions&, IODebugContext*) override {
@@ -301,7 +322,8 @@ public:
         disk_.names_.erase(path_);
         return IOStatus::OK();
     }
-    IOStatus FsyncWithDirOptions(const IOOptions& options, IODebugContext* context, const rocksdb::DirFsyncOptions&) override {
+    IOStatus FsyncWithDirOptions(const IOOptions& options, IODebugContext* context,
+                                 const rocksdb::DirFsyncOptions&) override {
         return Fsync(options, context);
     }
 
@@ -355,8 +377,8 @@ public:
                                std::unique_ptr<rocksdb::FSWritableFile>*, IODebugContext*) override {
         return IOStatus::NotSupported("not by this file system");
     }
-    IOStatus NewDirectory(const std::string& path, const IOOptions& options, std::unique_ptr<rocksdb::FSDirectory>* result,
-                          IODebugContext* context) override {
+    IOStatus NewDirectory(const std::string& path, const IOOptions& options,
+                          std::unique_ptr<rocksdb::FSDirectory>* result, IODebugContext* context) override {
         IOStatus status = target()->NewDirectory(path, options, result, context);
         if (status.ok()) *result = std::make_unique<FaultDirectory>(disk_, generation_, path, std::move(*result));
         return status;
@@ -416,6 +438,8 @@ private:
     const std::uint64_t generation_;
 };
 
-std::shared_ptr<rocksdb::FileSystem> make_fault_file_system(FaultDisk& disk) { return std::make_shared<FaultFileSystem>(disk); }
+std::shared_ptr<rocksdb::FileSystem> make_fault_file_system(FaultDisk& disk) {
+    return std::make_shared<FaultFileSystem>(disk);
+}
 
 }  // namespace millrace::keyvalue

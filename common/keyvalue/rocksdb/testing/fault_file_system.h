@@ -2,9 +2,8 @@
 //
 // A file system for RocksDB whose power can be cut. What lies in a real directory is the page cache; this notes what of
 // it was synced: bytes of each file, and names by the sync of their directory. A crash then changes the real files: of
-// bytes written since, some pages stay, some become zeros, the end is cut off anywhere; of names made, renamed and removed
-// since, in each directory the first few are kept.
-// Thread rule: any thread.
+// bytes written since, some pages stay, some become zeros, the end is cut off anywhere; of names made, renamed and
+// removed since, in each directory the first few are kept. Thread rule: any thread.
 #pragma once
 
 #include <rocksdb/env.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: an engine whose answers to reads take a while to arrive, so that what they show may be out of date by then.
-// Thread rule: the executor of the stores' runtime.
+// For tests: an engine whose answers to reads take a while to arrive, so that what they show may be out of date by
+// then. Thread rule: the executor of the stores' runtime.
 #pragma once
 
 #include <memory>
@@ -14,7 +14,8 @@ namespace millrace::keyvalue {
 
 // After the answer is known.
 inline Task<void> late(Runtime runtime) {
-    if (!runtime.random.one_in(3)) co_await sleep_for(runtime.clock, std::chrono::microseconds{runtime.random.between(0, 3000)});
+    if (!runtime.random.one_in(3))
+        co_await sleep_for(runtime.clock, std::chrono::microseconds{runtime.random.between(0, 3000)});
 }
 
 class SlowSnapshot final : public Snapshot {
