@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Checks format, types and common mistakes in the files that the lists below name. Add new code to the lists.
+# Checks format, types and common mistakes in all C++ and shell code, and in the Python below. Add new Python there.
 # scripts/install-tests.sh installs the tools.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
@@ -10,11 +10,12 @@ shopt -s globstar nullglob
 
 python=(scripts/local_cluster tests/system/{cluster_script,compose}_test.py)
 # Tests and benchmarks need no type annotations, and follow their harness in imports and paths.
-untyped=(tests/system/{nodes,java_cases,cluster_kill_loop}.py tests/bench/failover_bench.py)
-shell=(scripts/{cluster,install-tests,lint,quickstart}.sh docker/*.sh)
-cpp=({common/cluster,controller/cluster,segmentstore/cluster,cli/node}/**/*.{h,cc} client/control/controller{s,_list}*
-    client/segment/locations.* client/failover_test.cc client/testing/fake_controllers.* cli/node*.{h,cc} cli/cluster_command.cc
-    controller/service/topology.h controller/workflow/slow_controller_test.cc tests/endtoend/sim/{sim_nodes,sim_servers,failover}*)
+untyped=(tests/system/{nodes,java_cases,cluster_kill_loop}.py tests/system/{shell_user,{seek,group,heatmap,formats,scaling}_test}.py
+    tests/bench/{{failover,scaling,segments}_bench,java_scale_pause}.py)
+shell=({scripts,docker,tests}/**/*.sh)
+# The programs in tests/released stay as they were released.
+mapfile -t cpp < <(find cli client cmake common controller proto segmentstore tests \
+    -path tests/released -prune -o \( -name '*.h' -o -name '*.cc' \) -print)
 
 PATH=$root/build/lint/bin:$PATH
 failed=()

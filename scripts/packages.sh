@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash
 #
 # Sourced by the other scripts: messages, and installing Debian packages. Needs bash and coreutils
 # only, since it runs before anything is installed.
@@ -29,7 +30,7 @@ install_packages() {
     shift 2
     local -a missing=() as_root=() names=()
     local package name
-    command -v dpkg-query >/dev/null && command -v apt-get >/dev/null ||
+    { command -v dpkg-query && command -v apt-get; } >/dev/null ||
         die "This needs Debian 12 or 13 (or something with their packages): apt-get and dpkg-query are not here."
     for package in "$@"; do
         for name in ${package//|/ }; do

@@ -3,7 +3,7 @@
 #
 # test.sh [--begin-within MINUTES] [PART...]: installs what the tests need, builds, and runs the tests. The parts, in this order:
 #   install  packages
-#   lint     format, types and common mistakes, in the files that scripts/lint.sh lists
+#   lint     format, types and common mistakes (scripts/lint.sh)
 #   quick    the executable, and a first verdict: a server takes and returns events, also through the command line's errors
 #   asan     most unit, simulation and conformance tests, with the address and undefined-behaviour sanitizers
 #   tsan     tests of code that meets threads, with the thread sanitizer

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash
 #
 # Sourced by scripts that need a bare Debian to work in.
 program=${0##*/}
+# shellcheck disable=SC2034  # the scripts that source this one use it
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 
 skip() { echo "$program: skipped: $*" >&2 && exit 2; }
@@ -43,6 +45,7 @@ bare_debian() {
 
 # The mounts are in a name space of the command's own and vanish with it.
 inside() {
+    # shellcheck disable=SC2016  # the inner shell expands these
     unshare --mount --propagation private bash -c '
         for place in proc sys dev; do mount --rbind "/$place" "$0/$place"; done
         exec env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8 TERM="${TERM:-dumb}" chroot "$0" bash -c "$1"' "$machine" "$1"
