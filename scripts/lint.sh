@@ -11,7 +11,7 @@ shopt -s globstar nullglob
 python=(scripts/local_cluster tests/system/{cluster_script,compose}_test.py)
 # Tests and benchmarks need no type annotations, and follow their harness in imports and paths.
 untyped=(tests/system/{nodes,java_cases,cluster_kill_loop}.py tests/system/{shell_user,{seek,group,heatmap,formats,scaling}_test}.py
-    tests/bench/{{failover,scaling,segments}_bench,java_scale_pause}.py)
+    tests/bench/{{failover,scaling,segments}_bench,java_scale_pause,scale_calls}.py)
 shell=({scripts,docker,tests}/**/*.sh)
 # The programs in tests/released stay as they were released.
 mapfile -t cpp < <(find cli client cmake common controller proto segmentstore tests \
