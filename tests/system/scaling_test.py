@@ -16,8 +16,8 @@ def by_key(lines):
 class ScalingTest(ShellTest):
     SEGMENTS = 1
 
-    def server(self):
-        return super().server("--scaling-window-seconds", "1s", "--scaling-segments-max", "12")
+    def server(self, *options):
+        return super().server(*options, "--scaling-window-seconds", "1s", "--scaling-segments-max", "12")
 
     def segments(self):
         return len(self.json("stream", "describe", "s/t")["segments"])
