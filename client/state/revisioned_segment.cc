@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/model/store_attributes.h"
 #include "common/wire/event.h"
 
 namespace millrace::client {
@@ -12,12 +13,6 @@ namespace {
 
 constexpr std::chrono::seconds kRevisionedReplyMax{5};
 constexpr std::int64_t kRevisionedReadBytes = 1024 * 1024;
-
-AttributeId mark_attribute() {
-    AttributeId id;
-    std::ranges::copy(from_hex("7df9a874246cc9d69397cdd19ead68c5"), id.bytes.begin());
-    return id;
-}
 
 Error unexpected_store_reply() {
     return {ErrorCode::kBadRequest, "the segment store's reply does not fit the request"};

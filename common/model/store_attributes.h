@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Segment attributes that have a meaning to the segment store itself (docs/protocol/wire.md). Each id is eight ASCII
-// characters and a big-endian number. Pure; any thread.
+// The ids of segment attributes that stores, controllers and clients agree on (docs/protocol/wire.md). Pure; any
+// thread.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,14 @@
 
 namespace millrace {
 
-// REQUIRES: `tag` has eight characters.
+// Holds the mark of Java's RevisionedStreamClient: an offset in the segment.
+inline AttributeId mark_attribute() {
+    AttributeId id;
+    std::ranges::copy(from_hex("7df9a874246cc9d69397cdd19ead68c5"), id.bytes.begin());
+    return id;
+}
+
+// Our own ids consist of an ASCII tag and a big-endian number. REQUIRES: `tag` has eight characters.
 inline AttributeId tagged_attribute(std::string_view tag, std::int64_t number) {
     ByteBuffer bytes;
     BigEndianWriter out{bytes};

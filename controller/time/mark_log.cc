@@ -3,24 +3,14 @@
 
 #include <algorithm>
 
+#include "common/model/store_attributes.h"
 #include "common/wire/event.h"
 #include "controller/segments/requests.h"
 
 namespace millrace::controller::time {
 
-namespace {
-
-// The attribute that Java's RevisionedStreamClient calls the mark.
-AttributeId pointer_attribute() {
-    AttributeId id;
-    std::ranges::copy(from_hex("7df9a874246cc9d69397cdd19ead68c5"), id.bytes.begin());
-    return id;
-}
-
-}  // namespace
-
 Task<Result<std::optional<Watermark>>> MarkLog::read_last(Deadline deadline) {
-    MR_CO_TRY(pointer_, co_await segments::attribute(store_, segment_, pointer_attribute(), deadline));
+    MR_CO_TRY(pointer_, co_await segments::attribute(store_, segment_, mark_attribute(), deadline));
     MR_CO_TRY(const wire::StreamSegmentInfo info, co_await segments::info(store_, segment_, deadline));
     length_ = info.write_offset;
     wire::EventSplitter splitter;
@@ -42,7 +32,7 @@ Task<Result<bool>> MarkLog::append(Watermark watermark, Deadline deadline) {
               co_await segments::append_if(store_, segment_, length_, Bytes{encode(watermark)}, deadline));
     // The pointer only saves reading, so it may lag.
     if (appended)
-        (void)co_await segments::set_attribute(store_, segment_, pointer_attribute(), pointer_, length_, deadline);
+        (void)co_await segments::set_attribute(store_, segment_, mark_attribute(), pointer_, length_, deadline);
     co_return appended;
 }
 
