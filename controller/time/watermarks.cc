@@ -39,7 +39,10 @@ void Watermarks::start(std::chrono::nanoseconds period) {
 
 Task<Result<void>> Watermarks::round() {
     const MonotonicTime began = runtime_.clock.now();
-    MR_CO_TRY(std::vector<StreamName> streams, co_await store_.streams_with_writers());
+    Result<std::vector<StreamName>> listed = co_await store_.streams_with_writers();
+    // Writers cannot note their time while the metadata store is away, so their timeouts start again.
+    if (!listed) progress_.clear();
+    MR_CO_TRY(std::vector<StreamName> streams, std::move(listed));
     Result<void> result = ok();
     while (!streams.empty() && !gate_.closed()) {
         const auto some = streams.end() - static_cast<std::ptrdiff_t>(std::min(streams.size(), kStreamsPerConnection));

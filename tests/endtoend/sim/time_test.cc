@@ -141,6 +141,21 @@ TEST_F(StreamTime, ManyFinishedWritersHoldWatermarksBackNoLongerThanOne) {
     EXPECT_EQ(next_watermark(), "20..20 s/t:0.0@0");
 }
 
+TEST_F(StreamTime, AnOutageOfZooKeeperDoesNotCountAsAWritersSilence) {
+    start_with({});
+    client::TimeNotes slow{client_->controller, runtime_.random, stream_};
+    client::TimeNotes fast{client_->controller, runtime_.random, stream_};
+    note(slow, 10);
+    note(fast, 50);
+    EXPECT_EQ(next_watermark(), "10..50 s/t:0.0@0");
+    nodes_->keep_sessions();
+    for (const std::uint32_t node : {1, 2, 3}) nodes_->cut_from_zookeeper(node, 2min);
+    world_.run_for(2min + 5s);
+    EXPECT_EQ(next_watermark(), "10..50 s/t:0.0@0");
+    world_.run_for(30s);
+    EXPECT_EQ(next_watermark(), "50..50 s/t:0.0@0");
+}
+
 TEST_F(StreamTime, TheNotesOfADeletedStreamCountForNothing) {
     start_with({});
     client::TimeNotes writer{client_->controller, runtime_.random, stream_};
