@@ -18,7 +18,8 @@ millrace_library(controller
     server/controller.cc
   USES cluster proto rpc metadata transport wire model telemetry runtime base)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_test.cc
-    stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc time/watermark_test.cc USES controller)
+    stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc
+    time/watermark_test.cc USES controller)
 millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim LABELS sim)
 millrace_test(controller_workflow SOURCES testing/audit.cc workflow/crash_walk_test.cc workflow/slow_controller_test.cc
     workflow/workflow_test.cc

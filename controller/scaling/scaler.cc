@@ -150,7 +150,9 @@ Task<void> Scaler::for_streams(std::vector<std::string> names, Step step) {
                 co_return ok();
             }
             metrics_.failures.add();
-            streams_.at(name).retry_at = runtime_.clock.now() + kRetryStreamAfter;
+            Watched& watched = streams_.at(name);
+            watched.load.mark_stale();
+            watched.retry_at = runtime_.clock.now() + kRetryStreamAfter;
             co_return std::move(result).error().while_doing("stream " + text);
         });
     if (done || gate_.closed() || runtime_.clock.now() < quiet_until_) co_return;
@@ -159,6 +161,7 @@ Task<void> Scaler::for_streams(std::vector<std::string> names, Step step) {
 }
 
 Task<Result<void>> Scaler::read_record(StreamName name) {
+    streams_.at(name).load.begin_read();
     MR_CO_TRY(const store::StoredStream stream, co_await store_.load(name));
     Watched& watched = streams_.at(name);
     watched.read_at = runtime_.clock.now();

@@ -36,7 +36,7 @@ bool StreamLoad::matches(const records::StreamRecord& record) const {
 
 void StreamLoad::follow(const StreamName& name, const records::StreamRecord& record, const Options& options,
                         std::uint32_t containers, std::int64_t now_ms) {
-    stale_ = service::busy(record);
+    stale_ = stale_ || service::busy(record);
     const bool scales = record.config().scale_type() != service::pb::ScalingPolicy::FIXED_NUM_SEGMENTS &&
                         record.config().target_rate() > 0 && record.state() != records::StreamRecord::SEALED;
     if (!places_.empty() && matches(record) && scales == has_policy()) return;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a controller knows about the load of one stream. It turns the stores' reports into rates, and passes them to the
+// Tracks the load of one stream in a controller. It turns the stores' reports into rates, and passes them to the
 // planner and the history. All of it is memory: another controller starts afresh. Pure.
 #pragma once
 
@@ -22,6 +22,8 @@ public:
     void add(const cluster::LoadReport::Stream& report);
     // Whether follow() needs the stream's record again before the next round.
     bool is_stale() const { return stale_; }
+    // Call this before reading the record for follow(). A change that is reported during the read then stays noticed.
+    void begin_read() { stale_ = false; }
     void follow(const StreamName& name, const records::StreamRecord& record, const Options& options,
                 std::uint32_t containers, std::int64_t now_ms);
     // Whether a plan still applies to the stream with this record.
