@@ -34,7 +34,10 @@ inline AttributeId tagged_attribute(std::string_view tag, std::int64_t number) {
 }
 
 // Holds a scaling policy that was set after the segment's creation.
-inline AttributeId policy_attribute() { return tagged_attribute("mr-scale", 0); }
+inline AttributeId policy_attribute() {
+    static const AttributeId id = tagged_attribute("mr-scale", 0);
+    return id;
+}
 
 inline constexpr std::string_view kOffsetAtTag = "mr-time@";
 
