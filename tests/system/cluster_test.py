@@ -4,6 +4,7 @@
 CI kills each node once. `CLUSTER_ROUNDS=50 python3 cluster_test.py -k in_turn` runs 50 rounds.
 """
 
+import json
 import os
 import re
 import signal
@@ -123,6 +124,26 @@ class ClusterTest(JavaCases):
         status = nodes.wait_for_status(lambda status: status["under_replicated"] == 0, "all copies")
         for number in NUMBERS:
             self.assertEqual(cluster_status(nodes[number].controller), status)
+
+    def test_a_stream_follows_its_load_with_a_dead_machine(self):
+        nodes = self.three_nodes()
+        load = self.load(nodes.controllers)
+
+        def stream(command, *options, controller=nodes.controllers):
+            return self.done(run("stream", command, STREAM, *options, "--output", "json", controller=controller)).out
+
+        def segments():
+            return len(json.loads(stream("describe"))["segments"])
+        stream("update", "--scaling", "events", "--target-rate", "1000000", "--min-segments", "1")
+        wait_for(lambda: segments() == 1, "merges")
+        # One controller has the heatmap, and each can show it.
+        for number in NUMBERS:
+            self.assertTrue(json.loads(stream("heatmap", controller=nodes[number].controller))["columns"])
+        nodes.kill(cluster_status(nodes.controllers)["leader"])
+        stream("update", "--scaling", "events", "--target-rate", "10")
+        wait_for(lambda: segments() > 1, "a split")
+        load.wait_for_every_key()
+        load.finish(nodes.controllers)
 
     def test_two_dead_machines_give_no_wrong_answer(self):
         nodes = self.three_nodes()
