@@ -226,6 +226,8 @@ class DataTest(SystemTest):
                     # A change that was under way when the released server died is carried out now.
                     wait_for(lambda: is_part_of(content["description"], self.description_of(stream)), f"{stream} is as described")
                     self.assert_holds(content, self.events_of(stream), stream)
+                    # The release kept no time index, and a seek must not skip its events.
+                    self.assert_holds(content, self.events_of(stream, "--from", "2020-01-01T00:00:00Z"), stream)
                 for position in expected["positions"]:
                     self.assert_holds(position, self.events_of(position["stream"], "--from", position["text"]), position["text"])
 
@@ -243,6 +245,18 @@ class DataTest(SystemTest):
                     self.assert_holds(content, events, stream)
                 self.assertEqual(self.server_.terminate(), 0)
                 self.assert_clean(data)
+
+    def test_a_stored_scaling_policy_takes_effect(self):
+        """The released server stored a target of 1,000 events per second, and never acted on it."""
+        self.server_ = Server(self.unpack(RELEASES[0] + "changes.tar.xz"), "--scaling-window-seconds", "1s")
+        self.addCleanup(self.server_.close)
+        self.server_.start()
+        lines = b"".join(b"%d\n" % number for number in range(20000))
+
+        def splits_under_load():
+            self.done(run("write", "more/bytes", "--key-field", "1", controller=self.server_.controller, stdin=lines))
+            return len(self.description_of("more/bytes")["segments"]) > 1
+        wait_for(splits_under_load, "a split")
 
     def test_retention_goes_on_with_recorded_places(self):
         """The stream keeps 20 KB; the released server recorded the place where the first 7,200 bytes of its 21,800 end."""
