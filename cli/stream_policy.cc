@@ -83,7 +83,8 @@ void add_policy_options(CLI::App& command, PolicyWords& words) {
         ->type_name("AMOUNT");
     command
         .add_option("--writer-timeout", words.writer_timeout,
-                    "How long watermarks wait for a writer that has stopped noting its time; 0 for a new stream")
+                    "How long watermarks wait for a writer that has stopped noting its time; 0 means three watermark "
+                    "periods, which is the default")
         ->type_name("SECONDS");
 }
 

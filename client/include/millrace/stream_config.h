@@ -39,7 +39,7 @@ struct StreamConfig {
     ScalingPolicy scaling{};
     RetentionPolicy retention{};
     // How long watermarks wait for a writer whose noted time stands still (Pravega's timestampAggregationTimeout). If
-    // unset, a new stream does not wait, and an update keeps the stream's value.
+    // unset, a new stream waits three watermark periods, and an update keeps the stream's value.
     std::optional<std::chrono::milliseconds> writer_timeout{};
     bool operator==(const StreamConfig&) const = default;
 };

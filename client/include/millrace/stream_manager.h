@@ -92,8 +92,8 @@ public:
     virtual Result<Position> head(const StreamName& stream) = 0;
     virtual Result<Position> tail(const StreamName& stream) = 0;
     // Returns the position of a time on the server's clock. Every event stored at or after `time` lies after the
-    // position, and so do at most a few seconds of older events. A time before the oldest remaining event gives the
-    // head, and a time in the future gives the tail.
+    // position. Some older events may too: a few seconds of them for recent data, and more where the index has thinned
+    // out. A time before the oldest remaining event gives the head, and a time in the future gives the tail.
     virtual Result<Position> position_at(const StreamName& /*stream*/, std::chrono::system_clock::time_point /*time*/) {
         return Error{ErrorCode::kUnsupported, "this StreamManager does not implement position_at()"};
     }
