@@ -110,8 +110,7 @@ int with_stream(const CommandLine& line, const std::string& text, Act act) {
 
 // Text to stdout, ended with a newline; false (said on stderr) when that was not possible.
 bool print_line(const CommandLine& line, std::string_view text);
-// What a command has done, for people to read: kDone also when stdout was closed from the beginning, because then
-// nobody wants to know.
+// Prints a confirmation for people. Returns kDone even if stdout was closed from the start, because nobody reads it.
 int report_done(const CommandLine& line, std::string_view text);
 // In UTF-8 also where a text in it, such as a file's name, is not.
 std::string json_text(const nlohmann::ordered_json& json, int indent = -1);

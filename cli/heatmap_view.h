@@ -14,7 +14,7 @@
 
 namespace millrace::cli {
 
-// What both pictures show. REQUIRES: at least one column, and the columns span some time.
+// Holds the data for the terminal and SVG heatmaps. REQUIRES: at least one column, and the columns span some time.
 struct HeatmapView {
     using Band = cluster::Heatmap::Band;
     using Column = cluster::Heatmap::Column;

@@ -14,14 +14,13 @@ namespace millrace::cli {
 
 class SavedFile {
 public:
-    // Finds out whether save() will be able to write, and leaves the contents alone. A symbolic link stands for what it
-    // leads to. What is no ordinary file (a pipe, /dev/stderr, /dev/null) is opened now and takes one line after the
-    // other.
+    // Checks that save() will be able to write, and leaves the contents alone. It follows symbolic links. It opens a
+    // pipe or a device (/dev/stderr, /dev/null) now, and each save() then appends a line.
     static Result<SavedFile> open(const std::string& path);
 
-    // Replaces the file by a new one with the same owner and rights, in one step: a crash leaves the old or the new
-    // contents. Where that cannot be (the file is a mount point, its directory is read-only or somebody else's, it has
-    // other names, or the disk is full) the bytes in the file are overwritten, and synced.
+    // Replaces the file atomically and keeps its owner and permissions: a crash leaves the old or the new contents. It
+    // overwrites and syncs the file in place instead if the file is a mount point or has hard links, if its directory
+    // is read-only or belongs to another user, or if the disk is full.
     Result<void> save(std::string_view contents);
 
 private:

@@ -12,11 +12,11 @@
 
 namespace millrace::cli {
 
-// --NAME for a setting. What is said is kept in line.flags until the command is known; load_settings() looks at it.
+// Adds --NAME for a setting. line.flags keeps the value until the command is known and load_settings() reads it.
 void add_setting_flag(CLI::App& command, CommandLine& line, const config::SettingBase& setting);
 
-// From the flags of the line, the environment and the config file, where they are settings of `settings`. What belongs
-// to other commands of the program is left to those. Errors as SettingsSet::load.
+// Loads `settings` from the flags, the environment and the config file, and ignores the settings of other commands.
+// Returns the errors of SettingsSet::load.
 Result<void> load_settings(const CommandLine& line, config::SettingsSet& settings, bool allow_missing = false);
 
 // Variables that Kubernetes puts into every container of a namespace with a service called "millrace-...".

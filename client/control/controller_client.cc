@@ -312,7 +312,7 @@ Task<Result<void>> ControllerClient::update_configuration(StreamName stream, Str
                 default:
                     return Error{ErrorCode::kFailedPrecondition,
                                  "the configuration of stream " + stream.to_string() +
-                                     " cannot be changed now: somebody else is changing it"};
+                                     " cannot be changed now: another change is in progress"};
             }
         });
 }

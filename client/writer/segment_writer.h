@@ -41,7 +41,7 @@ public:
     std::deque<BlockPtr> surrender();
 
 private:
-    // What ended an attempt.
+    // The reason why an attempt ended.
     enum class End : std::uint8_t {
         kBroken,  // set up again
         kSealed,  // the segment takes no more, and has none of the unacknowledged blocks

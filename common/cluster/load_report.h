@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a segment store tells controllers about the load of streams, and which controller looks after which stream
+// Defines a segment store's report on the load of streams, and assigns each stream to a controller
 // (docs/internals/decisions/scaling.md). Values; any thread.
 #pragma once
 

@@ -6,23 +6,19 @@
 //
 // Keys and values are bytes; keys sort as unsigned bytes, a shorter key before those it begins.
 //
-// What a crash leaves: the stores's batches in the order of their write(), up to one of them and nothing of those
-// behind it; never a part of a batch. What was durable is always among them:
-// - StoreOptions::log on: a write(kSynced) is durable when it returns, together with all batches before it;
-// - log off: nothing is, until flush() returns. Batches become durable by themselves too, in the background, at any
-// time
-//   and always in order.
+// A crash keeps a prefix of the batches, in the order of their write(), and never a part of a batch. The prefix
+// includes every durable batch:
+// - With StoreOptions::log, a write(kSynced) is durable when it returns, together with all batches before it.
+// - Without it, only flush() guarantees durability. The store also persists batches in the background, in order.
 //
 // Errors, of every call:
 // - kClosed: close() was called, or the process is over;
 // - kUnavailable: the store has stopped, see Store::stopped();
-// - kIo, kCorrupt (bytes on disk that fail their checks): the detail names the file as far as it is known. Of a read:
-// this
-//   read only. Of a write or flush: the store has stopped;
-// - kNoSpace: with Fate::kNotApplied the write was refused while less than StoreOptions::keep_free_bytes were free (one
-// that
-//   makes room: while the reserve was used up as well), and the store goes on; with Fate::kUnknown the disk was full in
-//   the middle of it, and the store has stopped;
+// - kIo, kCorrupt (bytes on disk that fail their checks): the detail names the file if it is known. A failed read
+//   affects nothing else. A failed write or flush stops the store;
+// - kNoSpace with Fate::kNotApplied: less than StoreOptions::keep_free_bytes were free, and the store goes on. A write
+//   that makes room fails only when the reserve is used up as well;
+// - kNoSpace with Fate::kUnknown: the disk filled up during the write, and the store has stopped;
 // - kTooLarge: above one of the bounds below; kInvalidArgument.
 // Writes fail with Fate::kUnknown whenever the batch may still be there after the next open.
 //

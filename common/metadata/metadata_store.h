@@ -122,15 +122,14 @@ enum class Freshness : std::uint8_t { kSession, kLatest };
 
 struct ReadOptions {
     Freshness freshness = Freshness::kSession;
-    // Set, if any, when the read succeeds; dropped uncalled when it fails. What is told of:
+    // A successful read sets the watcher; a failed read drops it without a call. The watcher reports these events:
     // - get():      the node's value changes, or it is deleted;
     // - stat():     the same, or the node is created (a stat of no node succeeds);
     // - children(): a child is created or deleted, or the node itself is deleted.
-    // It is called before any call of this session completes that shows, or follows in the order of writes, what it
-    // tells of. It stays set while the session is suspended; what happened meanwhile is told when the session is
-    // connected again. The kind then is what the difference looks like: a node that was deleted and created again was
-    // kChanged, and one that did not exist, was created and was deleted again has not changed. So: read again, believe
-    // what is read.
+    // The watcher runs before any call of this session completes that shows the change, or that follows it in the order
+    // of writes. It stays set while the session is suspended, and reports the net change after the session reconnects:
+    // a node that was deleted and created again is kChanged, and one that was created and deleted again has not
+    // changed. So read the node again, and rely on that read.
     Watcher watcher = {};
 };
 

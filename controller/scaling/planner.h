@@ -77,7 +77,8 @@ private:
     std::optional<double> overload(const Tracked& one) const;
     // The load that counts for a merge. Empty: too little is known.
     std::optional<double> merge_load(const Tracked& one) const;
-    // The same, unless a split would be useless now. Also updates what the planner knows about the kind of load.
+    // The load that counts for a split. Empty: no split is needed, or it would not help. Also updates what the planner
+    // knows about the kind of load.
     std::optional<double> load_to_split(Tracked& one) const;
     // Fewer than two ranges: the segment cannot split.
     std::vector<KeyRange> parts_of(const Tracked& one, double load, std::size_t most) const;

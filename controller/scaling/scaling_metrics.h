@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a controller counts about automatic scaling.
+// The controller's metrics for automatic scaling.
 #pragma once
 
 #include <array>

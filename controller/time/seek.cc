@@ -14,7 +14,8 @@ namespace millrace::controller::time {
 
 namespace {
 
-// The binary search stops this close to its goal. The walk from there trusts no clock but through the stores' indexes.
+// The binary search compares the times of seals, which a wrong clock can distort. So it stops within this many epochs
+// of its goal, and the walk from there uses only the stores' time indexes.
 constexpr std::int32_t kWalkedEpochs = 32;
 
 struct Seek {

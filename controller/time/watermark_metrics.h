@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a controller counts about watermarks.
+// The controller's metrics for watermarks.
 #pragma once
 
 #include "common/telemetry/metrics.h"

@@ -16,7 +16,7 @@ namespace millrace::segmentstore {
 class LoadReporter {
 public:
     static constexpr std::chrono::seconds kEvery{1};
-    // Every this many reports also name idle streams, so that they merge after a controller's restart.
+    // One report in this many also names idle streams, so that they merge after a controller's restart.
     static constexpr std::uint64_t kRollCallEvery = 10;
 
     using Sink = std::function<void(cluster::LoadReport)>;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What happened to a segment since the store last reported on it. Values.
+// Counts a segment's load since the store last reported on it. Values.
 #pragma once
 
 #include <cstdint>

@@ -5,7 +5,7 @@
 // - messages take time; those of one connection stay in order, those of different ones do not;
 // - followers lag behind, so that reads are stale; a session never goes back in time, also not at another follower;
 // - connections break before a request arrives, before its write takes effect, or before the reply is heard (unknown
-// fate);
+//   fate);
 // - events of watches, and the replies behind them, are late; what a watch missed while its session had no connection
 //   is told from the difference, as ZooKeeper tells it;
 // - sessions expire while their owner thinks they live, and for a while goes on to read.

@@ -4,13 +4,11 @@
 // caller's waits the seed hits. The network below breaks connections at any byte, which loses replies too, but seldom
 // exactly one, and never doubles any.
 // - Lost: the request was carried out. The connection says nothing more, and breaks within late_max, as when a store or
-// the
-//   way to it dies; requests that are sent meanwhile still arrive.
+//   the way to it dies; requests that are sent meanwhile still arrive.
 // - Late: by up to late_max, and what follows on the connection comes behind it. What waits with a deadline gives up
-// first.
+//   first.
 // - Doubled: the same frame again behind itself or behind the one that follows. TCP does not do this; a client must
-// survive a store
-//   that does.
+//   survive a store that does.
 // Only connections that this process makes are meddled with, from their first byte on: frames of docs/protocol/wire.md.
 // Thread rule: the world's thread. Lifetime: outlives its streams; `inner` and `clock` outlive it.
 #pragma once

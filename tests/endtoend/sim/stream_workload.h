@@ -4,9 +4,8 @@
 // records the outcome.
 //
 // 1. A stream is made. Writers write keyed events of many sizes, some of them give up half-way (their outcomes are then
-// what
-//    the client says of them). Segments split and merge. One reader follows from the head, others stop and go on from
-//    their positions, now and then. In half of the seeds the stream is truncated, where the first reader is.
+//    what the client says of them). Segments split and merge. One reader follows from the head, others stop and go on
+//    from their positions, now and then. In half of the seeds the stream is truncated, where the first reader is.
 // 2. Everything heals. Writers flush, the stream is sealed, all readers come to its end, one more reads all of it.
 // 3. The stream is removed; no segment of it may be left, and no workflow be unfinished.
 // Thread rule: the world's thread.
