@@ -44,7 +44,7 @@ private:
 
 // The port in " segmentstore=HOST:PORT" of a ready line.
 std::uint16_t segment_store_port(const std::string& ready_line);
-// One that nobody listens on at the moment.
+// Reserves a loopback port for a server until this process ends.
 std::uint16_t free_port();
 
 }  // namespace millrace::bench

@@ -20,13 +20,6 @@ from nodes import NUMBERS, STREAM, Load, Nodes, cluster_status
 ROUNDS = int(os.environ.get("CLUSTER_ROUNDS", "3"))
 
 
-def http_port():
-    """Free now; a node that waits has its HTTP port only, and it cannot say which the system chose."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
-
-
 @unittest.skipUnless(CAN_RUN, "needs Java and Maven")
 class ClusterTest(JavaCases):
     clusters = 0
@@ -55,7 +48,7 @@ class ClusterTest(JavaCases):
     def node(self, name, *options, kind=Node):
         """Not started."""
         node = kind(self.path(name), "--zookeeper", self.zookeeper, "--storage", f"file:{self.path('storage')}",
-                    "--zookeeper-session-seconds", "4", *options, ports=(0, 0, http_port()))
+                    "--zookeeper-session-seconds", "4", *options)
         node.http = f"127.0.0.1:{node.ports[2]}"
         self.addCleanup(node.close)
         return node

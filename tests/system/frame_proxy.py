@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Stands between clients and the data port: notes which frames pass, and breaks connections in the middle of one."""
 
+import errno
 import random
 import socket
 import struct
 import threading
+
+from harness import reserve_port
 
 HEADER_BYTES = 8
 
@@ -76,11 +79,26 @@ class Direction:
                 pass
 
 
+def listen_and_reserve(host):
+    """Returns a listener on `host` whose port is also reserved on 127.0.0.1."""
+    while True:
+        listener = socket.create_server((host, 0))
+        try:
+            reserve_port(listener.getsockname()[1])
+            return listener
+        except OSError as error:
+            listener.close()
+            if error.errno != errno.EADDRINUSE:
+                raise
+
+
 class FrameProxy:
-    def __init__(self, at, to):
-        self.to = to
+    """Listens on `host`, and forwards to the same port of 127.0.0.1. Start the server on `port` there."""
+
+    def __init__(self, host):
         self.requests, self.replies = Direction(), Direction()
-        self.listener = socket.create_server(at)
+        self.listener = listen_and_reserve(host)
+        self.port = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
 
     def accept(self):
@@ -90,7 +108,7 @@ class FrameProxy:
             except OSError:
                 return
             try:
-                far = socket.create_connection(self.to)
+                far = socket.create_connection(("127.0.0.1", self.port))
             except OSError:
                 near.close()
                 continue
@@ -106,4 +124,6 @@ class FrameProxy:
             back.join()
 
     def close(self):
+        # close() alone leaves the socket listening while a thread waits in accept().
+        self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()

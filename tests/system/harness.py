@@ -7,6 +7,7 @@ import os
 import re
 import signal
 import shutil
+import socket
 import subprocess
 import tempfile
 import time
@@ -33,6 +34,21 @@ def wait_for(condition, what, seconds=PATIENCE_S, pause_s=0.01):
         time.sleep(pause_s)
 
 
+def reserve_port(port=0):
+    """Reserves a port of 127.0.0.1 until this process ends, and returns it. Raises OSError if `port` is in use.
+
+    The kernel gives a bound port neither to bind(0) nor to an outgoing connection. A server that names the port can
+    still listen on it, because both sockets have SO_REUSEADDR and this one never listens.
+    """
+    with socket.socket() as holder:
+        holder.bind(("127.0.0.1", port))
+        # Set after the bind, so that two reservations exclude each other.
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        port = holder.getsockname()[1]
+        holder.detach()
+    return port
+
+
 def bytes_below(directory):
     """What lies there without reserves; files that get their name, or go, while it is looked at are left out."""
     total = 0
@@ -55,7 +71,8 @@ class Server:
         self.directory = directory
         self.log_path = directory.rstrip("/") + ".log"
         self.options = options
-        self.ports = ports
+        # Another test could take an unreserved port between a kill and the restart.
+        self.ports = ports if "--bind" in options else tuple(port or reserve_port() for port in ports)
         self.environment = {}
         self.process = None
 

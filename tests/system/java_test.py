@@ -11,7 +11,6 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import tarfile
 import time
@@ -34,11 +33,9 @@ class Behind(Server):
     OWN, TOLD = "127.0.0.1", "127.0.0.2"
 
     def __init__(self, directory):
-        with socket.create_server((self.OWN, 0)) as free:
-            port = free.getsockname()[1]
+        self.proxy = FrameProxy(self.TOLD)
         periods = ("--retention-period-seconds", "1s", "--watermark-period-seconds", "1s", "--scaling-window-seconds", "1s")
-        super().__init__(directory, "--advertise", self.TOLD, *periods, ports=(0, port, 0))
-        self.proxy = FrameProxy((self.TOLD, port), (self.OWN, port))
+        super().__init__(directory, "--advertise", self.TOLD, *periods, ports=(0, self.proxy.port, 0))
 
     def start(self):
         super().start()

@@ -5,11 +5,10 @@ import os
 import re
 import shlex
 import shutil
-import socket
 import subprocess
 import unittest
 
-from harness import MILLRACE, PATIENCE_S, SystemTest
+from harness import MILLRACE, PATIENCE_S, SystemTest, reserve_port
 
 ROOT = os.path.normpath(os.path.join(os.path.dirname(__file__), "..", ".."))
 BUILD = os.environ.get("BUILD_DIRECTORY", os.path.join(ROOT, "build", "release"))
@@ -21,19 +20,10 @@ def blocks_of(*page):
         return re.findall(r"^```sh\n(.*?)^```$", file.read(), re.MULTILINE | re.DOTALL)
 
 
-def free_ports(count):
-    """Ports that were free a moment ago; all different."""
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
-
-
 class TourTest(SystemTest):
     def said_by(self, blocks):
         """What the commands print; they have to succeed."""
-        controller, segmentstore, http = free_ports(3)
+        controller, segmentstore, http = (reserve_port() for _ in range(3))
         # What a reader of the pages has by default, a test may share with others.
         script = "".join(blocks).replace("127.0.0.1:9090", f"127.0.0.1:{controller}")
         script = script.replace("127.0.0.1:10080", f"127.0.0.1:{http}").replace("build/release", shlex.quote(BUILD))
