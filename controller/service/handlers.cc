@@ -5,14 +5,15 @@
 
 #include <utility>
 
+#include "controller/tables/table_service.h"
 #include "proto/controller/methods.h"
 
 namespace millrace::controller::service {
 
 namespace {
 
-template <class Request, class Reply>
-rpc::Handler handler(Service& service, Task<Result<Reply>> (Service::*call)(Request)) {
+template <class Calls, class Request, class Reply>
+rpc::Handler handler(Calls& service, Task<Result<Reply>> (Calls::*call)(Request)) {
     return [&service, call](rpc::Request request) -> Task<Result<std::string>> {
         Request message;
         const std::size_t size = request.body.size();
@@ -80,15 +81,23 @@ std::map<std::string, rpc::Handler> handlers(Service& service) {
     return all;
 }
 
+std::map<std::string, rpc::Handler> handlers(tables::TableService& service) {
+    using proto::controller_method;
+    using tables::TableService;
+    return {
+        {controller_method("createKeyValueTable"), handler(service, &TableService::create)},
+        {controller_method("getCurrentSegmentsKeyValueTable"), handler(service, &TableService::current_segments)},
+        {controller_method("listKeyValueTablesInScope"), handler(service, &TableService::list)},
+        {controller_method("getKeyValueTableConfiguration"), handler(service, &TableService::configuration)},
+        {controller_method("deleteKeyValueTable"), handler(service, &TableService::remove)},
+        {controller_method("deleteScopeRecursive"), handler(service, &TableService::delete_scope_recursive)},
+    };
+}
+
 rpc::Handler otherwise() {
     return [](rpc::Request request) -> Task<Result<std::string>> {
-        const proto::ControllerMethod* const method = proto::find_controller_method(request.method);
-        if (method == nullptr) {
-            co_return Error{ErrorCode::kUnsupported,
-                            "there is no call " + request.method + " in the controller's protocol"};
-        }
         co_return Error{ErrorCode::kUnsupported,
-                        "this version of the controller does not offer the call " + std::string{method->name}};
+                        "there is no call " + request.method + " in the controller's protocol"};
     };
 }
 

@@ -48,13 +48,21 @@ BucketedPath scope_path(std::string_view scope) { return bucketed(kScopes, scope
 BucketedPath stream_path(const StreamName& stream) { return bucketed(scope_path(stream.scope).node, stream.stream); }
 BucketedPath intent_path(const StreamName& stream) { return bucketed(kIntents, joined(stream)); }
 BucketedPath reader_group_path(const stream::ReaderGroupName& group) {
-    return bucketed(scope_path(group.scope).node, group.group, "g");
+    return bucketed(scope_path(group.scope).node, group.group, kGroupBuckets);
 }
+
+BucketedPath table_path(const StreamName& table) {
+    return bucketed(scope_path(table.scope).node, table.stream, kTableBuckets);
+}
+BucketedPath table_intent_path(const StreamName& table) { return bucketed(kTables, joined(table)); }
+BucketedPath deleting_scope_path(std::string_view scope) { return bucketed(kDeletingScopes, scope); }
 
 BucketedPath subscriber_path(const stream::ReaderGroupName& group) {
     return bucketed(kSubscribers, joined({group.scope, group.group}));
 }
 
+BucketedPath transactions_path(const StreamName& stream) { return bucketed(kTransactions, joined(stream)); }
+BucketedPath transacting_path(const StreamName& stream) { return bucketed(kTransacting, joined(stream)); }
 BucketedPath writers_path(const StreamName& stream) { return bucketed(kWriters, joined(stream)); }
 
 // A writer's id can be any text, so its hash names the node.

@@ -22,6 +22,15 @@ inline constexpr std::string_view kRetired = "/controller/retired";
 inline constexpr std::string_view kRetention = "/controller/retention";
 inline constexpr std::string_view kSubscribers = "/controller/subscribers";
 inline constexpr std::string_view kWriters = "/controller/writers";
+inline constexpr std::string_view kTransactions = "/controller/transactions";
+inline constexpr std::string_view kTransacting = "/controller/transacting";
+inline constexpr std::string_view kTables = "/controller/tables";
+inline constexpr std::string_view kDeletingScopes = "/controller/deleting";
+
+// The kinds of buckets, by the letter before their digits. A scope has all three, with its streams in the plain ones.
+inline constexpr std::string_view kPlainBuckets;
+inline constexpr std::string_view kGroupBuckets = "g";
+inline constexpr std::string_view kTableBuckets = "t";
 
 // Epochs of one chunk: the first is stored in full, the others as differences.
 inline constexpr std::int32_t kEpochsPerChunk = 64;
@@ -36,11 +45,17 @@ BucketedPath scope_path(std::string_view scope);
 BucketedPath stream_path(const StreamName& stream);
 // Beside the streams of the scope, in buckets of their own: "g" before the digits.
 BucketedPath reader_group_path(const stream::ReaderGroupName& group);
+BucketedPath table_path(const StreamName& table);
+BucketedPath table_intent_path(const StreamName& table);
+BucketedPath deleting_scope_path(std::string_view scope);
 BucketedPath intent_path(const StreamName& stream);
 BucketedPath subscriber_path(const stream::ReaderGroupName& group);
 // The parent of the records of a stream's writers, and the record of one.
 BucketedPath writers_path(const StreamName& stream);
 std::string writer_path(const StreamName& stream, std::string_view writer);
+// The record of a stream's transactions, and the stream's entry while some are unfinished.
+BucketedPath transactions_path(const StreamName& stream);
+BucketedPath transacting_path(const StreamName& stream);
 // In lists of streams of all scopes, of which there may be very many: the bucket lies in another bucket, `outer`.
 struct DeepPath {
     std::string outer;

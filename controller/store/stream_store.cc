@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/metadata/tree_rules.h"
+#include "controller/store/buckets.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
 #include "controller/store/values.h"
@@ -52,13 +53,7 @@ std::size_t weight_of(const records::EpochRecord& record) {
 // Buckets are made when first needed, and there ever after: a change is tried without looking, and again after this
 // when something was missing.
 Task<Result<void>> StreamStore::ensure(std::vector<std::string> buckets, Purpose purpose) {
-    for (std::string& bucket : buckets) {
-        std::vector<Operation> operations;
-        operations.emplace_back(Create{std::move(bucket), ""});
-        Result<metadata::ChangeId> created = co_await metadata_.multi(std::move(operations), purpose);
-        if (!created && !created.error().is(ErrorCode::kAlreadyExists)) co_return std::move(created).error();
-    }
-    co_return ok();
+    return make_buckets(metadata_, std::move(buckets), purpose);
 }
 
 // Of a scope that may not be there.
@@ -149,12 +144,14 @@ Task<Result<void>> StreamStore::delete_scope(std::string scope) {
                 co_return Error{ErrorCode::kNotFound, "no scope '" + scope + "'"};
             co_return std::move(buckets).error();
         }
-        // Empty buckets go with the scope. One that has a stream or a reader group, also one that came meanwhile,
-        // refuses.
+        // Empty buckets go with the scope. A stream, reader group or table in any of them fails the transaction.
         std::vector<Operation> operations;
         for (const std::string& bucket : *buckets) operations.emplace_back(Remove{path.node + "/" + bucket});
-        operations.emplace_back(Remove{path.node});
+        operations.emplace_back(Remove{path.node, kLiveScope});
         Result<void> removed = co_await change(std::move(operations), Purpose::kMakesRoom);
+        if (!removed && removed.error().is(ErrorCode::kVersionMismatch)) {
+            co_return Error{ErrorCode::kFailedPrecondition, "scope '" + scope + "' is being deleted recursively"};
+        }
         if (removed || !removed.error().is(ErrorCode::kFailedPrecondition)) co_return removed;
         for (const std::string& bucket : *buckets) {
             MR_CO_TRY(const std::vector<std::string> names,
@@ -176,36 +173,8 @@ Task<Result<Page>> StreamStore::list_streams(std::string scope, std::string toke
     co_return page;
 }
 
-// A token is "<bucket>+<name>" of the last name given out; the order is by bucket, then by name. It
-// stays good when that name, or its bucket, goes away.
 Task<Result<Page>> StreamStore::list(std::string parent, std::string token) {
-    const std::size_t mark = token.find('+');
-    if (!token.empty() && mark == std::string::npos) {
-        co_return Error{ErrorCode::kInvalidArgument, "'" + token + "' is not a continuation token of this controller"};
-    }
-    const std::string from_bucket = token.empty() ? "" : token.substr(0, mark);
-    const std::string after_name = token.empty() ? "" : token.substr(mark);
-
-    Page page;
-    page.token = token;
-    MR_CO_TRY(const std::vector<std::string> buckets, co_await metadata_.children(parent, Freshness::kLatest));
-    for (const std::string& bucket : buckets) {
-        if (bucket < from_bucket || !is_plain_bucket(bucket)) continue;
-        Result<std::vector<std::string>> nodes = co_await metadata_.children(parent + "/" + bucket);
-        if (!nodes) {
-            if (nodes.error().is(ErrorCode::kNotFound)) continue;  // removed meanwhile
-            co_return std::move(nodes).error();
-        }
-        for (const std::string& node : *nodes) {
-            if (bucket == from_bucket && node <= after_name) continue;
-            const std::optional<std::string> name = listed_name(node);
-            if (!name) continue;
-            if (page.names.size() == kPageNames) co_return page;
-            page.names.push_back(*name);
-            page.token = bucket + node;
-        }
-    }
-    co_return page;
+    return list_page(metadata_, std::move(parent), kPlainBuckets, std::move(token));
 }
 
 // ---- Streams ----
@@ -245,6 +214,7 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
     scope_buckets.push_back(path.bucket);
 
     std::vector<Operation> operations = std::move(together);
+    operations.emplace_back(Check{scope_path(name.scope).node, kLiveScope});
     std::uint32_t first_number = 0;
     const Result<metadata::Node> earlier = co_await metadata_.get(retired.node, Freshness::kLatest);
     if (earlier) {
@@ -286,6 +256,10 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
         co_return Error{ErrorCode::kAlreadyExists, "stream '" + name.to_string() + "' exists already"};
     }
     if (!created && (created.error().is(ErrorCode::kNotFound) || created.error().is(ErrorCode::kVersionMismatch))) {
+        MR_CO_TRY(const auto scope, co_await metadata_.stat(scope_path(name.scope).node, Freshness::kLatest));
+        if (scope && scope->version != kLiveScope) {
+            co_return Error{ErrorCode::kNotFound, "scope '" + name.scope + "' is being deleted"};
+        }
         // The scope, or the numbers of the earlier stream, went away meanwhile: decide again.
         co_return Error{ErrorCode::kVersionMismatch, created.error().detail()};
     }
@@ -333,6 +307,7 @@ Task<Result<void>> StreamStore::advance_epoch(StreamName name, StoredStream was,
     const BucketedPath path = stream_path(name);
     const auto over = static_cast<std::int32_t>(was.record.current().epoch());
     const BucketedPath history = epoch_path(name, over);
+    const bool intent_ends = now.intent_case() == records::StreamRecord::INTENT_NOT_SET;
     std::string value = stored(std::move(now));
     MR_CO_TRY_VOID(fits(path.node, value));
     MR_CO_TRY(const Check same, co_await same_node(name, path.node, was.created));
@@ -340,7 +315,7 @@ Task<Result<void>> StreamStore::advance_epoch(StreamName name, StoredStream was,
     operations.emplace_back(Set{path.node, std::move(value), was.version});
     if (over % kEpochsPerChunk == 0) operations.emplace_back(Create{history.bucket, ""});
     operations.emplace_back(Create{history.node, stored(to_history(was.record.current()))});
-    operations.emplace_back(Remove{intent_path(name).node});
+    if (intent_ends) operations.emplace_back(Remove{intent_path(name).node});
     co_return co_await change(std::move(operations), Purpose::kMakesRoom);
 }
 

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Lists whose entries are spread over buckets (paths.h). Thread rule: one executor. Lifetime: `nodes` outlives the
+// calls.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "controller/store/stream_store.h"
+
+namespace millrace::controller::store {
+
+// The version of a scope's node until a recursive deletion marks it. Nothing else ever sets that node.
+inline constexpr metadata::Version kLiveScope{0};
+
+// Creates the nodes that are missing, in order. kNotFound: a parent is missing.
+Task<Result<void>> make_buckets(metadata::SettledStore& nodes, std::vector<std::string> buckets, Purpose purpose);
+
+// The names in the buckets of one kind below `parent`. `kind` is a constant of paths.h. kNotFound: no such parent.
+Task<Result<Page>> list_page(metadata::SettledStore& nodes, std::string parent, std::string_view kind,
+                             std::string token);
+// All pages. A missing parent counts as an empty list.
+Task<Result<std::vector<std::string>>> list_all(metadata::SettledStore& nodes, std::string parent,
+                                                std::string_view kind);
+
+}  // namespace millrace::controller::store

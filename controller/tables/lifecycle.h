@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Creates and deletes key-value tables. A change is recorded first, then made in the segment store, then marked as
+// finished. Any controller can finish it, and several may do so at once.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include "controller/segments/segments.h"
+#include "controller/tables/jobs.h"
+#include "controller/tables/table_store.h"
+
+namespace millrace::controller::tables {
+
+std::vector<stream::Segment> partitions_of(const StoredTable& table);
+
+class Lifecycle {
+public:
+    Lifecycle(Runtime runtime, TableStore& store, segments::Segments& segments);
+
+    // False: the table exists already. kNotFound: no such scope.
+    Task<Result<bool>> create(StreamName name, records::KeyValueTableRecord config, Deadline deadline);
+    // Waits while the table is being created or deleted, so that clients never see a part of one.
+    Task<Result<std::optional<StoredTable>>> find(StreamName name, Deadline deadline);
+    // Never deletes a later table of the same name.
+    Task<Result<void>> remove(StoredTable table, Deadline deadline);
+
+    // Continues the unfinished changes of all controllers in the background.
+    Task<Result<void>> resume();
+    void stop() { jobs_.stop(); }
+    Task<void> close() { return jobs_.close(); }
+
+private:
+    Task<Result<void>> finish_change(StreamName name);
+    Task<Result<bool>> finish_creation(StoredTable table);
+    Task<Result<bool>> finish_deletion(StoredTable table);
+    // Empty if this very table is gone.
+    Task<Result<std::optional<StoredTable>>> reload(StoredTable table);
+    template <class Done, class DoneBefore, class Request>
+    Task<Result<void>> ask_partitions(StoredTable table, Request request);
+    Task<Result<void>> delete_segments(StoredTable table);
+
+    Runtime runtime_;
+    TableStore& store_;
+    segments::Segments& segments_;
+    Jobs jobs_;
+};
+
+}  // namespace millrace::controller::tables

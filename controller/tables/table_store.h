@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Key-value tables in the metadata store (docs/formats/controller-tables.md). Each change is one transaction.
+// Thread rule: one executor. Lifetime: the metadata store and the clock outlive it.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "controller/store/stream_store.h"
+#include "proto/records/tables.pb.h"
+
+namespace millrace::controller::tables {
+
+inline constexpr int kMaxPartitions = 4096;
+inline constexpr int kMaxKeyBytes = 256;
+
+// kInvalidArgument names the limit that the configuration exceeds.
+Result<void> check_config(const records::KeyValueTableRecord& record);
+
+struct StoredTable {
+    StreamName name;  // spelled like that of a stream, in a namespace of its own
+    records::KeyValueTableRecord record;
+    metadata::Version version;
+
+    bool ready() const { return !record.creating() && !record.deleting(); }
+};
+
+class TableStore {
+public:
+    TableStore(metadata::MetadataStore& metadata, Clock& clock) : nodes_{metadata, clock} {}
+
+    Task<Result<std::optional<StoredTable>>> load(StreamName name);
+    // kNotFound: no such scope.
+    Task<Result<store::Page>> list(std::string scope, std::string token);
+    // Tables that are being created or deleted.
+    Task<Result<std::vector<StreamName>>> unfinished();
+
+    // The changes return false if they lose a race. The caller then reads the table again.
+
+    // Numbers the table's segments. kNotFound: the scope is missing or is being deleted.
+    Task<Result<bool>> begin_creation(StreamName name, records::KeyValueTableRecord record);
+    Task<Result<bool>> end_creation(StoredTable table);
+    Task<Result<bool>> begin_deletion(StoredTable table);
+    Task<Result<bool>> end_deletion(StoredTable table);
+
+private:
+    Task<Result<bool>> change(std::vector<metadata::Operation> operations, Purpose purpose);
+
+    metadata::SettledStore nodes_;
+    Permits numbering_{1};  // keeps one controller's calls from competing for the counter
+};
+
+}  // namespace millrace::controller::tables
