@@ -19,6 +19,7 @@
 #include "controller/retention/retention_metrics.h"
 #include "controller/scaling/scaling_metrics.h"
 #include "controller/time/watermark_metrics.h"
+#include "controller/transactions/transaction_metrics.h"
 #include "segmentstore/container/container_metrics.h"
 #include "segmentstore/log/journal/journal_metrics.h"
 #include "segmentstore/server/server_metrics.h"
@@ -36,6 +37,7 @@ std::vector<telemetry::MetricAbout> every_metric() {
     const controller::scaling::ScalingMetrics scaling;
     const controller::scaling::StreamMetrics stream{"other"};
     const controller::time::WatermarkMetrics watermarks;
+    const controller::transactions::TransactionMetrics transactions;
     const NodeMetrics node;
     RpcMetrics calls{"other"};
     calls.errors.count(ErrorCode::kInternal);

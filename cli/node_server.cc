@@ -132,6 +132,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
             co_await node_->start_controller({.listen = {*settings_.bind, port_of(settings_.controller_port)},
                                               .retention_period = *settings_.retention_period,
                                               .watermark_period = *settings_.watermark_period,
+                                              .transaction_lease_max = *settings_.transaction_lease_max,
                                               .scaling = settings_.scaling_options()});
         if (!started) co_return port_error("controller", settings_.controller_port, started.error());
     }

@@ -163,6 +163,13 @@ struct ServerSettings : config::SettingsSet {
                           "Interval between the watermarks of a stream whose writers note their time",
                           {.min = kSecond, .max = 3600 * kSecond}};
 
+    config::Section transactions{*this, "Transactions"};
+    Time transaction_lease_max{*this,
+                               "transaction-lease-max-seconds",
+                               600 * kSecond,
+                               "Longest lease that a client may ask for: how long a transaction lives without a ping",
+                               {.min = 10 * kSecond, .max = 7 * 24 * 3600 * kSecond}};
+
     config::Section memory{*this, "Memory"};
     Bytes cache{*this,
                 "cache-bytes",

@@ -88,6 +88,7 @@ Task<Result<void>> StandaloneServer::start_controller() {
          .containers = static_cast<std::uint32_t>(*settings_.containers),
          .retention_period = *settings_.retention_period,
          .watermark_period = *settings_.watermark_period,
+         .transaction_lease_max = *settings_.transaction_lease_max,
          .scaling = settings_.scaling_options()});
     if (!controller) co_return port_error("controller", settings_.controller_port, std::move(controller).error());
     controller_ = std::move(controller).value();

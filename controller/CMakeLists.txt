@@ -15,6 +15,11 @@ millrace_library(controller
     scaling/rate_record.cc scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc
     time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc
     cluster/cluster_topology.cc cluster/leader.cc cluster/node_timers.cc cluster/placement.cc cluster/store_links.cc
+    store/transaction_store.cc transactions/book.cc transactions/calls.cc transactions/coordinator.cc
+    transactions/outcomes.cc transactions/roll.cc transactions/router.cc transactions/segment_work.cc
+    transactions/transactions.cc
+    store/buckets.cc tables/jobs.cc tables/lifecycle.cc tables/scope_deletion.cc tables/table_service.cc
+    tables/table_store.cc
     server/controller.cc
   USES cluster proto rpc metadata transport wire model telemetry runtime base)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_test.cc
@@ -30,6 +35,8 @@ millrace_test(controller_retention SOURCES testing/audit.cc retention/age_clock_
 millrace_test(controller_service SOURCES service/config_test.cc service/conversations_test.cc service/cuts_test.cc service/hostile_metadata_test.cc
     service/marks_test.cc service/reader_groups_test.cc service/service_test.cc service/writers_test.cc
   USES controller metadata_testing sim LABELS sim)
+millrace_test(controller_tables SOURCES tables/tables_test.cc USES controller metadata_testing sim LABELS sim)
 millrace_test(controller_segments SOURCES segments/wire_segments_test.cc USES controller sim LABELS sim)
 millrace_test(controller_server SOURCES server/controller_test.cc
   USES controller metadata_embedded keyvalue_rocksdb rpc_grpc runtime_asio)
+millrace_test(controller_transactions SOURCES transactions/book_test.cc USES controller)

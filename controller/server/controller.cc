@@ -10,7 +10,9 @@
 #include "controller/scaling/scaler.h"
 #include "controller/segments/wire_segments.h"
 #include "controller/service/handlers.h"
+#include "controller/tables/table_service.h"
 #include "controller/time/watermarks.h"
+#include "controller/transactions/calls.h"
 
 namespace millrace::controller {
 
@@ -36,7 +38,7 @@ Stores reach_stores(Runtime runtime, const ControllerOptions& options, metadata:
 
 class Server final : public Controller {
 public:
-    Server(Runtime runtime, metadata::MetadataStore& metadata, ControllerOptions options)
+    Server(Runtime runtime, rpc::Rpc& rpc, metadata::MetadataStore& metadata, ControllerOptions options)
         : runtime_{runtime},
           options_{std::move(options)},
           metadata_{metadata},
@@ -47,13 +49,22 @@ public:
           scaler_{runtime, store_, engine_, options_.scaling, options_.containers},
           watermarks_{runtime, store_,
                       [this] { return reach_stores(runtime_, options_, metadata_.session()).segments; }},
-          service_{runtime, store_, *stores_.segments, engine_, *stores_.topology} {}
+          service_{runtime, store_, *stores_.segments, engine_, *stores_.topology},
+          transactions_{runtime,
+                        store_,
+                        engine_,
+                        {runtime.clock, store_, *stores_.segments, transactions::note_time_with(service_)},
+                        {runtime.clock, rpc, options_.cluster.value_or(ClusterRole{}).view,
+                         options_.cluster.value_or(ClusterRole{}).node}} {}
 
     Task<Result<void>> start(rpc::Rpc& rpc) {
         Result<void> opened = co_await store_.open();
-        if (opened && !options_.cluster) opened = co_await engine_.resume();
+        if (opened && !options_.cluster) opened = co_await resume();
         if (!opened) co_return std::move(opened).error().while_doing("starting the controller");
         std::map<std::string, rpc::Handler> handlers = service::handlers(service_);
+        handlers.merge(service::handlers(tables_));
+        const auto lease_max = std::chrono::floor<std::chrono::milliseconds>(options_.transaction_lease_max);
+        handlers.merge(transactions::handlers(transactions_, lease_max));
         handlers.emplace(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
         handlers.emplace(cluster::kReportLoadMethod,
                          [this](rpc::Request call) { return take_report(std::move(call.body)); });
@@ -70,6 +81,7 @@ public:
         if (place.port == 0) place.port = server_->local().port;
         stores_.topology->set_own_address(place);
         start_duties();
+        transactions_.start();
         MR_LOG_INFO("controller serves", {"listen", server_->local().to_string()}, {"advertise", place.to_string()});
         co_return ok();
     }
@@ -84,6 +96,7 @@ public:
                 co_await ended_.wait_until(runtime_.clock, deadline.when());
             }
             engine_.stop();
+            tables_.stop();
         });
         retention_.stop();
         scaler_.stop();
@@ -92,16 +105,25 @@ public:
         calls_ended_ = true;
         ended_.notify_all();
         engine_.stop();
+        transactions_.stop();
+        tables_.stop();
         co_await stores_.segments->close();
+        co_await transactions_.close();
         if (leader_) co_await leader_->close();
         co_await watermarks_.close();
         co_await scaler_.close();
         co_await retention_.close();
+        co_await tables_.close();
         co_await engine_.close();
         co_await gate_.close();
     }
 
 private:
+    Task<Result<void>> resume() {
+        MR_CO_TRY_VOID(co_await engine_.resume());
+        co_return co_await tables_.resume();
+    }
+
     // The work that one controller does for all.
     void start_duties() {
         const auto start_rounds = [this] {
@@ -112,7 +134,7 @@ private:
         const ClusterRole& role = *options_.cluster;
         leader_.emplace(
             runtime_, *role.view, metadata_, role.node, role.times,
-            Leader::Duties{.elected = start_rounds, .adopt_workflows = [this] { return engine_.resume(); }});
+            Leader::Duties{.elected = start_rounds, .adopt_workflows = [this] { return resume(); }});
     }
 
     Task<Result<std::string>> status() {
@@ -155,6 +177,8 @@ private:
     scaling::Scaler scaler_;
     time::Watermarks watermarks_;
     service::Service service_;
+    transactions::Transactions transactions_;
+    tables::TableService tables_{runtime_, metadata_, store_, *stores_.segments, engine_};
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;
     bool calls_ended_ = false;
@@ -167,7 +191,7 @@ private:
 Task<Result<std::unique_ptr<Controller>>> Controller::start(Runtime runtime, rpc::Rpc& rpc,
                                                             metadata::MetadataStore& metadata,
                                                             ControllerOptions options) {
-    auto server = std::make_unique<Server>(runtime, metadata, std::move(options));
+    auto server = std::make_unique<Server>(runtime, rpc, metadata, std::move(options));
     Result<void> started = co_await server->start(rpc);
     if (!started) {
         co_await server->close(Deadline::after(runtime.clock, std::chrono::seconds{1}));

@@ -34,6 +34,7 @@ struct ControllerOptions {
     std::uint32_t containers = 16;
     std::chrono::nanoseconds retention_period = std::chrono::minutes{1};
     std::chrono::nanoseconds watermark_period = std::chrono::seconds{10};
+    std::chrono::nanoseconds transaction_lease_max = std::chrono::minutes{10};
     scaling::Options scaling{};
     std::optional<ClusterRole> cluster{};
 };

@@ -2,6 +2,7 @@
 //
 // Replacing segments of a stream by others, and whether that is over.
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "common/telemetry/log.h"
@@ -11,6 +12,20 @@
 #include "controller/stream/scale.h"
 
 namespace millrace::controller::service {
+
+namespace {
+
+// A commit may have rolled the stream since the client read its segments. They then have later epochs.
+void follow_rolls(std::vector<SegmentId>& ids, const records::EpochRecord& current) {
+    if (current.reference_epoch() == current.epoch()) return;
+    std::map<std::int32_t, SegmentId> by_number;
+    for (const stream::Segment& one : store::to_segments(current.segments())) by_number[one.id.number()] = one.id;
+    for (SegmentId& id : ids) {
+        if (const auto found = by_number.find(id.number()); found != by_number.end()) id = std::max(id, found->second);
+    }
+}
+
+}  // namespace
 
 Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
     MR_CO_TRY(const StreamName name, to_name(request.streaminfo()));
@@ -45,6 +60,15 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
         MR_CO_TRY(store::StoredStream stream, co_await store_.load(name));
         const StreamRecord& record = stream.record;
         const auto epoch = static_cast<std::int32_t>(record.current().epoch());
+        bool rolls = false;
+        if (record.has_scale() && engine_.participant() != nullptr) {
+            MR_CO_TRY(rolls, co_await engine_.participant()->rolls_from(name, record.current().epoch()));
+        }
+        if (rolls || record.has_truncate() || record.has_update()) {
+            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
+            continue;
+        }
+        follow_rolls(wanted.sealed, record.current());
         if (record.has_scale()) {
             const auto created = store::to_segments(record.scale().created());
             if (stream::same_scale(wanted, store::to_ids(record.scale().sealed()), created)) {
@@ -52,10 +76,6 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
                 co_return started(epoch, created);
             }
             co_return refused(pb::ScaleResponse::FAILURE, epoch, "another scale is running");
-        }
-        if (record.has_truncate() || record.has_update()) {
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
         }
         if (busy(record) || record.state() != StreamRecord::ACTIVE) {
             co_return refused(pb::ScaleResponse::FAILURE, epoch,

@@ -96,7 +96,7 @@ public:
     // As update with Intent::kBegins, and kVersionMismatch, too, when the subscribers changed since `subscribers`.
     Task<Result<void>> begin_for_subscribers(StreamName name, StoredStream was, records::StreamRecord now,
                                              metadata::Version subscribers);
-    // As update with Intent::kEnds, and puts the epoch that was current into the history.
+    // As update, and puts the epoch that was current into the history. The intent ends unless `now` has another.
     Task<Result<void>> advance_epoch(StreamName name, StoredStream was, records::StreamRecord now);
 
     // Of an epoch up to the current one, as it was stored. kNotFound.
@@ -163,6 +163,8 @@ public:
     Task<Result<std::vector<StreamName>>> unfinished();
 
 private:
+    friend class TransactionStore;
+
     Task<Result<void>> ensure(std::vector<std::string> buckets, Purpose purpose = Purpose::kOrdinary);
     Task<Result<void>> ensure_in_scope(std::vector<std::string> buckets, std::string scope);
     Task<Result<void>> change(std::vector<metadata::Operation> operations, Purpose purpose = Purpose::kOrdinary);

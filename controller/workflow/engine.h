@@ -26,6 +26,10 @@ public:
     Engine(Runtime runtime, store::StreamStore& store, segments::Segments& segments)
         : runtime_{runtime}, store_{store}, steps_{runtime, store, segments} {}
 
+    // The participant must stay until close() has completed.
+    void set_participant(Participant& participant) { steps_.set_participant(participant); }
+    Participant* participant() const { return steps_.participant(); }
+
     // Starts a run for every stream with an intent.
     Task<Result<void>> resume();
     // Sees to it that the stream's intent, if it has one, is being carried out. Call it after storing one.

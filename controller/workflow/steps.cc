@@ -74,6 +74,10 @@ Task<Result<Progress>> Steps::next(StreamName name) {
         co_return std::move(stream).error();
     }
     const StreamRecord& record = stream->record;
+    if (participant_ != nullptr && (record.has_scale() || record.has_seal() || record.has_remove())) {
+        MR_CO_TRY(const bool unchanged, co_await participant_->prepare_step(name, *stream));
+        if (!unchanged) co_return Progress::more();
+    }
     if (record.has_remove()) co_return co_await remove(name, std::move(*stream));
     if (record.state() == StreamRecord::CREATING) co_return co_await create(name, std::move(*stream));
     if (record.has_scale()) co_return co_await scale(name, std::move(*stream));
@@ -133,8 +137,12 @@ Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream)
     *now.mutable_current() = store::to_record(epoch, sealed);
     now.clear_intent();
     change_state(now, StreamRecord::ACTIVE);
+    if (participant_ != nullptr) {
+        MR_CO_TRY(now, co_await participant_->end_scale(name, stream, std::move(now)));
+    }
+    const Progress progress = now.state() == StreamRecord::ACTIVE ? Progress::all() : Progress::more();
     const Result<void> updated = co_await store_.advance_epoch(name, std::move(stream), std::move(now));
-    co_return moved_on(updated, Progress::all());
+    co_return moved_on(updated, progress);
 }
 
 Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream) {

@@ -31,6 +31,7 @@
 #include "controller/segments/segments.h"
 #include "controller/store/stream_store.h"
 #include "controller/stream/cut.h"
+#include "controller/workflow/participant.h"
 
 namespace millrace::controller::workflow {
 
@@ -50,6 +51,9 @@ public:
         : runtime_{runtime}, store_{store}, segments_{segments} {}
 
     using SegmentCall = std::function<Task<Result<void>>(std::string segment, Deadline deadline)>;
+
+    void set_participant(Participant& participant) { participant_ = &participant; }
+    Participant* participant() const { return participant_; }
 
     // One step. An error: try again later.
     Task<Result<Progress>> next(StreamName name);
@@ -82,6 +86,7 @@ private:
     Runtime runtime_;
     store::StreamStore& store_;
     segments::Segments& segments_;
+    Participant* participant_ = nullptr;
 };
 
 }  // namespace millrace::controller::workflow

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/transactions/book.h"
+
+#include <algorithm>
+
+namespace millrace::controller::transactions {
+
+using records::StreamRecord;
+using records::TransactionRecord;
+
+std::optional<int> Book::open_index(Id id) const {
+    const List& open = record_.open();
+    const auto found =
+        std::partition_point(open.begin(), open.end(), [id](const auto& one) { return one.number() < id.number(); });
+    if (found == open.end() || id_of(*found) != id) return std::nullopt;
+    return static_cast<int>(found - open.begin());
+}
+
+Lookup Book::find(Id id) const {
+    if (id != Id::of(record_.stream(), id.epoch(), id.number()) || id.number() >= record_.next_number()) return {};
+    if (open_index(id)) return {State::kOpen};
+    for (const auto& [list, state] :
+         {std::pair{&record_.committing(), State::kCommitting}, std::pair{&record_.aborting(), State::kAborting},
+          std::pair{&record_.open(), State::kOpen}}) {
+        for (const TransactionRecord& one : *list) {
+            if (one.number() == id.number()) return {one.epoch() == id.epoch() ? state : State::kUnknown};
+        }
+    }
+    return outcome_of(record_, id.number());
+}
+
+Result<Id> Book::create(std::chrono::milliseconds lease) {
+    if (is_closing()) return Error{ErrorCode::kSealed, "the stream is sealed"};
+    if (stream_.state() == StreamRecord::CREATING)
+        return Error{ErrorCode::kUnavailable, "the stream is still being created"};
+    if (store::unfinished_count(record_) >= kUnfinishedMax) {
+        return Error{ErrorCode::kFailedPrecondition, "the stream has " + std::to_string(kUnfinishedMax) +
+                                                         " unfinished transactions, which is the limit. Commit or "
+                                                         "abort some, or wait until their leases expire"};
+    }
+    if (record_.next_number() >> Id::kNumberBits != 0)
+        return Error{ErrorCode::kFailedPrecondition, "the stream has used up its transaction ids"};
+    TransactionRecord& one = *record_.add_open();
+    one.set_number(record_.next_number());
+    // With the ranges of a roll, each roll would cause the next one.
+    one.set_epoch(is_rolling() ? record_.roll().home() : stream_.current().reference_epoch());
+    one.set_lease_ms(static_cast<std::uint32_t>(lease.count()));
+    record_.set_next_number(one.number() + 1);
+    state_.changed = true;
+    ++tally_.created;
+    return id_of(one);
+}
+
+void Book::ping(Id id, std::chrono::milliseconds lease) {
+    const std::optional<int> index = open_index(id);
+    if (!index) return;
+    TransactionRecord& one = *record_.mutable_open(*index);
+    one.set_lease_ms(static_cast<std::uint32_t>(lease.count()));
+    one.set_pings(one.pings() + 1);
+    state_.changed = true;
+}
+
+void Book::commit(Id id, const std::string& writer, std::int64_t time) {
+    const std::optional<int> index = open_index(id);
+    if (!index) return;
+    const bool may_roll = id.epoch() != stream_.current().reference_epoch() || stream_.has_scale();
+    if (is_closing() || (may_roll && !has_epochs_for(record_.committing_size() + 2))) return abort(id);
+    TransactionRecord one;
+    one.set_number(id.number());
+    one.set_epoch(id.epoch());
+    if (!writer.empty()) {
+        std::size_t bytes = writer.size();
+        for (const TransactionRecord& other : record_.committing()) bytes += other.writer().size();
+        if (bytes > kPendingWriterBytesMax) return;
+        one.set_writer(writer);
+        one.set_time(time);
+    }
+    *record_.add_committing() = std::move(one);
+    record_.mutable_open()->DeleteSubrange(*index, 1);
+    state_.changed = true;
+}
+
+void Book::abort(Id id) {
+    if (const std::optional<int> index = open_index(id)) begin_aborts(*record_.mutable_open(), *index, 1);
+}
+
+void Book::expire(Id id) {
+    abort(id);
+    ++tally_.expired;
+}
+
+void Book::begin_aborts(List& list, int first, int count) {
+    if (count == 0) return;
+    for (int i = first; i < first + count; ++i) {
+        TransactionRecord& one = *record_.add_aborting();
+        one.set_number(list[i].number());
+        one.set_epoch(list[i].epoch());
+    }
+    list.DeleteSubrange(first, count);
+    state_.changed = true;
+}
+
+void Book::finish_commits(const std::set<Id>& merged) {
+    int count = 0;
+    while (record_.admitted() > 0 && merged.contains(id_of(record_.committing(count)))) {
+        remember_commit(state_, record_.committing(count++));
+        record_.set_admitted(record_.admitted() - 1);
+        state_.changed = true;
+        ++tally_.committed;
+    }
+    record_.mutable_committing()->DeleteSubrange(0, count);
+}
+
+void Book::finish_aborts(const std::set<Id>& deleted, std::int64_t now_ms) {
+    List remaining;
+    for (TransactionRecord& one : *record_.mutable_aborting()) {
+        if (!deleted.contains(id_of(one))) {
+            remaining.Add(std::move(one));
+            continue;
+        }
+        remember_abort(state_, one, now_ms);
+        state_.changed = true;
+        ++tally_.aborted;
+    }
+    record_.mutable_aborting()->Swap(&remaining);
+}
+
+void Book::follow_stream() {
+    if (is_closing()) begin_aborts(*record_.mutable_open(), 0, record_.open_size());
+    // A seal waits for commits, but a deletion may skip the seal.
+    if (stream_.state() == StreamRecord::SEALED) {
+        begin_aborts(*record_.mutable_committing(), 0, record_.committing_size());
+        record_.set_admitted(0);
+    }
+    // commit() leaves a margin, so only manual scales into the very last epochs lead here.
+    while (needs_roll() && !has_epochs_for(1)) begin_aborts(*record_.mutable_committing(), 0, 1);
+    // The scale now waits for the admitted commits. More of them would starve it.
+    if (stream_.scale().published()) return;
+    while (next_commit_fits()) {
+        record_.set_admitted(record_.admitted() + 1);
+        state_.changed = true;
+    }
+}
+
+bool Book::needs_roll() const {
+    const bool is_free = stream_.state() == StreamRecord::ACTIVE || stream_.has_seal();
+    return is_free && record_.admitted() == 0 && !record_.committing().empty() && !next_commit_fits();
+}
+
+bool Book::allows_step() const {
+    if (!stream_.has_scale()) return store::unfinished_count(record_) == 0;
+    if (stream_.scale().published()) return record_.admitted() == 0;
+    // A roll must not return before the commits that it serves are admitted.
+    return !next_commit_fits();
+}
+
+bool Book::is_rolling() const {
+    return record_.has_roll() && stream_.current().epoch() <= record_.roll().from_epoch() + 1;
+}
+
+bool Book::is_closing() const {
+    return stream_.has_seal() || stream_.has_remove() || stream_.state() == StreamRecord::SEALED ||
+           record_.roll().then_seal();
+}
+
+bool Book::next_commit_fits() const {
+    const auto next = static_cast<int>(record_.admitted());
+    return next < record_.committing_size() && record_.committing(next).epoch() == stream_.current().reference_epoch();
+}
+
+bool Book::has_epochs_for(int rolls) const {
+    return static_cast<std::int32_t>(stream_.current().epoch()) + 2 * rolls <= stream::kMaxEpoch;
+}
+
+}  // namespace millrace::controller::transactions

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The rules for the transactions of one stream, as changes to their record. A change counts only once the caller has
+// saved the record. Pure.
+#pragma once
+
+#include <set>
+
+#include "controller/transactions/id.h"
+#include "controller/transactions/outcomes.h"
+
+namespace millrace::controller::transactions {
+
+// These limits keep the record within one node.
+inline constexpr int kUnfinishedMax = 10'000;
+inline constexpr std::size_t kWriterIdBytesMax = 1024;
+inline constexpr std::size_t kPendingWriterBytesMax = 128 * 1024;
+
+class Book {
+public:
+    // Counts changes for the metrics.
+    struct Tally {
+        std::uint64_t created = 0;
+        std::uint64_t committed = 0;
+        std::uint64_t aborted = 0;
+        std::uint64_t expired = 0;
+    };
+
+    explicit Book(store::StoredTransactions& state)
+        : state_{state}, record_{state.record}, stream_{state.stream->record} {}
+
+    const store::StoredTransactions& state() const { return state_; }
+    const Tally& tally() const { return tally_; }
+    Id id_of(const records::TransactionRecord& one) const {
+        return Id::of(record_.stream(), one.epoch(), one.number());
+    }
+    Lookup find(Id id) const;
+
+    // kSealed; kFailedPrecondition: too many transactions; kUnavailable: the stream is being created.
+    Result<Id> create(std::chrono::milliseconds lease);
+    // These change only an open transaction.
+    void ping(Id id, std::chrono::milliseconds lease);
+    // The transaction stays open if the record has no room for the writer's id now.
+    void commit(Id id, const std::string& writer, std::int64_t time);
+    void abort(Id id);
+    void expire(Id id);
+
+    // The segments of these transactions are merged, or deleted. Another controller may have recorded that already.
+    void finish_commits(const std::set<Id>& merged);
+    void finish_aborts(const std::set<Id>& deleted, std::int64_t now_ms);
+
+    // Aborts the transactions that the stream can no longer take, and admits commits to its current epoch.
+    void follow_stream();
+    // Whether the next commit needs other key ranges, and the stream is free to scale to them.
+    bool needs_roll() const;
+    // Whether the stream's scale, seal or deletion may take its next step.
+    bool allows_step() const;
+
+private:
+    using List = google::protobuf::RepeatedPtrField<records::TransactionRecord>;
+
+    std::optional<int> open_index(Id id) const;
+    void begin_aborts(List& list, int first, int count);
+    bool is_rolling() const;
+    bool is_closing() const;
+    bool next_commit_fits() const;
+    bool has_epochs_for(int rolls) const;
+
+    store::StoredTransactions& state_;
+    records::TransactionsRecord& record_;
+    const records::StreamRecord& stream_;
+    Tally tally_;
+};
+
+}  // namespace millrace::controller::transactions

@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/transactions/calls.h"
+
+#include <limits>
+
+#include "proto/controller/methods.h"
+
+namespace millrace::controller::transactions {
+
+namespace {
+
+namespace pb = service::pb;
+
+Id from_message(const pb::TxnId& id) {
+    return {static_cast<std::uint64_t>(id.highbits()), static_cast<std::uint64_t>(id.lowbits())};
+}
+
+pb::TxnId to_message(Id id) {
+    pb::TxnId message;
+    message.set_highbits(static_cast<std::int64_t>(id.high));
+    message.set_lowbits(static_cast<std::int64_t>(id.low));
+    return message;
+}
+
+bool commits(State state) { return state == State::kCommitting || state == State::kCommitted; }
+bool aborts(State state) { return state == State::kAborting || state == State::kAborted; }
+
+pb::TxnStatus accepted_if(bool accepted) {
+    pb::TxnStatus reply;
+    reply.set_status(accepted ? pb::TxnStatus::SUCCESS : pb::TxnStatus::FAILURE);
+    return reply;
+}
+
+// One call, on the controller that handles it.
+struct Call {
+    StreamName name;
+    std::shared_ptr<Coordinator> coordinator;
+    std::chrono::milliseconds lease_max;
+
+    Error bad_lease(std::int64_t lease, std::int64_t least) const {
+        return {ErrorCode::kInvalidArgument,
+                "a transaction's lease must be from " + std::to_string(least) + " to " +
+                    std::to_string(lease_max.count()) + " ms, not " + std::to_string(lease) +
+                    ". The server's setting transaction-lease-max-seconds sets the upper limit"};
+    }
+
+    Task<Result<pb::CreateTxnResponse>> create(pb::CreateTxnRequest request) const {
+        const std::chrono::milliseconds lease{request.lease()};
+        if (lease < kLeaseMin || lease > lease_max) co_return bad_lease(lease.count(), kLeaseMin.count());
+        Result<Created> created = co_await coordinator->create(lease);
+        if (!created)
+            co_return std::move(created).error().while_doing("beginning a transaction on '" + name.to_string() + "'");
+        pb::CreateTxnResponse reply;
+        *reply.mutable_txnid() = to_message(created->id);
+        for (const stream::Segment& parent : created->parents)
+            *reply.add_activesegments() = service::to_range(name, parent);
+        co_return reply;
+    }
+
+    Task<Result<pb::PingTxnStatus>> ping(pb::PingTxnRequest request) const {
+        const std::chrono::milliseconds lease{request.lease()};
+        if (lease.count() < 1) co_return bad_lease(lease.count(), 1);
+        pb::PingTxnStatus reply;
+        reply.set_status(pb::PingTxnStatus::LEASE_TOO_LARGE);
+        if (lease > lease_max) co_return reply;
+        const Id id = from_message(request.txnid());
+        const Coordinator::Change change = [&](Book& book) { book.ping(id, lease); };
+        MR_CO_TRY(const State state, co_await coordinator->state_after(id, change));
+        reply.set_status(state == State::kOpen ? pb::PingTxnStatus::OK : pb::PingTxnStatus::UNKNOWN);
+        if (commits(state)) reply.set_status(pb::PingTxnStatus::COMMITTED);
+        if (aborts(state)) reply.set_status(pb::PingTxnStatus::ABORTED);
+        co_return reply;
+    }
+
+    Task<Result<pb::TxnStatus>> commit(pb::TxnRequest request) const {
+        if (request.timestamp() == std::numeric_limits<std::int64_t>::min()) request.clear_writerid();
+        if (request.writerid().size() > kWriterIdBytesMax) {
+            co_return Error{ErrorCode::kInvalidArgument, "the writer's id has " +
+                                                             std::to_string(request.writerid().size()) +
+                                                             " bytes; at most " + std::to_string(kWriterIdBytesMax)};
+        }
+        const Id id = from_message(request.txnid());
+        const Coordinator::Change change = [&](Book& book) {
+            book.commit(id, request.writerid(), request.timestamp());
+        };
+        MR_CO_TRY(const State state, co_await coordinator->state_after(id, change));
+        if (state == State::kOpen)
+            co_return Error{ErrorCode::kUnavailable,
+                            "too many commits of '" + name.to_string() + "' are waiting. Try again"};
+        co_return accepted_if(commits(state));
+    }
+
+    Task<Result<pb::TxnStatus>> abort(pb::TxnRequest request) const {
+        const Id id = from_message(request.txnid());
+        const Coordinator::Change change = [id](Book& book) { book.abort(id); };
+        MR_CO_TRY(const State state, co_await coordinator->state_after(id, change));
+        co_return accepted_if(aborts(state));
+    }
+
+    Task<Result<pb::TxnState>> check(pb::TxnRequest request) const {
+        MR_CO_TRY(const State state, co_await coordinator->state_after(from_message(request.txnid()), {}));
+        pb::TxnState reply;
+        reply.set_state(static_cast<pb::TxnState::State>(state));
+        co_return reply;
+    }
+
+    Task<Result<pb::ListCompletedTxnResponse>> list(pb::ListCompletedTxnRequest) const {
+        pb::ListCompletedTxnResponse reply;
+        const Coordinator::Change read = [&reply](Book& book) {
+            const records::TransactionsRecord& record = book.state().record;
+            reply.Clear();
+            for (int i = record.recent_size() - 1; i >= 0; --i) {
+                pb::TxnResponse& one = *reply.add_response();
+                *one.mutable_txnid() =
+                    to_message(Id::of(record.stream(), record.recent_epochs(i), record.recent(i) / 2));
+                one.set_status(record.recent(i) % 2 == 0 ? pb::TxnResponse::COMMITTED : pb::TxnResponse::ABORTED);
+            }
+        };
+        MR_CO_TRY_VOID(co_await coordinator->apply(read));
+        co_return reply;
+    }
+};
+
+template <class Request, class Reply>
+Task<Result<std::string>> handle(Transactions& transactions, std::chrono::milliseconds lease_max,
+                                 Task<Result<Reply>> (Call::*method)(Request) const, rpc::Request request) {
+    Request message;
+    if (!message.ParseFromString(request.body))
+        co_return Error{ErrorCode::kInvalidArgument, request.method + " needs a " + Request::descriptor()->name()};
+    MR_CO_TRY(const StreamName name, service::to_name(message.streaminfo()));
+    if (auto forwarded = co_await transactions.router().forward(name, std::move(request)))
+        co_return std::move(*forwarded);
+    const Call call{name, transactions.of(name), lease_max};
+    const Result<Reply> reply = co_await (call.*method)(std::move(message));
+    if (reply) co_return reply->SerializeAsString();
+    // Clients repeat a call that lost too many races, but not one that a full disk refuses.
+    const Error& error = reply.error();
+    if (error.is(ErrorCode::kVersionMismatch)) co_return Error{ErrorCode::kUnavailable, error.detail()};
+    if (error.is(ErrorCode::kNoSpace)) co_return Error{ErrorCode::kFailedPrecondition, error.detail()};
+    co_return error;
+}
+
+}  // namespace
+
+std::map<std::string, rpc::Handler> handlers(Transactions& transactions, std::chrono::milliseconds lease_max) {
+    std::map<std::string, rpc::Handler> all;
+    const auto add = [&](std::string_view name, auto method) {
+        all.emplace(proto::controller_method(name), [&transactions, lease_max, method](rpc::Request request) {
+            return handle(transactions, lease_max, method, std::move(request));
+        });
+    };
+    add("createTransaction", &Call::create);
+    add("pingTransaction", &Call::ping);
+    add("commitTransaction", &Call::commit);
+    add("abortTransaction", &Call::abort);
+    add("checkTransactionState", &Call::check);
+    add("listCompletedTransactions", &Call::list);
+    all.emplace(kRefreshMethod, [&transactions](rpc::Request request) -> Task<Result<std::string>> {
+        MR_CO_TRY(const StreamName name, StreamName::parse(request.body));
+        transactions.of(name)->refresh();
+        co_return std::string{};
+    });
+    return all;
+}
+
+NoteTime note_time_with(service::Service& service) {
+    return [&service](StreamName name, std::string writer, std::int64_t time, Position position) -> Task<Result<void>> {
+        pb::TimestampFromWriter note;
+        note.set_writer(std::move(writer));
+        note.set_timestamp(time);
+        *note.mutable_position()->mutable_streaminfo() = service::to_info(name);
+        for (const auto& [segment, offset] : position)
+            (*note.mutable_position()->mutable_cut())[segment.value] = offset;
+        const Result<pb::TimestampResponse> noted = co_await service.note_timestamp(std::move(note));
+        // A refused time must not hold up the stream's commits. Only transient errors are worth a retry.
+        if (noted) co_return ok();
+        const Error& error = noted.error();
+        if (error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kTimedOut) || error.is(ErrorCode::kClosed))
+            co_return error;
+        co_return ok();
+    };
+}
+
+}  // namespace millrace::controller::transactions

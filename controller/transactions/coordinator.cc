@@ -1,0 +1,260 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/transactions/coordinator.h"
+
+#include "common/telemetry/log.h"
+#include "controller/transactions/roll.h"
+
+namespace millrace::controller::transactions {
+
+namespace {
+
+constexpr int kRoundAttempts = 32;
+// The reply to a merge repeats the names, and must fit a frame of 1 MiB.
+constexpr int kBatchTransactionsMax = 512;
+// Other requests to the stores wait behind a batch.
+constexpr int kBatchSegmentsMax = 4096;
+constexpr std::chrono::seconds kRetireAfter{5};
+constexpr std::chrono::seconds kSlowCreation{1};
+constexpr int kFailuresBeforeWarning = 10;
+
+// From 2 ms to 1 s.
+std::chrono::milliseconds back_off(int attempts) { return std::chrono::milliseconds{2 << std::min(attempts, 9)}; }
+
+Error shutting_down() { return {ErrorCode::kUnavailable, "the controller is shutting down"}; }
+
+}  // namespace
+
+// ---- Requests ----
+
+Task<Result<void>> Coordinator::apply(Change change, Purpose purpose) {
+    if (is_stopped()) co_return shutting_down();
+    const auto request = std::make_shared<Request>();
+    request->change = std::move(change);
+    request->purpose = purpose;
+    waiting_.push_back(request);
+    wake();
+    co_return co_await request->done.wait();
+}
+
+Task<Result<State>> Coordinator::state_after(Id id, Change change) {
+    last_request_ = clock_.now();
+    Lookup found;
+    const Result<void> applied = co_await apply([&](Book& book) {
+        if (change) change(book);
+        found = book.find(id);
+    });
+    if (!applied && applied.error().is(ErrorCode::kNotFound)) co_return State::kUnknown;
+    MR_CO_TRY_VOID(applied);
+    for (const std::uint64_t number : found.unless_in_pages) {
+        const Result<records::AbortedPageRecord> page = co_await context_.store.page(name_, number);
+        if (!page && !page.error().is(ErrorCode::kNotFound)) co_return page.error();
+        if (!page || id != Id::of(page->stream(), id.epoch(), id.number())) co_return State::kUnknown;
+        if (lists(page->steps(), id.number())) co_return State::kAborted;
+    }
+    co_return found.state;
+}
+
+// The record comes before the segments, so a crash leaves no segment that the record does not name.
+Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease) {
+    const MonotonicTime began = last_request_ = clock_.now();
+    Result<Id> id = shutting_down();
+    store::SharedStream stream;
+    const Change add = [&](Book& book) {
+        id = book.create(lease);
+        stream = book.state().stream;
+    };
+    MR_CO_TRY_VOID(co_await apply(add, Purpose::kOrdinary));
+    MR_CO_TRY_VOID(id);
+    creating_.insert(*id);
+    Result<std::vector<stream::Segment>> parents = co_await context_.work.create(name_, stream, *id);
+    // Nobody learns this id. An immediate abort could overtake a creation that is still on its way.
+    if (!parents) (void)co_await apply([&](Book& book) { book.ping(*id, kLeaseMin); });
+    if (clock_.now() - began > kSlowCreation || !context_.holds(name_)) co_await remove_if_aborted(stream, *id);
+    creating_.erase(*id);
+    if (!parents) co_return Error{ErrorCode::kUnavailable, parents.error().detail()};
+    co_return Created{*id, std::move(*parents)};
+}
+
+// Another controller may have aborted the transaction before this one created its segments.
+Task<void> Coordinator::remove_if_aborted(store::SharedStream stream, Id id) {
+    const Result<State> state = co_await state_after(id, {});
+    if (!state || *state == State::kOpen || *state == State::kCommitting) co_return;
+    Batch batch{name_, std::move(stream), {}};
+    records::TransactionRecord& one = batch.transactions.emplace_back();
+    one.set_number(id.number());
+    one.set_epoch(id.epoch());
+    if (const Result<void> removed = co_await context_.work.remove(std::move(batch)); !removed)
+        note_failure(removed.error());
+}
+
+// ---- Rounds ----
+
+Task<void> Coordinator::run() {
+    while (!is_stopped()) {
+        woken_ = false;
+        const Result<void> done = co_await round();
+        const bool is_gone = !done && done.error().is(ErrorCode::kNotFound);
+        if (!done && !is_gone) note_failure(done.error());
+        if (waiting_.empty() && creating_.empty() && (is_gone || may_retire())) break;
+        if (done) start_workers();
+        if (done && Book{*state_}.needs_roll()) co_await roll();
+        co_await wait_for_work();
+    }
+    stop();
+    for (const auto& request : std::exchange(waiting_, {})) request->done.set(shutting_down());
+    show(0, 0);
+    co_await workers_.close();
+}
+
+Task<Result<void>> Coordinator::round() {
+    const Requests requests = std::exchange(waiting_, {});
+    Result<void> result;
+    for (int attempt = 0; attempt < kRoundAttempts; ++attempt) {
+        result = co_await try_round(requests);
+        if (result) break;
+        state_.reset();
+        if (!result.error().is(ErrorCode::kVersionMismatch)) break;
+    }
+    // A full disk refuses new transactions. The other changes get a round of their own.
+    const auto is_new = [](const auto& request) { return request->purpose == Purpose::kOrdinary; };
+    const bool split = !result && result.error().is(ErrorCode::kNoSpace) && std::ranges::any_of(requests, is_new);
+    for (const auto& request : requests) {
+        if (split && !is_new(request)) {
+            waiting_.push_back(request);
+        } else {
+            request->done.set(result);
+        }
+    }
+    if (!requests.empty()) co_await yield();  // create() registers its id before the next round
+    co_return result;
+}
+
+Task<Result<void>> Coordinator::try_round(const Requests& requests) {
+    if (std::exchange(stale_, false) || !state_) {
+        MR_CO_TRY(state_, co_await context_.store.load(name_));
+    }
+    Book book{*state_};
+    Purpose purpose = Purpose::kMakesRoom;
+    for (const auto& request : requests) {
+        request->change(book);
+        if (request->purpose == Purpose::kOrdinary) purpose = Purpose::kOrdinary;
+    }
+    leases_.tick(book, creating_, clock_.now());
+    book.follow_stream();
+    if (state_->changed || !requests.empty()) MR_CO_TRY_VOID(co_await context_.store.save(name_, *state_, purpose));
+
+    const Book::Tally& tally = book.tally();
+    context_.metrics.created.add(tally.created);
+    context_.metrics.committed.add(tally.committed);
+    context_.metrics.aborted.add(tally.aborted);
+    context_.metrics.expired.add(tally.expired);
+    show(state_->record.open_size(), state_->record.committing_size());
+    if (tally.expired > 0) MR_LOG_INFO("transactions expired", {"stream", name_.to_string()}, {"count", tally.expired});
+    co_return ok();
+}
+
+// Commits may wait for a workflow on another controller, which does not report its end.
+Task<void> Coordinator::wait_for_work() {
+    const bool is_blocked = !state_ || (state_->record.admitted() == 0 && !state_->record.committing().empty());
+    if (!is_blocked) polls_ = 0;
+    if (woken_ || !waiting_.empty()) co_return;
+    const bool notified =
+        co_await work_.wait_until(clock_, is_blocked ? clock_.now() + back_off(polls_) : leases_.next_tick());
+    if (notified || !is_blocked) co_return;
+    ++polls_;
+    stale_ = true;
+}
+
+bool Coordinator::may_retire() const {
+    if (clock_.now() - last_request_ < kRetireAfter) return false;
+    return !context_.holds(name_) || (state_ && store::unfinished_count(state_->record) == 0);
+}
+
+// ---- Merges and deletions ----
+
+void Coordinator::start_workers() {
+    const int limit =
+        std::clamp(kBatchSegmentsMax / state_->stream->record.current().segments_size(), 1, kBatchTransactionsMax);
+    const auto start = [&](Worker& worker, const auto& list, int count) {
+        if (worker.busy || count == 0) return;
+        Batch batch{name_, state_->stream, {}};
+        for (int i = 0; i < std::min(count, limit) && !creating_.contains(batch.id_of(list[i])); ++i)
+            batch.transactions.push_back(list[i]);
+        if (batch.transactions.empty()) return;
+        worker.busy = true;
+        workers_.spawn(context_.runtime.executor, [this, &worker, batch = std::move(batch)]() mutable {
+            return finish(worker, std::move(batch));
+        });
+    };
+    const records::TransactionsRecord& record = state_->record;
+    start(merger_, record.committing(), static_cast<int>(record.admitted()));
+    start(deleter_, record.aborting(), record.aborting_size());
+}
+
+Task<void> Coordinator::finish(Worker& worker, Batch batch) {
+    std::set<Id> ids;
+    for (const records::TransactionRecord& one : batch.transactions) ids.insert(batch.id_of(one));
+    Result<void> done;
+    if (&worker == &merger_) {
+        done = co_await context_.work.merge(std::move(batch));
+        if (done) done = co_await apply([&](Book& book) { book.finish_commits(ids); });
+    } else {
+        done = co_await context_.work.remove(std::move(batch));
+        if (done) done = co_await apply([&](Book& book) { book.finish_aborts(ids, now_ms()); });
+    }
+    worker.failures = done ? 0 : worker.failures + 1;
+    if (!done && !is_stopped()) {
+        context_.metrics.failures.add();
+        if (worker.failures >= kFailuresBeforeWarning) note_failure(done.error());
+        co_await stopping_.wait_until(clock_, clock_.now() + back_off(worker.failures));
+        stale_ = true;
+    }
+    worker.busy = false;
+    wake();
+}
+
+Task<void> Coordinator::roll() {
+    store::StoredTransactions state = *std::exchange(state_, std::nullopt);
+    const Result<void> begun = co_await begin_roll(context_.streams, name_, std::move(state), now_ms());
+    // Also after a failure: the write may have taken effect.
+    context_.engine.kick(name_);
+    if (begun) {
+        context_.metrics.rolls.add();
+        polls_ = 0;
+    } else if (!begun.error().is(ErrorCode::kVersionMismatch)) {
+        context_.metrics.failures.add();
+        note_failure(begun.error());
+    }
+}
+
+// ---- Housekeeping ----
+
+void Coordinator::note_failure(const Error& error) {
+    if (is_stopped() || clock_.now() < quiet_until_) return;
+    quiet_until_ = clock_.now() + std::chrono::minutes{1};
+    MR_LOG_WARN("transactions are held up", {"stream", name_.to_string()}, {"reason", error.to_string()});
+}
+
+void Coordinator::show(int open, int committing) {
+    context_.metrics.open.add(open - std::exchange(shown_open_, open));
+    context_.metrics.committing.add(committing - std::exchange(shown_committing_, committing));
+}
+
+void Coordinator::wake() {
+    woken_ = true;
+    work_.notify_all();
+}
+
+void Coordinator::refresh() {
+    stale_ = true;
+    last_request_ = clock_.now();
+    wake();
+}
+
+void Coordinator::stop() {
+    workers_.shut();
+    stopping_.notify_all();
+    wake();
+}
+
+}  // namespace millrace::controller::transactions

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Drives the transactions of one stream in rounds. A round applies all waiting changes to the record, saves it with one
+// compare-and-set, and starts the merges and deletions that the saved record calls for. Two controllers may drive the
+// same stream: that is slower, but safe.
+// Thread rule: one executor. Lifetime: run() has completed before destruction, and callers share ownership.
+#pragma once
+
+#include "controller/transactions/leases.h"
+#include "controller/transactions/segment_work.h"
+#include "controller/transactions/transaction_metrics.h"
+#include "controller/workflow/engine.h"
+
+namespace millrace::controller::transactions {
+
+inline constexpr std::chrono::milliseconds kLeaseMin{10'000};
+
+// The coordinators of a controller share this.
+struct Context {
+    Runtime runtime;
+    store::StreamStore& streams;
+    workflow::Engine& engine;
+    SegmentWork work;
+    std::function<bool(const StreamName&)> holds;  // whether this controller is responsible for the stream
+    store::TransactionStore store{streams};
+    TransactionMetrics metrics{};
+};
+
+struct Created {
+    Id id;
+    std::vector<stream::Segment> parents;
+};
+
+class Coordinator {
+public:
+    // Runs again after a lost race; only its last run counts.
+    using Change = std::function<void(Book&)>;
+
+    Coordinator(Context& context, StreamName name)
+        : context_{context}, clock_{context.runtime.clock}, name_{std::move(name)} {}
+
+    // Completes after stop(), or when there is no more work.
+    Task<void> run();
+    void stop();
+    bool is_stopped() const { return workers_.closed(); }
+    // Reads the records again, because another controller may have changed them.
+    void refresh();
+
+    // Completes when the change is durable. kNotFound: no such stream.
+    Task<Result<void>> apply(Change change, Purpose purpose = Purpose::kMakesRoom);
+    // Applies the change, and returns the transaction's state after it.
+    Task<Result<State>> state_after(Id id, Change change);
+    Task<Result<Created>> create(std::chrono::milliseconds lease);
+
+private:
+    struct Request {
+        Change change;
+        Purpose purpose = Purpose::kMakesRoom;
+        OneShot<Result<void>> done;
+    };
+    using Requests = std::vector<std::shared_ptr<Request>>;
+    struct Worker {
+        bool busy = false;
+        int failures = 0;  // in a row
+    };
+
+    Task<Result<void>> round();
+    Task<Result<void>> try_round(const Requests& requests);
+    Task<void> wait_for_work();
+    bool may_retire() const;
+    void start_workers();
+    Task<void> finish(Worker& worker, Batch batch);
+    Task<void> roll();
+    Task<void> remove_if_aborted(store::SharedStream stream, Id id);
+    void note_failure(const Error& error);
+    void show(int open, int committing);
+    void wake();
+    std::int64_t now_ms() const { return clock_.wall_now().time_since_epoch().count(); }
+
+    Context& context_;
+    Clock& clock_;
+    const StreamName name_;
+    std::optional<store::StoredTransactions> state_;  // between rounds: as it was saved
+    bool stale_ = false;
+    Requests waiting_;
+    MonotonicTime last_request_ = clock_.now();
+    std::set<Id> creating_;  // a deletion of their segments could overtake the creation
+    Leases leases_;
+    Worker merger_;
+    Worker deleter_;
+    int polls_ = 0;  // since commits began to wait for a workflow
+    int shown_open_ = 0;
+    int shown_committing_ = 0;
+    MonotonicTime quiet_until_;
+    bool woken_ = false;
+    Signal work_;
+    Signal stopping_;
+    Gate workers_;
+};
+
+}  // namespace millrace::controller::transactions

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A transaction's id consists of its epoch, 55 bits of its stream's nonce, and its number. So an id means nothing to
+// another stream, or to a later stream of the same name. Pure; any thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "common/model/segment_name.h"
+
+namespace millrace::controller::transactions {
+
+struct Id {
+    static constexpr int kNumberBits = 40;
+
+    std::uint64_t high = 0;
+    std::uint64_t low = 0;  // the top bit stays 0, because Rust's client extends it into the high half
+
+    static Id of(std::uint64_t nonce, std::uint32_t epoch, std::uint64_t number) {
+        return {std::uint64_t{epoch} << 32 | (nonce & 0xffff'ffff), nonce >> (kNumberBits + 1) << kNumberBits | number};
+    }
+    std::uint32_t epoch() const { return static_cast<std::uint32_t>(high >> 32); }
+    std::uint64_t number() const { return low & ((std::uint64_t{1} << kNumberBits) - 1); }
+    auto operator<=>(const Id&) const = default;
+};
+
+// Names the segment that holds the transaction's events for the keys of `parent`.
+inline std::string segment_of(const StreamName& stream, SegmentId parent, Id id) {
+    std::string name = segment_name(stream, parent) + "#transaction.";
+    for (const std::uint64_t half : {id.high, id.low}) {
+        for (int shift = 60; shift >= 0; shift -= 4) name.push_back("0123456789abcdef"[half >> shift & 0xf]);
+    }
+    return name;
+}
+
+}  // namespace millrace::controller::transactions

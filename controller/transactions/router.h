@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Forwards calls to the controller that holds their stream, so that one controller batches the stream's writes. This
+// only serves speed: if the holder does not answer, the caller does the work itself.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <optional>
+
+#include "common/cluster/view.h"
+#include "common/model/segment_name.h"
+#include "common/rpc/rpc.h"
+
+namespace millrace::controller::transactions {
+
+class Router {
+public:
+    // Without a view, this controller holds all streams.
+    Router(Clock& clock, rpc::Rpc& rpc, cluster::View* view, cluster::NodeId node)
+        : clock_{clock}, rpc_{rpc}, view_{view}, node_{node} {}
+
+    bool is_alone() const { return view_ == nullptr; }
+    bool holds(const StreamName& name) const { return other_holder(name) == nullptr; }
+    // Returns the holder's reply. Empty: handle the call here.
+    Task<std::optional<Result<std::string>>> forward(StreamName name, rpc::Request call);
+    Task<void> close();
+
+private:
+    struct Peer {
+        std::unique_ptr<rpc::Channel> channel;
+        MonotonicTime avoid_until;
+    };
+
+    const cluster::Member* other_holder(const StreamName& name) const;
+
+    Clock& clock_;
+    rpc::Rpc& rpc_;
+    cluster::View* const view_;
+    const cluster::NodeId node_;
+    std::map<std::string, Peer> peers_;  // by address
+    bool closed_ = false;
+};
+
+}  // namespace millrace::controller::transactions

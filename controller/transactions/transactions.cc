@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/transactions/transactions.h"
+
+#include "controller/transactions/roll.h"
+
+namespace millrace::controller::transactions {
+
+namespace {
+
+constexpr std::chrono::seconds kAdoptTransactionsEvery{5};
+// After this pause a workflow gives its turn to other streams, and tries again later.
+constexpr std::chrono::milliseconds kLongestStepPause{512};
+
+}  // namespace
+
+Transactions::Transactions(Runtime runtime, store::StreamStore& streams, workflow::Engine& engine, SegmentWork work,
+                           Router router)
+    : router_{std::move(router)}, context_{runtime, streams, engine, std::move(work), [this](const StreamName& name) {
+                                               return router_.holds(name);
+                                           }} {
+    engine.set_participant(*this);
+}
+
+void Transactions::start() {
+    gate_.spawn(context_.runtime.executor, [this] { return adopt(); });
+}
+
+Task<void> Transactions::adopt() {
+    while (!gate_.closed()) {
+        if (const Result<std::vector<StreamName>> names = co_await context_.store.streams_with_unfinished()) {
+            for (const StreamName& name : *names) {
+                if (router_.holds(name)) of(name)->refresh();
+            }
+            if (router_.is_alone()) co_return;
+        }
+        co_await pause(kAdoptTransactionsEvery);
+    }
+}
+
+std::shared_ptr<Coordinator> Transactions::of(const StreamName& name) {
+    std::shared_ptr<Coordinator>& slot = coordinators_[name];
+    if (slot && !slot->is_stopped()) return slot;
+    const auto coordinator = slot = std::make_shared<Coordinator>(context_, name);
+    if (gate_.closed()) coordinator->stop();
+    gate_.spawn(context_.runtime.executor, [this, name, coordinator]() -> Task<void> {
+        co_await coordinator->run();
+        const auto found = coordinators_.find(name);
+        if (found != coordinators_.end() && found->second == coordinator) coordinators_.erase(found);
+    });
+    return coordinator;
+}
+
+// This session has seen the stream's intent, so it also sees every write of transactions that came before the intent.
+// Later writes check the stream's record, and so respect the intent.
+Task<Result<bool>> Transactions::prepare_step(StreamName name, store::StoredStream stream) {
+    MR_CO_TRY(const auto record, co_await context_.store.peek(name));
+    if (!record) co_return true;
+    for (std::chrono::milliseconds time{1}; time <= kLongestStepPause && !gate_.closed(); time *= 2) {
+        MR_CO_TRY(store::StoredTransactions state, co_await context_.store.load(name));
+        if (state.stream->created != stream.created || state.stream->version != stream.version) co_return false;
+        if (Book{state}.allows_step()) {
+            if (stream.record.has_remove()) MR_CO_TRY_VOID(co_await context_.store.remove(name, std::move(state)));
+            co_return true;
+        }
+        const rpc::Request refresh{std::string{kRefreshMethod}, name.to_string(), {}, {}};
+        if (!co_await router_.forward(name, refresh)) of(name)->refresh();
+        co_await pause(time);
+    }
+    co_return Error{ErrorCode::kUnavailable, "the stream's transactions have not finished yet"};
+}
+
+Task<Result<records::StreamRecord>> Transactions::end_scale(StreamName name, store::StoredStream was,
+                                                            records::StreamRecord now) {
+    return continue_roll(context_.streams, std::move(name), std::move(was), std::move(now));
+}
+
+Task<Result<bool>> Transactions::rolls_from(StreamName name, std::uint32_t epoch) {
+    MR_CO_TRY(const auto record, co_await context_.store.peek(name));
+    const bool has_rolled = record && record->has_roll();
+    co_return has_rolled&& epoch <= record->roll().from_epoch() + 1;
+}
+
+Task<void> Transactions::pause(std::chrono::nanoseconds time) {
+    Clock& clock = context_.runtime.clock;
+    if (!gate_.closed()) co_await stopping_.wait_until(clock, clock.now() + time);
+}
+
+void Transactions::stop() {
+    gate_.shut();
+    stopping_.notify_all();
+    for (const auto& [name, coordinator] : coordinators_) coordinator->stop();
+}
+
+Task<void> Transactions::close() {
+    stop();
+    co_await router_.close();
+    co_await gate_.close();
+}
+
+}  // namespace millrace::controller::transactions

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The transactions of all streams (docs/internals/decisions/transactions.md). Starts a coordinator for each stream that
+// needs one, and makes scales, seals and deletions wait for them.
+// Thread rule: one executor. Lifetime: close() must have completed, also the engine's, before destruction.
+#pragma once
+
+#include "controller/transactions/coordinator.h"
+#include "controller/transactions/router.h"
+#include "controller/workflow/participant.h"
+
+namespace millrace::controller::transactions {
+
+// Millrace's own call between controllers: the stream's record has changed. The request is "scope/stream".
+inline constexpr std::string_view kRefreshMethod = "/millrace.Cluster/refreshTransactions";
+
+class Transactions final : public workflow::Participant {
+public:
+    Transactions(Runtime runtime, store::StreamStore& streams, workflow::Engine& engine, SegmentWork work,
+                 Router router);
+
+    // Takes over the unfinished transactions of the streams that this controller holds, now and later.
+    void start();
+    void stop();
+    Task<void> close();
+
+    Router& router() { return router_; }
+    // Use it at once: an idle coordinator retires.
+    std::shared_ptr<Coordinator> of(const StreamName& name);
+
+    Task<Result<bool>> prepare_step(StreamName name, store::StoredStream stream) override;
+    Task<Result<records::StreamRecord>> end_scale(StreamName name, store::StoredStream was,
+                                                  records::StreamRecord now) override;
+    Task<Result<bool>> rolls_from(StreamName name, std::uint32_t epoch) override;
+
+private:
+    Task<void> adopt();
+    Task<void> pause(std::chrono::nanoseconds time);
+
+    Router router_;
+    Context context_;
+    std::map<StreamName, std::shared_ptr<Coordinator>> coordinators_;
+    Signal stopping_;
+    Gate gate_;
+};
+
+}  // namespace millrace::controller::transactions

@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Lets transactions take part in the workflows that seal or delete segments. Thread rule: one executor.
+#pragma once
+
+#include "controller/store/stream_store.h"
+
+namespace millrace::controller::workflow {
+
+class Participant {
+public:
+    virtual ~Participant() = default;
+
+    // Waits until the next step of a scale, seal or deletion may run. False: the stream's record has changed.
+    virtual Task<Result<bool>> prepare_step(StreamName name, store::StoredStream stream) = 0;
+    // Takes the record that would end a scale, and returns the one to store. That one may have a further intent.
+    virtual Task<Result<records::StreamRecord>> end_scale(StreamName name, store::StoredStream was,
+                                                          records::StreamRecord now) = 0;
+    // Whether a commit started the scale that ends this epoch, or a later scale.
+    virtual Task<Result<bool>> rolls_from(StreamName name, std::uint32_t epoch) = 0;
+};
+
+}  // namespace millrace::controller::workflow
