@@ -9,6 +9,7 @@ namespace {
 TEST(StreamLoad, AChangeThatIsReportedDuringAReadCausesAnotherRead) {
     records::StreamRecord record;
     record.set_state(records::StreamRecord::ACTIVE);
+    record.mutable_current()->set_full(true);
     cluster::LoadReport::Stream change;
     change.reshaped = true;
 
