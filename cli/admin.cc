@@ -103,7 +103,7 @@ Task<Result<void>> segments_table(Runtime, StoreView& view, const AdminArguments
         const container::Container* container = view.container(ContainerId{number});
         if (container == nullptr) continue;
         for (const auto& segment : container->segments()) {
-            if (segment->name.find(arguments.match) == std::string::npos) continue;
+            if (segment->merged || segment->name.find(arguments.match) == std::string::npos) continue;
             table.row({segment->name, number, segment->committed.start_offset, segment->committed.length,
                        segment->tiered.end(), segment->committed.sealed ? std::string{"sealed"} : std::string{"open"},
                        segment->attributes.size()});
@@ -119,7 +119,7 @@ Task<Result<void>> extents_table(Runtime, StoreView& view, const AdminArguments&
         const container::Container* container = view.container(id);
         if (container == nullptr) continue;
         for (const auto& segment : container->segments()) {
-            if (segment->name != arguments.segment) continue;
+            if (segment->merged || segment->name != arguments.segment) continue;
             for (const container::TieredExtent& extent : segment->tiered.extents()) {
                 table.row({extent.offset, extent.length,
                            "object " + storage::ObjectName{id, extent.object.epoch, extent.object.sequence}.to_string(),

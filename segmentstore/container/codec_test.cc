@@ -213,7 +213,7 @@ TEST(OperationAssembler, RefusesImpossibleEntriesNamingThem) {
     newer[0] = std::byte{2};
     refused({newer});
     ByteBuffer unknown = entry(true, 0, whole.view());
-    unknown[kEntryHeaderBytes] = std::byte{9};
+    unknown[kEntryHeaderBytes] = std::byte{99};
     refused({unknown});
 }
 

@@ -9,6 +9,7 @@
 #include "common/model/store_attributes.h"
 #include "common/runtime/assert_on.h"
 #include "segmentstore/container/replay.h"
+#include "segmentstore/container/transient.h"
 
 namespace millrace::container {
 
@@ -81,6 +82,7 @@ Task<Result<void>> Container::replay_log() {
         settlement_.start_proofs(executor_, log_, [this](Error error) { on_failed(std::move(error)); });
     }
     mover_.start(executor_, options_.storage != nullptr && !options_.read_only ? &gate_ : nullptr);
+    abandon_transients();
     co_return ok();
 }
 
@@ -255,6 +257,10 @@ AppendOutcome Container::append(const WriterHandle& handle, const EventNumbers& 
     std::size_t data_bytes = 0;
     for (const Bytes& piece : pieces) data_bytes += piece.size();
     if (data_bytes > kMaxOperationBytes - kAppendHeadBytes) return {Status::kInvalidArgument, Lsn{}, 0};
+    if (segment->admitted.length + static_cast<std::int64_t>(data_bytes) > kMaxTransientBytes &&
+        is_transient(segment->name)) {
+        return {Status::kInvalidArgument, Lsn{}, 0};
+    }
     if (const auto refused = refusal()) return {*refused, Lsn{}, 0};
 
     const std::int64_t offset = segment->admitted.length;
@@ -367,6 +373,9 @@ Lsn Container::admit(OperationType type, const std::shared_ptr<Segment>& segment
     } else if (const auto* set = std::get_if<SetAttribute>(&operation.what)) {
         pending.attribute = set->attribute;
         pending.value = set->value;
+    } else if (auto* merging = std::get_if<MergeSegment>(&operation.what)) {
+        pending.merge = std::make_unique<MergeSegment>(std::move(*merging));
+        pending.merge_entry = parts_.front().entry;
     } else if (!segment) {
         pending.of_storage = std::make_unique<Operation>(std::move(operation));
     }
@@ -384,6 +393,7 @@ void Container::on_committed(Lsn lsn, std::optional<LogPosition> end) {
     const MonotonicTime now = clock_.now();
     while (!pending_.empty() && pending_.front().lsn <= lsn) {
         PendingOperation& operation = pending_.front();
+        if (operation.merge) readable.push_back(table_.find(operation.merge->source));
         table_.apply(operation, operation.lsn);
         if (operation.type == OperationType::kAppend) count_append(operation, now);
         meter_.note(operation, operation.event_count);

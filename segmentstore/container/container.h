@@ -113,6 +113,10 @@ public:
     // the outcome is kConditionFailed, and the event numbers are not used up.
     AppendOutcome append(const WriterHandle& handle, const EventNumbers& events, std::span<const Bytes> pieces,
                          std::optional<std::int64_t> expected_offset = {});
+    // Appends all of `source` to `target`, changes the target's attributes and deletes the source, in one step.
+    MergeOutcome merge(std::string_view target, std::string_view source, std::span<const AttributeChange> changes = {});
+    // Deletes a segment for which nobody waits: now, or when a full disk has room again.
+    void abandon(std::string name);
     // Removes the bytes before `offset`, which lies in [start offset, length]. Allowed on sealed segments, too.
     TruncateOutcome truncate(std::string_view name, std::int64_t offset);
     // The value is kNoAttributeValue if the attribute was never set.
@@ -213,6 +217,7 @@ private:
               std::span<const Bytes> data, std::int32_t event_count);
 
     Task<Result<void>> replay_log();
+    void abandon_transients();
     void on_committed(Lsn lsn, std::optional<LogPosition> end);
     void count_append(const PendingOperation& append, MonotonicTime now);
     void count_segments();

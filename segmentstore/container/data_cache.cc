@@ -90,13 +90,14 @@ void DataCache::set_moved(Blocks::iterator block) {
 
 void SegmentCache::append(std::int64_t offset, const Bytes& bytes) {
     if (bytes.empty() || bytes.size() > cache_.budget() / 4) {
-        // Too large to keep: what would follow it could no longer be contiguous with what is here.
+        // These bytes are too many to keep, and the older ones are of little use without them.
         if (!bytes.empty()) clear();
         return;
     }
     std::size_t done = 0;
     while (done < bytes.size()) {
-        const bool usable = !blocks_.empty() && blocks_.back()->used < blocks_.back()->capacity;
+        const bool usable = !blocks_.empty() && blocks_.back()->used < blocks_.back()->capacity &&
+                            blocks_.back()->begin + static_cast<std::int64_t>(blocks_.back()->used) >= offset;
         if (!usable) {
             const std::size_t left = bytes.size() - done;
             std::size_t capacity = kMinBlock;

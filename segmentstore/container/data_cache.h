@@ -122,7 +122,7 @@ private:
     tiering::Pace pace_{budget_};
 };
 
-// One segment's part: a contiguous run of bytes that ends at the segment's committed length.
+// Holds the newest bytes of one segment. A large merge leaves a gap.
 class SegmentCache {
 public:
     explicit SegmentCache(DataCache& cache) : cache_{cache} {}
@@ -130,7 +130,7 @@ public:
     SegmentCache& operator=(const SegmentCache&) = delete;
     ~SegmentCache() { clear(); }
 
-    // REQUIRES: `offset` is where the last append ended, if any of it is still here.
+    // REQUIRES: `offset` is not before the end of the last append.
     void append(std::int64_t offset, const Bytes& bytes);
     // Up to `length` contiguous bytes from `offset`, not copied; empty when they are not here.
     Bytes find(std::int64_t offset, std::size_t length) const;

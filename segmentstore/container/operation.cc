@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/container/operation.h"
 
+#include <algorithm>
+
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 
@@ -27,6 +29,32 @@ ObjectId decode_object_id(LittleEndianReader& in) {
     id.epoch = OwnerEpoch{in.u64()};
     id.sequence = in.u64();
     return id;
+}
+
+void encode_merge(const MergeSegment& merge, LittleEndianWriter& out) {
+    out.u64(merge.target.number());
+    out.i64(merge.offset);
+    out.u64(merge.source.number());
+    out.i64(merge.length);
+    out.u32(static_cast<std::uint32_t>(merge.attributes.size()));
+    for (const auto& [id, value] : merge.attributes) {
+        out.bytes(id.bytes);
+        out.i64(value);
+    }
+}
+
+MergeSegment decode_merge(LittleEndianReader& in) {
+    MergeSegment merge;
+    merge.target = SegmentKey{in.u64()};
+    merge.offset = in.i64();
+    merge.source = SegmentKey{in.u64()};
+    merge.length = in.i64();
+    for (std::uint32_t left = in.u32(); left > 0 && !in.failed(); --left) {
+        auto& [id, value] = merge.attributes.emplace_back();
+        std::ranges::copy(in.bytes(id.bytes.size()), id.bytes.begin());
+        value = in.i64();
+    }
+    return merge;
 }
 
 Error operation_corrupt(std::string detail) { return {ErrorCode::kCorrupt, std::move(detail)}; }
@@ -69,6 +97,8 @@ void encode_operation(const Operation& operation, std::span<const Bytes> data, B
     } else if (const auto* planned = std::get_if<ObjectPlanned>(&operation.what)) {
         encode_object_id(planned->object, out);
         out.u8(planned->snapshot ? 1 : 0);
+    } else if (const auto* merge = std::get_if<MergeSegment>(&operation.what)) {
+        encode_merge(*merge, out);
     } else {
         const auto& tiered = std::get<WindowTiered>(operation.what);
         encode_object_id(tiered.object, out);
@@ -198,6 +228,9 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
             decoded.operation.what = std::move(tiered);
             break;
         }
+        case OperationType::kMergeSegment:
+            decoded.operation.what = decode_merge(in);
+            break;
         default:
             return Error{ErrorCode::kUnsupported, "operation type " + std::to_string(header.type) +
                                                       " is unknown; a newer version wrote this log"};

@@ -7,6 +7,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -37,6 +38,7 @@ enum class OperationType : std::uint8_t {
     kSetAttribute = 6,
     kObjectPlanned = 7,
     kWindowTiered = 8,
+    kMergeSegment = 9,
 };
 
 // 128 bits chosen by a client. Writers' ids are attributes too: their value is the number of the last event.
@@ -96,6 +98,24 @@ struct SetAttribute {
     bool operator==(const SetAttribute&) const = default;
 };
 
+// All bytes of `source` become those of `target` from `offset` on, and the source is gone.
+struct MergeSegment {
+    SegmentKey target;
+    std::int64_t offset = 0;
+    SegmentKey source;
+    std::int64_t length = 0;
+    std::vector<std::pair<AttributeId, std::int64_t>> attributes;  // new values, of the target
+    bool operator==(const MergeSegment&) const = default;
+};
+
+// Says where a merge has put a segment.
+struct MergedInto {
+    SegmentKey target;
+    std::int64_t offset = 0;
+    Lsn lsn;  // of the merge
+    bool operator==(const MergedInto&) const = default;
+};
+
 // The owner is about to write this object of long-term storage: a successor knows from it what may be there.
 struct ObjectPlanned {
     ObjectId object;
@@ -126,7 +146,7 @@ struct WindowTiered {
 
 struct Operation {
     using What = std::variant<CreateSegment, Append, SealSegment, DeleteSegment, TruncateSegment, SetAttribute,
-                              ObjectPlanned, WindowTiered>;
+                              ObjectPlanned, WindowTiered, MergeSegment>;
     std::int64_t wall_ms = 0;  // ms since 1970, see Container::wall_ms()
     What what;
     bool operator==(const Operation&) const = default;

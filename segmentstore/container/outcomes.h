@@ -58,6 +58,8 @@ class WriterHandle {
 public:
     WriterHandle() = default;
     explicit operator bool() const { return segment_ != nullptr; }
+    // Whether the segment was deleted or merged into another.
+    bool is_gone() const { return segment_ && segment_->admitted.deleted; }
 
 private:
     friend class Container;
@@ -88,6 +90,25 @@ struct AppendOutcome {
     Dependency depends_on;
     std::int64_t length_after = 0;                    // of the segment; with kConditionFailed its present length
     std::int64_t last_event_number = kNoEventNumber;  // of the writer; with kConditionFailed only
+};
+
+// Changes an attribute of a merge's target. If the rule does not hold, the merge does not happen.
+struct AttributeChange {
+    // The numbers are those of the wire protocol.
+    enum class Rule : std::uint8_t { kIfAbsent, kReplace, kIfGreater, kAdd, kIfEqual };
+
+    AttributeId id;
+    Rule rule = Rule::kReplace;
+    std::int64_t value = 0;
+    std::int64_t expected = kNoAttributeValue;  // for kIfEqual
+};
+
+struct MergeOutcome {
+    Status status = Status::kStopped;
+    Dependency depends_on;
+    std::int64_t length_after = 0;   // of the target
+    bool lacks_only_source = false;  // with kNoSuchSegment: the target exists
+    const char* problem = "";        // with kInvalidArgument
 };
 
 struct TruncateOutcome {

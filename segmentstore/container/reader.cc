@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "segmentstore/container/entry.h"
+#include "segmentstore/container/merges.h"
 
 namespace millrace::container {
 
@@ -106,7 +107,7 @@ ReadOutcome Reader::read_now(ReadCursor& cursor, std::size_t length) {
     const Segment::Committed& committed = segment.committed;
     if (committed.deleted || cursor.offset_ < committed.start_offset) return *overtaken(cursor);
     if (cursor.offset_ < committed.length) {
-        Bytes data = segment.cache.find(cursor.offset_, length);
+        Bytes data = find_cached(segment, cursor.offset_, length);
         if (data.empty()) return read_status(ReadStatus::kNotCached);
         metrics_.read_bytes_cache.add(data.size());
         return read_data(committed, cursor.offset_, std::move(data));
@@ -123,7 +124,7 @@ void Reader::read_on(const ReadCursor& cursor, std::size_t length, ReadOutcome& 
     std::int64_t at = cursor.offset_ + static_cast<std::int64_t>(outcome.data.size());
     std::size_t left = length - outcome.data.size();
     while (left > 0) {
-        Bytes next = segment.cache.find(at, left);
+        Bytes next = find_cached(segment, at, left);
         if (next.empty()) break;
         metrics_.read_bytes_cache.add(next.size());
         at += static_cast<std::int64_t>(next.size());
@@ -191,20 +192,29 @@ Task<Result<Bytes>> Reader::load_entry(log::Index index) {
 
 Task<Result<void>> Reader::load_next(const Segment& segment, Reply& reply, bool& log_unavailable) {
     const std::size_t before = reply.bytes.size();
-    if (const TieredExtent* stored = segment.tiered.find(reply.end())) {
-        const TieredExtent extent = *stored;
-        MR_CO_TRY(const Bytes body, co_await extent_loader_.load(segment.tiered, extent));
+    // The next byte may lie in a merged source, which begins at offset `base` of the segment.
+    std::shared_ptr<const Segment> source;
+    std::int64_t base = 0;
+    while (auto inner = source_at(source ? *source : segment, reply.end() - base)) {
+        base += inner->merged->offset;
+        source = std::move(inner);
+    }
+    const Segment& holder = source ? *source : segment;
+    if (const TieredExtent* stored = holder.tiered.find(reply.end() - base)) {
+        TieredExtent extent = *stored;
+        MR_CO_TRY(const Bytes body, co_await extent_loader_.load(holder.tiered, extent));
+        extent.offset += base;
         reply.use_uncopied(segment, extent, body);
         if (!reply.uncopied.empty()) co_return ok();
         reply.add_from(segment, extent.offset, body);
         metrics_.read_bytes_storage.add(reply.bytes.size() - before);
-    } else if (const Extent* logged = segment.extents.find(reply.end())) {
+    } else if (const Extent* logged = holder.extents.find(reply.end() - base)) {
         const Extent extent = *logged;
         const Result<Bytes> body = co_await load_entry(extent.entry);
         log_unavailable = !body && body.error().is(ErrorCode::kUnavailable);
         if (!body) co_return body.error();
-        MR_CO_TRY_VOID(walk_run(extent, segment.key, *body, [&](std::int64_t offset, const Bytes& piece) {
-            reply.add_from(segment, offset, piece);
+        MR_CO_TRY_VOID(walk_run(extent, holder.key, *body, [&](std::int64_t offset, const Bytes& piece) {
+            reply.add_from(segment, base + offset, piece);
         }));
         metrics_.read_bytes_log.add(reply.bytes.size() - before);
     } else {
@@ -228,7 +238,7 @@ Task<ReadOutcome> Reader::read_back_once(ReadCursor& cursor, std::size_t length,
         // Everything may have changed while the last entry was read.
         if (auto outcome = overtaken(cursor)) co_return std::move(*outcome);
         if (reply.left(*segment) == 0) break;
-        const Bytes cached = segment->cache.find(reply.end(), length - reply.bytes.size());
+        const Bytes cached = find_cached(*segment, reply.end(), length - reply.bytes.size());
         if (!cached.empty()) {
             metrics_.read_bytes_cache.add(cached.size());
             reply.add(*segment, cached.view());

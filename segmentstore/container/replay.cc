@@ -24,11 +24,22 @@ std::size_t log_bytes(const ReplayedOperation& operation) {
     return bytes;
 }
 
+// Checks that the next bytes of the log may begin at `offset`; see Segment::locate().
+Result<void> check_follows(const Segment& segment, const char* what, std::int64_t offset) {
+    const std::int64_t end = segment.extents.end();
+    if (offset == end || (segment.extents.empty() && offset > end)) return ok();
+    return replay_mismatch(segment, std::string{what} + " at offset " + std::to_string(offset) +
+                                        ", the log goes on at " + std::to_string(end));
+}
+
 // Before anything is admitted, the admitted state is the committed one.
 void admit_committed(Segment& segment, const TableChange& change, Lsn lsn) {
     const Segment::Committed& committed = segment.committed;
     segment.admitted = {committed.length,  committed.start_offset,     committed.sealed,
                         committed.deleted, committed.last_modified_ms, lsn};
+    if (change.merge) {
+        for (const auto& [id, value] : change.merge->attributes) segment.attributes[id].value = value;
+    }
     if (change.type != OperationType::kAppend && change.type != OperationType::kSetAttribute) return;
     Attribute& attribute = segment.attributes[change.attribute];
     attribute.value = attribute.committed;
@@ -113,6 +124,7 @@ Result<TableChange> Replay::check(ReplayedOperation& operation, Lsn lsn) {
         change.data_bytes = operation.data_bytes;
         change.extents = queue_extents(*append, operation);
     }
+    if (change.merge) change.merge_entry = operation.parts.front().entry;
     if (!change.segment) change.of_storage = std::make_unique<Operation>(std::move(decoded));
     return change;
 }
@@ -126,7 +138,8 @@ std::size_t Replay::queue_extents(const Append& append, const ReplayedOperation&
 
 Result<std::shared_ptr<Segment>> Replay::find(SegmentKey key) const {
     std::shared_ptr<Segment> found = table_.find(key);
-    if (!found) return Error{ErrorCode::kCorrupt, "it names segment " + to_string(key) + ", which does not exist"};
+    if (!found || found->merged)
+        return Error{ErrorCode::kCorrupt, "it names segment " + to_string(key) + ", which does not exist"};
     return found;
 }
 
@@ -203,6 +216,22 @@ Result<void> Replay::check(const SetAttribute& set, Lsn, TableChange& change) {
     return ok();
 }
 
+Result<void> Replay::check(const MergeSegment& merge, Lsn, TableChange& change) {
+    change.type = OperationType::kMergeSegment;
+    MR_TRY(change.segment, find(merge.target));
+    MR_TRY(const std::shared_ptr<Segment> source, find(merge.source));
+    const Segment& target = *change.segment;
+    if (target.committed.sealed) return replay_mismatch(target, "a merge after its seal");
+    if (source == change.segment || merge.offset != target.committed.length ||
+        merge.length != source->committed.length || source->committed.start_offset != 0) {
+        return replay_mismatch(target, "a merge of " + std::to_string(merge.length) + " bytes of '" + source->name +
+                                           "' at offset " + std::to_string(merge.offset) +
+                                           " does not fit the two segments");
+    }
+    change.merge = std::make_unique<MergeSegment>(merge);
+    return ok();
+}
+
 Result<void> Replay::check(const ObjectPlanned&, Lsn, TableChange& change) {
     change.type = OperationType::kObjectPlanned;
     return ok();
@@ -222,17 +251,19 @@ Result<void> Replay::locate(ReplayedOperation& operation) {
     const auto& what = operation.decoded.operation.what;
     const bool of_storage = std::holds_alternative<ObjectPlanned>(what) || std::holds_alternative<WindowTiered>(what);
     const std::size_t bytes = of_storage ? 0 : log_bytes(operation);
+    if (const auto* merge = std::get_if<MergeSegment>(&what); merge != nullptr && merge->length > 0) {
+        if (const std::shared_ptr<Segment> target = table_.find(merge->target)) {
+            MR_TRY_VOID(check_follows(*target, "a merge", merge->offset));
+            table_.locate_merge(target, *merge, operation.parts.front().entry);
+        }
+    }
     const auto* append = std::get_if<Append>(&what);
     const std::shared_ptr<Segment> segment = append != nullptr ? table_.find(append->segment) : nullptr;
     if (!segment || operation.data_bytes == 0) {  // or deleted since
         table_.apply_location(nullptr, 0, bytes, lsn);
         return ok();
     }
-    const bool gap = segment->extents.empty() && append->offset > segment->extents.end();
-    if (append->offset != segment->extents.end() && !gap) {
-        return replay_mismatch(*segment, "an append at offset " + std::to_string(append->offset) +
-                                             ", the log goes on at " + std::to_string(segment->extents.end()));
-    }
+    MR_TRY_VOID(check_follows(*segment, "an append", append->offset));
     table_.apply_location(segment, queue_extents(*append, operation), bytes, lsn);
     return ok();
 }

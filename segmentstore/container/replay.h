@@ -49,6 +49,7 @@ private:
     Result<void> check(const DeleteSegment& remove, Lsn lsn, TableChange& change);
     Result<void> check(const TruncateSegment& truncate, Lsn lsn, TableChange& change);
     Result<void> check(const SetAttribute& set, Lsn lsn, TableChange& change);
+    Result<void> check(const MergeSegment& merge, Lsn lsn, TableChange& change);
     Result<void> check(const ObjectPlanned& planned, Lsn lsn, TableChange& change);
     Result<void> check(const WindowTiered& tiered, Lsn lsn, TableChange& change);
     Result<std::shared_ptr<Segment>> find(SegmentKey key) const;

@@ -6,8 +6,11 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
+#include <optional>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "common/model/ids.h"
 #include "segmentstore/container/data_cache.h"
@@ -60,6 +63,11 @@ struct Segment {
     SegmentCache cache;     // the newest of them
     TimeIndex times;        // when the committed bytes were stored
     SegmentLoad load;       // see LoadMeter
+
+    // Committed merges that tiering has not passed yet; see merges.h.
+    std::vector<std::shared_ptr<Segment>> sources;  // by offset
+    std::optional<MergedInto> merged;               // of a source
+    std::uint8_t merge_depth = 0;                   // admitted: the longest chain of merges that ends here
 
     // The next bytes lie here in the log. Bytes that were truncated before they were tiered leave a gap.
     void locate(const Extent& place) {

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/model/store_attributes.h"
+#include "segmentstore/container/merges.h"
 
 namespace millrace::container {
 
@@ -69,6 +70,9 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
         case OperationType::kDeleteSegment:
             apply_deleted(segment, lsn);
             break;
+        case OperationType::kMergeSegment:
+            apply_merge(change, lsn);
+            break;
         case OperationType::kObjectPlanned:
         case OperationType::kWindowTiered:
             break;  // of no segment: above
@@ -114,6 +118,8 @@ void SegmentTable::apply_truncated(Segment& segment, std::int64_t start_offset, 
     segment.extents.drop_before(start_offset);
     segment.cache.drop_before(start_offset);
     release(segment.tiered.drop_before(start_offset), lsn);
+    end_sources(segment, TheirExtents::kReleased, lsn,
+                [start_offset](const Segment& source) { return end_in_target(source) <= start_offset; });
 }
 
 void SegmentTable::apply_deleted(Segment& segment, Lsn lsn) {
@@ -121,21 +127,41 @@ void SegmentTable::apply_deleted(Segment& segment, Lsn lsn) {
     segment.extents.clear();
     segment.cache.clear();
     release(segment.tiered.drop_all(), lsn);
-    // A new segment may have the name already.
-    const auto named = by_name_.find(segment.name);
-    if (named != by_name_.end() && named->second.get() == &segment) by_name_.erase(named);
+    end_sources(segment, TheirExtents::kReleased, lsn, [](const Segment&) { return true; });
+    forget_name(segment);
     by_key_.erase(segment.key);
 }
 
+void SegmentTable::forget_name(const Segment& segment) {
+    // A new segment may have the name already.
+    const auto named = by_name_.find(segment.name);
+    if (named != by_name_.end() && named->second.get() == &segment) by_name_.erase(named);
+}
+
 void SegmentTable::apply_tiered(const WindowTiered& tiered, Lsn lsn) {
+    // A target's new runs lie between the extents that it adopts, so both are collected first.
+    std::unordered_map<SegmentKey, std::vector<TieredExtent>> of_targets;
+    for (const auto& segment : untiered_) {
+        if (segment->sources.empty() || is_merged_by(*segment, tiered.cursor.lsn)) continue;
+        of_targets[segment->key] = adopt_sources(*segment, tiered.cursor.lsn, lsn);
+    }
     std::uint64_t live = 0;
     for (const WindowTiered::Run& run : tiered.runs) {
         const std::shared_ptr<Segment> segment = find(run.segment);
         if (!segment) continue;  // deleted since
         const TieredExtent extent{tiered.object, run.offset, run.position, run.length, run.crc};
         if (extent.end() <= segment->committed.start_offset) continue;  // truncated since
-        segment->tiered.add(extent);
+        if (const auto target = of_targets.find(run.segment); target != of_targets.end()) {
+            target->second.push_back(extent);
+        } else {
+            segment->tiered.add(extent);
+        }
         ++live;
+    }
+    for (auto& [key, collected] : of_targets) {
+        std::ranges::sort(collected, {}, &TieredExtent::offset);
+        Segment& target = *by_key_.at(key);
+        for (const TieredExtent& extent : collected) target.tiered.add(extent);
     }
     if (tiered.object != ObjectId{})
         objects_.written(tiered.object, live, lsn);
@@ -158,7 +184,8 @@ void SegmentTable::begin_at(LogPosition cursor, std::int64_t wall_ms) {
 }
 
 bool SegmentTable::restore(const std::shared_ptr<Segment>& segment) {
-    return by_name_.emplace(segment->name, segment).second && by_key_.emplace(segment->key, segment).second;
+    if (!segment->merged && !by_name_.emplace(segment->name, segment).second) return false;
+    return by_key_.emplace(segment->key, segment).second;
 }
 
 std::vector<std::shared_ptr<const Segment>> SegmentTable::sorted_by_key() const {

@@ -35,6 +35,8 @@ struct TableChange {
     AttributeId attribute;          // set by an append or directly
     std::int64_t value = 0;
     std::unique_ptr<Operation> of_storage;  // ObjectPlanned and WindowTiered
+    std::unique_ptr<MergeSegment> merge;    // `segment` is its target
+    log::Index merge_entry;                 // a log entry that holds a part of the merge
 
     bool sets_policy() const;
 };
@@ -65,11 +67,15 @@ public:
     // For replay, when the snapshot includes the operation already: only `count` extents of `segment` are still
     // unknown.
     void apply_location(const std::shared_ptr<Segment>& segment, std::size_t count, std::size_t bytes, Lsn lsn);
+    // Notes in the target's extents which log entry holds the merge, so that tiering knows when it passes it.
+    void locate_merge(const std::shared_ptr<Segment>& target, const MergeSegment& merge, log::Index entry);
 
     // A snapshot's content. REQUIRES: nothing was applied yet.
     void begin_at(LogPosition cursor, std::int64_t wall_ms);
     // The segment exists in the snapshot. False: another one has its name or key.
     bool restore(const std::shared_ptr<Segment>& segment);
+    // Gives the restored targets their sources. False: the snapshot's merges contradict each other.
+    bool restore_merges();
 
     // The newest operation applied.
     Lsn committed() const { return committed_; }
@@ -86,8 +92,9 @@ public:
     // Segments with bytes that are in the log only.
     const std::vector<std::shared_ptr<Segment>>& untiered() const { return untiered_; }
 
-    // Committed segments.
-    std::size_t size() const { return by_key_.size(); }
+    // Counts the committed segments that have a name.
+    std::size_t size() const { return by_key_.size() - merged_sources_; }
+    // These two also include merged sources.
     std::vector<std::shared_ptr<const Segment>> sorted_by_key() const;
     template <class Visit>
     void for_each(Visit visit) const {
@@ -114,6 +121,13 @@ private:
     void apply_append(TableChange& change);
     void apply_truncated(Segment& segment, std::int64_t start_offset, Lsn lsn);
     void apply_deleted(Segment& segment, Lsn lsn);
+    void forget_name(const Segment& segment);
+    void apply_merge(const TableChange& change, Lsn lsn);
+    // Ends the first sources of `target` for which `ends` holds, with their own sources.
+    enum class TheirExtents : std::uint8_t { kReleased, kAdopted };
+    void end_sources(Segment& target, TheirExtents fate, Lsn lsn, const std::function<bool(const Segment&)>& ends);
+    // Takes over the extents of the sources that were merged by `merged_by`, and returns those that are still needed.
+    std::vector<TieredExtent> adopt_sources(Segment& target, Lsn merged_by, Lsn lsn);
     void apply_tiered(const WindowTiered& tiered, Lsn lsn);
     void release(const std::vector<TieredExtent>& dropped, Lsn lsn);
 
@@ -121,6 +135,7 @@ private:
     std::unordered_map<std::string, std::shared_ptr<Segment>, NameHash, std::equal_to<>> by_name_;  // admitted
     std::unordered_map<SegmentKey, std::shared_ptr<Segment>> by_key_;                               // committed
     std::vector<std::shared_ptr<Segment>> untiered_;
+    std::size_t merged_sources_ = 0;  // among by_key_
     ObjectTable objects_;
     LogPosition cursor_;
     Lsn committed_;

@@ -109,6 +109,12 @@ void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes, 
     const std::string times = segment.times.encode();
     out.u32(static_cast<std::uint32_t>(times.size()));
     out.bytes(as_bytes(times));
+    out.u8(segment.merged ? 1 : 0);
+    if (segment.merged) {
+        out.u64(segment.merged->target.number());
+        out.i64(segment.merged->offset);
+        out.u64(segment.merged->lsn.number());
+    }
 }
 
 void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& bytes) {
@@ -213,6 +219,7 @@ Result<Snapshot> decode_snapshot(ByteView body) {
         if (!times)
             return snapshot_corrupt("the time index of segment '" + segment.name + "' in the snapshot is damaged");
         segment.times = std::move(*times);
+        if (take_bool(in)) segment.merged = MergedInto{SegmentKey{in.u64()}, in.i64(), Lsn{in.u64()}};
     }
     for (std::uint64_t i = 0; i < snapshot.head.objects; ++i) {
         ObjectTable::Object& object = snapshot.objects.emplace_back();

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -46,6 +47,7 @@ struct SnapshotSegment {
     std::vector<std::pair<AttributeId, std::int64_t>> attributes;
     std::vector<TieredExtent> extents;
     TimeIndex times{};
+    std::optional<MergedInto> merged{};
     bool operator==(const SnapshotSegment&) const = default;
 };
 

@@ -65,7 +65,7 @@ private:
 
     // Every byte between start and end has a place.
     void check_segment(ContainerId id, const Segment& segment, References& references) {
-        ++report_.segments;
+        if (!segment.merged) ++report_.segments;
         const auto complain = [&](std::int64_t offset, std::string_view what) {
             report_.damage.push_back("segment '" + segment.name + "' of container " + to_string(id) + ": at offset " +
                                      std::to_string(offset) + " " + std::string{what});
@@ -117,12 +117,16 @@ private:
         if (found == references.end()) return;
         for (const Reference& reference : found->second) {
             const TieredExtent& extent = reference.extent;
-            const tiering::StoredExtent stored{reference.segment, extent.offset, extent.position, extent.length,
-                                               extent.crc};
+            tiering::StoredExtent stored{reference.segment, extent.offset, extent.position, extent.length, extent.crc};
             // A footer has its extents by position.
             const auto at = std::lower_bound(
                 footer.extents.begin(), footer.extents.end(), stored.position,
                 [](const tiering::StoredExtent& one, std::uint64_t position) { return one.position < position; });
+            if (at != footer.extents.end() && at->segment != stored.segment) {
+                // The segment has adopted the extent in a merge, and the footer still names the source.
+                stored.segment = at->segment;
+                stored.offset = at->offset;
+            }
             if (at != footer.extents.end() && *at == stored) continue;
             report_.damage.push_back("object " + name.to_string() + " does not have the bytes of segment '" +
                                      reference.name + "' from offset " + std::to_string(extent.offset) + " at " +

@@ -7,6 +7,7 @@
 
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/container/merges.h"
 #include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::tiering {
@@ -192,12 +193,12 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     tiered.cursor = end.position;
     windows_.keep(end);
     Pace::Move move{parts_.pace, parts_.clock.now()};
-    if (auto ranges = ranges_before(end.position.index); !ranges.empty()) {
+    if (auto ranges = ranges_before(end.position); !ranges.empty()) {
         MR_CO_TRY(tiered.object, co_await steps_.data.make(parts_.log.epoch()));
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataPlanned, MR_RARE("container.lingers_with_data_planned")));
         // Some may have been deleted, truncated or added to since.
-        ranges = ranges_before(end.position.index);
+        ranges = ranges_before(end.position);
         MR_CO_TRY(tiered.runs, co_await write_object(tiered.object, std::move(ranges), move));
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataStored, MR_RARE("container.lingers_with_data_stored")));
@@ -218,16 +219,19 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     co_return ok();
 }
 
-std::vector<Mover::Range> Mover::ranges_before(log::Index end) const {
+std::vector<Mover::Range> Mover::ranges_before(const LogPosition& end) const {
     std::vector<Range> ranges;
     for (const auto& segment : parts_.table.untiered()) {
-        if (segment->committed.deleted) continue;
-        const Range range{segment, std::max(segment->tiered.end(), segment->committed.start_offset),
-                          segment->extents.begin_of(end)};
+        if (segment->committed.deleted || is_merged_by(*segment, end.lsn)) continue;
+        Range range{segment, std::max(segment->tiered.end(), segment->committed.start_offset),
+                    segment->extents.begin_of(end.index)};
+        for (const container::TieredExtent& adopted : adoptable_extents(*segment, end.lsn)) {
+            if (range.begin < adopted.offset) ranges.push_back({segment, range.begin, adopted.offset});
+            range.begin = std::max(range.begin, adopted.end());
+        }
         if (range.begin < range.end) ranges.push_back(range);
     }
-    std::sort(ranges.begin(), ranges.end(),
-              [](const Range& a, const Range& b) { return a.segment->key < b.segment->key; });
+    std::ranges::sort(ranges, {}, [](const Range& range) { return std::pair{range.segment->key, range.begin}; });
     return ranges;
 }
 
@@ -261,7 +265,7 @@ Task<Result<std::vector<WindowTiered::Run>>> Mover::write_object(container::Obje
             MR_CO_TRY_VOID(co_await writer->add(source->key.number(), source->name, at, std::move(pieces)));
             at += static_cast<std::int64_t>(data.size());
             since_pause += data.size();
-            source->cache.moved_before(at);
+            container::mark_moved(*source, at);
             progress_at_ = parts_.clock.now();
             move.moved(data.size(), *progress_at_);
             parts_.container.on_progress();

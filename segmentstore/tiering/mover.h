@@ -89,8 +89,8 @@ private:
     Task<Result<bool>> do_next();
     Task<Result<void>> take_snapshot();
     Task<Result<void>> move_window(Windows::End end);
-    // What is untiered before the log entry `end`, by segment.
-    std::vector<Range> ranges_before(log::Index end) const;
+    // The bytes that a window up to `end` must write, by segment and offset.
+    std::vector<Range> ranges_before(const container::LogPosition& end) const;
     Task<Result<std::vector<container::WindowTiered::Run>>> write_object(container::ObjectId object,
                                                                          std::vector<Range> ranges, Pace::Move& move);
     bool is_urgent(const Pace::Move& move) const { return urgent_window_ || tier_now_ || move.is_urgent(); }

@@ -56,6 +56,7 @@ ByteBuffer Snapshots::encode_state(SnapshotHead& head) const {
         std::sort(row.attributes.begin(), row.attributes.end());
         row.extents.assign(segment->tiered.extents().begin(), segment->tiered.extents().end());
         row.times = segment->times;
+        row.merged = segment->merged;
         encode_snapshot_segment(row, body);
     }
     for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, body);
@@ -198,9 +199,11 @@ Result<void> Snapshots::restore(const container::Snapshot& snapshot) {
         for (const container::TieredExtent& extent : row.extents) segment->tiered.add(extent);
         segment->tiered.set_end(row.tiered_end);
         segment->times = row.times;
+        segment->merged = row.merged;
         segment->extents.restart_at(row.tiered_end);
         if (!table_.restore(segment)) return log_without_state("it lists segment '" + row.name + "' twice");
     }
+    if (!table_.restore_merges()) return log_without_state("its merged segments do not fit their targets");
     for (const ObjectTable::Object& object : snapshot.objects) table_.objects().put(object);
     table_.begin_at(snapshot.head.cursor, snapshot.head.wall_ms);
     return ok();

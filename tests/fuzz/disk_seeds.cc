@@ -53,6 +53,7 @@ std::vector<std::pair<std::string, ByteBuffer>> operations() {
     all.emplace_back("delete", operation(DeleteSegment{SegmentKey{1}}));
     all.emplace_back("truncate", operation(TruncateSegment{SegmentKey{1}, 6}));
     all.emplace_back("attribute", operation(SetAttribute{SegmentKey{1}, writer(), -1}));
+    all.emplace_back("merge", operation(MergeSegment{SegmentKey{1}, 12, SegmentKey{2}, 5, {{writer(), 7}}}));
     all.emplace_back("planned", operation(ObjectPlanned{object, true}));
     all.emplace_back(
         "tiered", operation(WindowTiered{object, {log::Index{9}, Lsn{8}}, {{SegmentKey{1}, 0, 64, 12, 0xAABBCCDD}}}));
@@ -95,6 +96,7 @@ ByteBuffer snapshot_body() {
     encode_snapshot_head({Lsn{40}, {log::Index{7}, Lsn{38}}, 1234, 2, 1}, body);
     SnapshotSegment segment{
         SegmentKey{1}, "s/t/0.#epoch.0", {5, 1, 9}, true, 30, 4, 1200, Lsn{39}, 20, {{writer(), 3}}, {}};
+    segment.merged = {SegmentKey{9}, 100, Lsn{30}};
     segment.extents.push_back({{OwnerEpoch{3}, 1}, 4, 64, 16, 0x01020304});
     encode_snapshot_segment(segment, body);
     encode_snapshot_segment({SegmentKey{2}, "s/t/1.#epoch.0", {}, false, 0, 0, 1, Lsn{2}, 0, {}, {}}, body);

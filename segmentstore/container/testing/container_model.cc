@@ -32,6 +32,8 @@ void ContainerModel::apply(ModelOperation operation, std::uint64_t lsn) {
         case OperationType::kObjectPlanned:
         case OperationType::kWindowTiered:
             break;  // the container's own business
+        case OperationType::kMergeSegment:
+            break;  // merge_test.cc has a model of its own
         case OperationType::kSetAttribute:
             segments.at(operation.name).attributes[operation.writer] = operation.event_number;
             break;
