@@ -85,6 +85,11 @@ public:
 
     // The present set-up of a writer, or nothing.
     std::shared_ptr<const AppendWriter> find(const WriterId& writer) const;
+    // Frees the writer's place. It must be set up again before its next append.
+    void forget(const WriterId& writer) {
+        recent_ = nullptr;
+        writers_.erase(writer);
+    }
     bool block_open() const { return block_.has_value(); }
     std::size_t writers() const { return writers_.size(); }
 

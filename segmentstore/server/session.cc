@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // From the connection's frames to requests, and the connection's end. What each request does is in session_appends.cc,
-// session_segments.cc and session_reads.cc; replies leave through session_replies.cc.
+// session_segments.cc, session_merges.cc and session_reads.cc; replies leave through session_replies.cc.
 #include "segmentstore/server/session.h"
 
 #include <algorithm>
@@ -38,6 +38,7 @@ Task<void> Session::run() {
         if (queue->listening) queue->container()->remove_listener(*this);
     }
     for (auto& [id, writer] : writers_) release(*writer);
+    while (!transients_.empty()) abandon_transient(*transients_.begin());
     co_await connection_.close();
     co_await gate_.close();
     reads_.clear();
@@ -103,12 +104,7 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
         wire::OperationUnsupported answer;
         answer.request_id = request->request_id;
         answer.operation_name = request->name;
-        if (frame.type == wire::FrameType::kCreateTransientSegment) {
-            // Some clients ask again until they have one.
-            late_.add([this, answer] { send_message(answer); });
-        } else {
-            send_message(answer);
-        }
+        send_message(answer);
         return ok();
     }
     auto message = wire::decode(frame.type, frame.payload, memory);
@@ -123,19 +119,37 @@ const std::string& concerned(const M& message) {
     return message.segment;
 }
 const std::string& concerned(const wire::CreateTransientSegment& message) { return message.parent_segment; }
+const std::string& concerned(const wire::MergeSegments& message) { return message.target; }
+const std::string& concerned(const wire::MergeSegmentsBatch& message) { return message.target; }
+
+// The memory that a held request takes beyond its struct and its segment's name.
+template <class M>
+std::size_t extra_bytes(const M&) {
+    return 0;
+}
+std::size_t extra_bytes(const wire::MergeSegments& message) {
+    return message.source.size() + message.attribute_updates.size() * sizeof(wire::AttributeUpdate);
+}
+std::size_t extra_bytes(const wire::MergeSegmentsBatch& message) {
+    std::size_t bytes = 0;
+    for (const std::string& source : message.sources) bytes += sizeof source + source.size();
+    return bytes;
+}
 
 }  // namespace
 
 template <class M>
 Session::Next Session::admit(M message) {
     constexpr Access access = access_of(M::kType);
-    if constexpr (access.resource == Resource::kSegment && !std::is_same_v<M, wire::SetupAppend>) {
+    // The handlers of merges check their sources.
+    if constexpr ((access.resource == Resource::kSegment || access.resource == Resource::kMerge) &&
+                  !std::is_same_v<M, wire::SetupAppend>) {
         static_assert(access.permission != Permission::kNone);
         const std::string& segment = concerned(message);
         if (refuse_access(access.permission, segment, message.delegation_token, message.request_id)) return ok();
         const ContainerId place = shared_.containers.container_of(segment);
         if (held_.has_to_wait(M::kType, place)) {
-            const std::size_t bytes = sizeof message + segment.size();
+            const std::size_t bytes = sizeof message + segment.size() + extra_bytes(message);
             held_.hold(M::kType, place, bytes, [this, place, held = std::move(message)](bool refused) mutable {
                 if (refused || !shared_.containers.find(place))
                     send_wrong_host(concerned(held), held.request_id);
@@ -149,9 +163,9 @@ Session::Next Session::admit(M message) {
             return ok();
         }
     } else {
-        // Merges and requests about the whole store are not offered yet. They will need a check of their own here.
-        static_assert(!requires { message.delegation_token; } || access.resource == Resource::kMerge ||
-                      access.resource == Resource::kStore || std::is_same_v<M, wire::SetupAppend>);
+        // Requests about the whole store are not offered yet. They will need a check of their own here.
+        static_assert(!requires { message.delegation_token; } || access.resource == Resource::kStore ||
+                      std::is_same_v<M, wire::SetupAppend>);
     }
     return on(std::move(message));
 }

@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <unordered_map>
@@ -171,8 +172,19 @@ private:
     // answer.
     void refuse_stopped(const Asked& asked);
     void release(SessionWriter& writer);
+    void forget_finished_writers();
     // Answers a request whose segment's name is too long to be kept. Whether it did.
     bool refuse_name(const std::string& segment, wire::RequestId request);
+
+    // session_merges.cc
+    Next on(wire::CreateTransientSegment message);
+    Next on(wire::MergeSegments message);
+    Next on(wire::MergeSegmentsBatch message);
+    // Answers a merge that may not use this source. Returns whether it did.
+    bool refuse_source(const Asked& target, const std::string& source, const std::string& token);
+    Next refuse_merge(const ContainerHandle& container, const container::MergeOutcome& outcome, const Asked& asked);
+    // Deletes the segment if this connection created it as a transient one.
+    void abandon_transient(const std::string& name);
 
     // session_reads.cc
     bool answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) override;
@@ -210,6 +222,7 @@ private:
     std::size_t waiting_replies_ = 0;
     std::size_t waiting_reply_bytes_ = 0;
     Signal fewer_replies_;
+    std::set<std::string> transients_;  // created here and not merged yet
 
     // Whom the newest request came from, and what it showed for that.
     std::shared_ptr<const Principal> principal_;

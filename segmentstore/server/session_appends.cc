@@ -5,6 +5,7 @@
 #include <array>
 #include <utility>
 
+#include "segmentstore/container/transient.h"
 #include "segmentstore/server/access.h"
 #include "segmentstore/server/session.h"
 
@@ -26,7 +27,18 @@ bool may_wait(const Bytes& piece, std::size_t frame_bytes) {
 
 Session::Next Session::on(wire::Padding) { return assembler_.padding(); }
 
+// No frame ends a writer, and each transaction brings new ones.
+void Session::forget_finished_writers() {
+    std::erase_if(writers_, [this](const auto& entry) {
+        const auto& [id, writer] = entry;
+        if (!writer->missing && !writer->handle.is_gone()) return false;
+        assembler_.forget(id);
+        return true;
+    });
+}
+
 Session::Next Session::on(wire::SetupAppend message) {
+    if (writers_.size() == wire::AppendAssembler::kMaxWriters) forget_finished_writers();
     auto writer = std::make_shared<SessionWriter>();
     MR_TRY(writer->set_up, assembler_.setup_append(message));
     writer->place = shared_.containers.container_of(message.segment);
@@ -233,7 +245,9 @@ void Session::refuse(const std::shared_ptr<SessionWriter>& writer, const Stored&
     if (outcome.status == container::Status::kInvalidArgument) {
         std::size_t bytes = 0;
         for (const Bytes& piece : stored.pieces) bytes += piece.size();
-        const std::string why = "an append of " + std::to_string(bytes) + " bytes is too large";
+        const std::string why = container::is_transient(segment)
+                                    ? "the event is larger than the limit of 1 GiB"
+                                    : "an append of " + std::to_string(bytes) + " bytes is too large";
         return reply(container, outcome.depends_on, error_message(stored.first_request, segment, why, kIllegalArgument),
                      segment, writer);
     }

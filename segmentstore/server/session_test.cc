@@ -461,23 +461,21 @@ TEST_F(SessionTest, KnownRequestsThatWeDoNotOfferAreAnswered) {
     create_segment();
     Connected& c = connect();
     set_up(c);
-    arrive(c,
-           "0000003a 00000020 0000000100000007 000474657374 00057465737432 000000000000000000000000");  // MergeSegments
+    send(c, wire::LocateOffset{0x0000000100000007, "test", 0, ""});
     const auto answer = take_one<wire::OperationUnsupported>(c);
     EXPECT_EQ(answer.request_id, 0x0000000100000007);
-    EXPECT_EQ(answer.operation_name, "MergeSegments");
+    EXPECT_EQ(answer.operation_name, "LocateOffset");
     EXPECT_FALSE(c.ended);
 }
 
 TEST_F(SessionTest, ClientsThatAskAgainAndAgainAreAnsweredLate) {
     Connected& c = connect();
-    arrive(
-        c,
-        "00000028 0000001d 0000000100000007 112233445566778899aabbccddeeff00 000174 0000");  // CreateTransientSegment
+    const std::string transient = "t#transient." + std::string(65, '0');
+    send(c, wire::CreateTransientSegment{0x0000000100000007, {}, transient, ""});
     send(c, wire::KeepAlive{});
     (void)take_one<wire::KeepAlive>(c);
     world_.run_for(1100ms);
-    EXPECT_EQ(take_one<wire::OperationUnsupported>(c).request_id, 0x0000000100000007);
+    EXPECT_EQ(take_one<wire::ErrorMessage>(c).request_id, 0x0000000100000007);
     // A writer whose stream was deleted.
     send(c, setup());
     (void)take_one<wire::NoSuchSegment>(c);

@@ -7,11 +7,12 @@ namespace millrace::segmentstore {
 
 namespace {
 
-// Creating a segment or setting its policy counts too: the stream cannot be truncated before that step has ended.
+// Creating a segment, setting its policy and committing transactions count too: the stream cannot be truncated before
+// such a step has ended.
 bool frees_space(wire::FrameType type) {
     return type == wire::FrameType::kTruncateSegment || type == wire::FrameType::kSealSegment ||
            type == wire::FrameType::kDeleteSegment || type == wire::FrameType::kCreateSegment ||
-           type == wire::FrameType::kUpdateSegmentPolicy;
+           type == wire::FrameType::kUpdateSegmentPolicy || type == wire::FrameType::kMergeSegmentsBatch;
 }
 
 }  // namespace
@@ -27,6 +28,9 @@ bool adds_to_log(wire::FrameType type) {
         case wire::FrameType::kCreateSegment:
         case wire::FrameType::kSealSegment:
         case wire::FrameType::kDeleteSegment:
+        case wire::FrameType::kCreateTransientSegment:
+        case wire::FrameType::kMergeSegments:
+        case wire::FrameType::kMergeSegmentsBatch:
             return true;
         default:
             return false;

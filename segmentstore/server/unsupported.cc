@@ -28,9 +28,8 @@ constexpr auto kNames = [] {
     using enum wire::FrameType;
     std::array<std::string_view, 128> names;
     for (const wire::FrameType type :
-         {kCreateTransientSegment, kLocateOffset, kMergeSegments, kGetTableSegmentInfo, kCreateTableSegment,
-          kDeleteTableSegment, kUpdateTableEntries, kRemoveTableKeys, kReadTable, kReadTableKeys, kReadTableEntries,
-          kReadTableEntriesDelta, kMergeSegmentsBatch}) {
+         {kLocateOffset, kGetTableSegmentInfo, kCreateTableSegment, kDeleteTableSegment, kUpdateTableEntries,
+          kRemoveTableKeys, kReadTable, kReadTableKeys, kReadTableEntries, kReadTableEntriesDelta}) {
         names[static_cast<std::size_t>(type)] = name_of(type);
     }
     return names;
