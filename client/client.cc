@@ -14,6 +14,8 @@
 #include "client/reader/event_reader.h"
 #include "client/streams/stream_admin.h"
 #include "client/synchronizer/synchronizer.h"
+#include "client/table/table_manager.h"
+#include "client/transaction/transactional_writer.h"
 #include "client/writer/event_writer.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/runtime/asio/asio_runtime.h"
@@ -42,6 +44,7 @@ public:
 
     StreamManager& streams() override { return *streams_; }
     GroupManager& groups() override { return *groups_; }
+    TableManager& tables() override { return *tables_; }
 
     Result<std::unique_ptr<EventWriter>> create_writer(const StreamName& stream, WriterOptions options) override {
         return client::make_event_writer(core_, stream, options);
@@ -73,6 +76,11 @@ public:
         return client::make_synchronizer(core_, stream, state);
     }
 
+    Result<std::unique_ptr<TransactionalWriter>> create_transactional_writer(
+        const StreamName& stream, const TransactionOptions& options) override {
+        return client::make_transactional_writer(core_, stream, options);
+    }
+
 private:
     client::Home find_home() {
         const client::Home nobody{runtime_.executor(), std::thread::id{}};
@@ -86,6 +94,7 @@ private:
     client::ClientCore core_;
     std::unique_ptr<StreamManager> streams_;
     std::unique_ptr<GroupManager> groups_;
+    std::unique_ptr<TableManager> tables_ = client::table::make_table_manager(core_);
 };
 
 Result<void> check_timeout(std::string_view name, std::chrono::milliseconds value, bool zero_allowed) {

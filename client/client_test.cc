@@ -11,6 +11,7 @@
 #include "client/reader/event_reader.h"
 #include "client/streams/stream_admin.h"
 #include "client/testing/fake_cluster.h"
+#include "client/testing/oversized_event.h"
 #include "client/writer/event_writer.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "millrace/client.h"
@@ -158,7 +159,7 @@ TEST_F(ClientTest, LeavesWhatHasNoRoomWhenItIsOnlyTried) {
     ASSERT_TRUE(writer->flush().ok());
     EXPECT_EQ(writer->stats().acknowledged_events, taken);
     EXPECT_TRUE(*writer->try_write("key", payload));
-    EXPECT_TRUE(writer->try_write("key", std::string(kMaxEventBytes + 1, 'x')).error().is(ErrorCode::kTooLarge));
+    EXPECT_TRUE(writer->try_write("key", client::OversizedEvent{}.text()).error().is(ErrorCode::kTooLarge));
     ASSERT_TRUE(writer->close().ok());
     EXPECT_TRUE(writer->try_write("key", payload).error().is(ErrorCode::kClosed));
 }

@@ -35,6 +35,8 @@ set(public_headers
   client/include/millrace/state_synchronizer.h
   client/include/millrace/stream_config.h
   client/include/millrace/stream_manager.h
+  client/include/millrace/transaction.h
+  client/include/millrace/table.h
   common/base/bytes.h
   common/base/check.h
   common/base/error.h

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/binary.h"
+#include "millrace/event_writer.h"
 
 namespace millrace::client {
 
@@ -23,13 +24,19 @@ Result<std::size_t> framed_event_bytes(ByteView header) {
     const std::int32_t type = reader.i32();
     const std::int32_t length = reader.i32();
     MR_CHECK(!reader.failed());
-    if (type != 0 || length < 0 || static_cast<std::size_t>(length) > kMaxReadEventBytes) {
+    if (type != 0 || length < 0 || static_cast<std::size_t>(length) > kMaxEventBytes) {
         return Error{ErrorCode::kCorrupt, "no event begins here (type " + std::to_string(type) + ", length " +
                                               std::to_string(length) +
                                               "): the bytes were not written by an event writer, or the server came "
                                               "back from an older copy and took other events since"};
     }
     return wire::kEventHeaderBytes + static_cast<std::size_t>(length);
+}
+
+std::size_t RunCutter::missing_bytes() const {
+    if (pending_.size() < wire::kEventHeaderBytes) return 0;
+    const auto whole = framed_event_bytes(pending_.view());
+    return whole ? *whole - pending_.size() : 0;
 }
 
 Result<void> RunCutter::feed(Bytes piece, std::vector<Bytes>& runs) {
@@ -43,6 +50,8 @@ Result<void> RunCutter::feed(Bytes piece, std::vector<Bytes>& runs) {
         };
         if (pending_.size() < wire::kEventHeaderBytes && !top_up(wire::kEventHeaderBytes)) return ok();
         MR_TRY(const std::size_t whole, framed_event_bytes(pending_.view()));
+        // Growing step by step would copy a large event repeatedly. A header alone must not cost that much memory.
+        if (pending_.size() >= whole / 16) pending_.reserve(whole);
         if (!top_up(whole)) return ok();
         runs.emplace_back(std::exchange(pending_, {}));
     }

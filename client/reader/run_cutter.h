@@ -13,9 +13,6 @@
 
 namespace millrace::client {
 
-// Other clients can write events larger than ours may; beyond this it is no event.
-inline constexpr std::size_t kMaxReadEventBytes = 256 * 1024 * 1024;
-
 // The whole size of the framed event that begins with `header`: kCorrupt when none does.
 // REQUIRES: header.size() >= wire::kEventHeaderBytes.
 Result<std::size_t> framed_event_bytes(ByteView header);
@@ -26,7 +23,9 @@ public:
     Result<void> feed(Bytes piece, std::vector<Bytes>& runs);
     // Bytes of an event that is not complete.
     std::size_t pending_bytes() const { return pending_.size(); }
-    void reset() { pending_.clear(); }
+    // Bytes that this event still lacks; 0 until its header is complete.
+    std::size_t missing_bytes() const;
+    void reset() { pending_ = {}; }
 
 private:
     ByteBuffer pending_;

@@ -82,6 +82,8 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
     if (damage_) co_return *damage_;
     Clock& clock = context_.client_.runtime.clock;
     SegmentPool& pool = context_.pool_;
+    // The rest of an event must come into memory anyway, however small this segment's share is.
+    bytes_max = std::max(bytes_max, cutter_.missing_bytes());
     const std::size_t most = std::min(bytes_max, MR_RARE("client.reads_little") ? kReadBytesMin : kReadBytesMax);
     const auto length = static_cast<std::int32_t>(std::min(static_cast<std::int64_t>(most), until_ - offset_));
     retry_.trying();

@@ -353,8 +353,14 @@ Task<Result<std::vector<SegmentId>>> StreamAdmin::segments_after_scale(StreamNam
     const Deadline deadline = Deadline::after(client_.runtime.clock, client_.timeouts.connect);
     for (Backoff backoff;;) {
         MR_CO_TRY(auto ids, co_await newest_segments(stream));
-        // If the scale is stuck, the end of the old segments still is a valid position.
-        if (std::ranges::count(ids, replaced) == 0 || deadline.passed(client_.runtime.clock)) co_return ids;
+        if (std::ranges::count(ids, replaced) == 0) co_return ids;
+        // The end of the old segments would omit events that the successors have acknowledged.
+        if (deadline.passed(client_.runtime.clock)) {
+            co_return Error{ErrorCode::kUnavailable, "cannot find the tail of stream " + stream.to_string() +
+                                                         ": a scale did not finish within " +
+                                                         spell_duration(client_.timeouts.connect) +
+                                                         ". Try again later"};
+        }
         co_await sleep_for(client_.runtime.clock, backoff.next());
     }
 }

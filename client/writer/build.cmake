@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The writer and the connections to segment stores. Paths start at client/.
+# The writers and the connections to segment stores. Paths start at client/.
 target_sources(millrace_client PRIVATE
   segment/append_connection.cc
   segment/append_pool.cc
@@ -9,8 +9,13 @@ target_sources(millrace_client PRIVATE
   segment/retry.cc
   segment/segment_link.cc
   segment/segment_pool.cc
+  transaction/transaction_calls.cc
+  transaction/transaction_core.cc
+  transaction/transaction_id.cc
+  transaction/transactional_writer.cc
   writer/block.cc
   writer/event_writer.cc
+  writer/large_event.cc
   writer/segment_writer.cc
   writer/staging.cc
   writer/successor_finder.cc

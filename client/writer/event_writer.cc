@@ -110,7 +110,11 @@ Result<std::unique_ptr<EventWriter>> make_event_writer(ClientCore& client, Strea
                           client.home, [&client, stream, options]() -> Task<Result<std::shared_ptr<WriterCore>>> {
                               co_return co_await WriterCore::open(client, stream, options);
                           }));
-    return std::unique_ptr<EventWriter>{std::make_unique<EventWriterFace>(client, std::move(core))};
+    return wrap_writer(client, std::move(core));
+}
+
+std::unique_ptr<EventWriter> wrap_writer(ClientCore& client, std::shared_ptr<WriterCore> core) {
+    return std::make_unique<EventWriterFace>(client, std::move(core));
 }
 
 }  // namespace millrace::client

@@ -11,5 +11,7 @@ namespace millrace::client {
 
 // Blocks until the stream's segments are known. Any thread but the client's own.
 Result<std::unique_ptr<EventWriter>> make_event_writer(ClientCore& client, StreamName stream, WriterOptions options);
+// Destroying the result stops `core`.
+std::unique_ptr<EventWriter> wrap_writer(ClientCore& client, std::shared_ptr<WriterCore> core);
 
 }  // namespace millrace::client

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "client/writer/writer_core.h"
+#include "common/wire/event.h"
 
 namespace millrace::client {
 
@@ -25,14 +26,14 @@ constexpr int kSetUpAgainSeconds = 30;
 SegmentWriter::SegmentWriter(WriterCore& owner, SegmentRange segment, WriterId id)
     : owner_{owner},
       segment_{segment},
-      name_{segment_name(owner.stream_, segment.id)},
+      name_{owner.name_of(segment.id)},
       id_{id},
       retry_{owner.client_.segment_retry(owner.connected_before_)} {}
 
 bool SegmentWriter::has_work() {
     // Both questions are asked: the second also says that write() shall wake us.
     const bool staged = owner_.staging_.not_ready(segment_.id, true);
-    return staged || !unacknowledged_.empty();
+    return staged || large_ || !unacknowledged_.empty();
 }
 
 void SegmentWriter::work() {
@@ -43,6 +44,7 @@ void SegmentWriter::work() {
         running_ = true;
         owner_.gate_.spawn(owner_.client_.runtime.executor, [this]() -> Task<void> {
             co_await run();
+            upload_.reset();
             running_ = false;
         });
     } else if (connection_ == nullptr) {
@@ -51,11 +53,13 @@ void SegmentWriter::work() {
 }
 
 void SegmentWriter::interrupt() {
+    if (upload_) upload_->interrupt();
     end_attempt({End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}});
     changed_.notify_all();
 }
 
 std::deque<BlockPtr> SegmentWriter::surrender() {
+    if (large_) unacknowledged_.push_back(std::exchange(large_, nullptr));
     unacknowledged_bytes_ = 0;
     to_resend_ = 0;
     return std::exchange(unacknowledged_, {});
@@ -74,6 +78,7 @@ Task<void> SegmentWriter::run() {
         Ending ending = co_await attempt();
         if (owner_.stopping()) co_return;
 
+        if (ending.end == End::kSwitch) continue;
         if (ending.end == End::kSealed || ending.end == End::kGone) {
             const auto handed_over = co_await owner_.hand_over(*this, ending.end == End::kGone);
             if (!handed_over && !owner_.stopping()) owner_.fail(handed_over.error());
@@ -106,6 +111,7 @@ Task<SegmentWriter::Ending> SegmentWriter::attempt() {
     if (stopping()) co_return Ending{End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}};
 
     const Deadline connect_by{std::min(client.runtime.clock.now() + kAppendConnectAttempt, retry_.give_up_at())};
+    if (upload_is_next()) co_return co_await upload(*store, connect_by);
     auto connection = client.appends.connection_for(*store, id_, connect_by);
     if (!connection) co_return Ending{End::kBroken, std::move(connection).error()};
     connection_ = *connection;
@@ -114,6 +120,25 @@ Task<SegmentWriter::Ending> SegmentWriter::attempt() {
     co_await wait_for_setup();
     while (!ending_) co_await changed_.wait();
     co_return *std::exchange(ending_, std::nullopt);
+}
+
+Task<SegmentWriter::Ending> SegmentWriter::upload(Endpoint store, Deadline connect_by) {
+    ClientCore& client = owner_.client_;
+    if (!upload_) upload_ = std::make_unique<LargeEvent>(client.runtime, retry_, large_, name_, id_, ++large_events_);
+    const auto moved = [&] { return client.locations.moved(owner_.stream_, segment_.id, store); };
+    const auto stored = co_await upload_->attempt(store, connect_by, moved);
+    if (owner_.stopping()) co_return Ending{End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}};
+    if (!stored) {
+        const Error& error = stored.error();
+        if (error.is(ErrorCode::kSealed)) co_return Ending{End::kSealed, error};
+        co_return Ending{error.is(ErrorCode::kNotFound) ? End::kGone : End::kBroken, error};
+    }
+    retry_.worked();
+    refresh_location_ = false;
+    acknowledged_offset_ = upload_->end_offset();
+    upload_.reset();
+    owner_.finish({std::exchange(large_, nullptr)}, ok());
+    co_return Ending{End::kSwitch, Error{ErrorCode::kCancelled, "the large event is stored"}};
 }
 
 void SegmentWriter::set_up() {
@@ -312,8 +337,17 @@ void SegmentWriter::pump() {
             connection_->send(Bytes{unacknowledged_[unacknowledged_.size() - to_resend_--]->frame_for(flow_)});
             continue;
         }
+        if (upload_is_next()) {
+            was_ready_ = false;  // the next set-up is no reconnect
+            return end_attempt({End::kSwitch, Error{ErrorCode::kCancelled, "a large event is next"}});
+        }
+        if (large_) return;
         BlockPtr block = owner_.staging_.take(segment_.id, {unacknowledged_.size(), unacknowledged_bytes_});
         if (!block) return;
+        if (block->event_bytes() > Block::framed_bytes(wire::kMaxEventPayload)) {
+            large_ = std::move(block);
+            continue;
+        }
         last_number_ += static_cast<std::int64_t>(block->events());
         block->number(id_, last_number_, flow_);
         unacknowledged_bytes_ += block->event_bytes();

@@ -13,6 +13,7 @@
 #include "client/control/controller_client.h"
 #include "client/segment/append_connection.h"
 #include "client/segment/retry.h"
+#include "client/writer/large_event.h"
 #include "client/writer/staging.h"
 #include "common/runtime/signal.h"
 
@@ -33,7 +34,7 @@ public:
     // It has: the object may be destroyed.
     bool ended() const { return !running_; }
     // Whether any sent block is still unacknowledged.
-    bool waits_for_acknowledgements() const { return !unacknowledged_.empty(); }
+    bool waits_for_acknowledgements() const { return !unacknowledged_.empty() || (upload_ && upload_->in_doubt()); }
     // The segment's length after the last acknowledged event; 0 before the first. Empty if a set-up acknowledged that
     // event, because its reply has no offset.
     std::optional<std::int64_t> acknowledged_offset() const { return acknowledged_offset_; }
@@ -44,6 +45,7 @@ private:
     // The reason why an attempt ended.
     enum class End : std::uint8_t {
         kBroken,  // set up again
+        kSwitch,  // no failure: the next attempt changes between appends and a large event
         kSealed,  // the segment takes no more, and has none of the unacknowledged blocks
         kGone,    // the segment is deleted, and may have had unacknowledged blocks
         kFatal,   // the writer cannot go on
@@ -54,8 +56,10 @@ private:
     };
 
     Task<void> run();
-    // Finds the store, sets the writer up there, and waits until that flow ends.
+    // Finds the store, sets the writer up there, and waits until that flow ends. Or uploads a large event.
     Task<Ending> attempt();
+    bool upload_is_next() const { return large_ && unacknowledged_.empty(); }
+    Task<Ending> upload(Endpoint store, Deadline connect_by);
     Task<void> wait_for_setup();
     void set_up();
     void end_attempt(Ending ending);
@@ -88,6 +92,11 @@ private:
     std::size_t to_resend_ = 0;  // so many blocks at the end of unacknowledged_
     std::optional<std::int64_t> acknowledged_offset_ = 0;
     std::int64_t last_number_ = 0;  // of the newest event that has a number
+
+    // An event above 8 MiB. To keep the order, it waits for unacknowledged_, and staged blocks wait for it.
+    BlockPtr large_;
+    std::unique_ptr<LargeEvent> upload_;
+    std::int64_t large_events_ = 0;
 
     AppendConnection* connection_ = nullptr;  // while the flow is attached
     wire::RequestId flow_ = 0;

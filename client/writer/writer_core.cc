@@ -28,13 +28,19 @@ bool successors_cover(const std::vector<SegmentRange>& successors, const KeyRang
 
 }  // namespace
 
+Result<void> check_writer_memory(std::string_view option, std::size_t bytes) {
+    if (bytes >= kWriterMemoryMin && bytes <= kWriterMemoryMax) return ok();
+    return Error{ErrorCode::kInvalidArgument,
+                 std::string{option} + " is " + std::to_string(bytes) + "; it can be 1 MiB to 4 GiB"};
+}
+
+Error sealed_stream_error(const StreamName& stream) {
+    return {ErrorCode::kSealed, "stream " + stream.to_string() + " is sealed; it takes no more events"};
+}
+
 Task<Result<std::shared_ptr<WriterCore>>> WriterCore::open(ClientCore& client, StreamName stream,
                                                            WriterOptions options) {
-    if (options.memory_bytes < kWriterMemoryMin || options.memory_bytes > kWriterMemoryMax) {
-        co_return Error{
-            ErrorCode::kInvalidArgument,
-            "WriterOptions::memory_bytes is " + std::to_string(options.memory_bytes) + "; it can be 1 MiB to 4 GiB"};
-    }
+    MR_CO_TRY_VOID(check_writer_memory("WriterOptions::memory_bytes", options.memory_bytes));
     const std::chrono::milliseconds every = options.note_time_every;
     if (every.count() != 0 && (every < kNoteTimeEveryMin || every > kNoteTimeEveryMax)) {
         co_return Error{ErrorCode::kInvalidArgument, "WriterOptions::note_time_every is " +
@@ -44,9 +50,7 @@ Task<Result<std::shared_ptr<WriterCore>>> WriterCore::open(ClientCore& client, S
     MR_CO_TRY_VOID(check_internal_name("scope", stream.scope));
     MR_CO_TRY_VOID(check_internal_name("stream", stream.stream));
     MR_CO_TRY(auto segments, co_await client.controller.current_segments(stream, client.controller.normally()));
-    if (segments.empty()) {
-        co_return Error{ErrorCode::kSealed, "stream " + stream.to_string() + " is sealed; it takes no more events"};
-    }
+    if (segments.empty()) co_return sealed_stream_error(stream);
     co_return std::make_shared<WriterCore>(client, std::move(stream), options, segments);
 }
 
@@ -61,6 +65,18 @@ WriterCore::WriterCore(ClientCore& client, StreamName stream, WriterOptions opti
 }
 
 WriterCore::~WriterCore() = default;
+
+void WriterCore::join_transaction(std::string id, bool connected_before) {
+    transaction_ = std::move(id);
+    connected_before_ = connected_before;
+}
+
+std::string WriterCore::name_of(SegmentId segment) const {
+    if (transaction_.empty()) return segment_name(stream_, segment);
+    std::string digits = transaction_;
+    std::erase(digits, '-');
+    return segment_name(stream_, segment) + "#transaction." + digits;
+}
 
 Result<void> WriterCore::write(std::optional<double> position, std::string_view payload,
                                EventWriter::Acknowledged acknowledged) {
@@ -79,7 +95,7 @@ Result<bool> WriterCore::stage(std::optional<double> position, std::string_view 
                                EventWriter::Acknowledged acknowledged, Staging::WhenFull when_full) {
     if (payload.size() > kMaxEventBytes) {
         return Error{ErrorCode::kTooLarge, "an event of " + std::to_string(payload.size()) + " bytes; the largest is " +
-                                               std::to_string(kMaxEventBytes) + " (8 MiB)"};
+                                               std::to_string(kMaxEventBytes) + " (1 GiB)"};
     }
     MR_TRY(const Staging::Written written, staging_.write(position, payload, std::move(acknowledged), when_full));
     if (!written.taken) return false;
@@ -135,6 +151,12 @@ void WriterCore::finish(std::deque<BlockPtr> blocks, const Result<void>& outcome
 }
 
 Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
+    // A scale leaves a transaction's segments alone. They end only with the transaction.
+    if (!transaction_.empty()) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "transaction " + transaction_ +
+                            " is no longer open: it was aborted, has expired, or was committed elsewhere"};
+    }
     const SegmentRange segment = sealed.segment();
     const std::string name = segment_name(stream_, segment.id);
     Retry retry{client_.runtime.clock, client_.timeouts.retry, client_.timeouts.retry};
@@ -158,7 +180,7 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     }
     if (successors.empty()) {
         // The stream is sealed. Its other segments may still have taken what is on its way to them.
-        Error error{ErrorCode::kSealed, "stream " + stream_.to_string() + " is sealed; it takes no more events"};
+        const Error error = sealed_stream_error(stream_);
         staging_.fail(error);
         std::deque<BlockPtr> lost = sealed.surrender();
         for (BlockPtr& block : staging_.surrender(segment.id)) lost.push_back(std::move(block));
@@ -193,7 +215,7 @@ void WriterCore::fail(Error error) {
 
 void WriterCore::end(const Error& error) {
     stopping_ = true;
-    std::deque<BlockPtr> sent;  // nobody knows what became of them
+    std::deque<BlockPtr> sent;  // their fate is unknown
     std::deque<BlockPtr> lost;
     for (const auto& [id, range] : ranges_) {
         if (const auto found = segments_.find(id); found != segments_.end()) {

@@ -23,6 +23,9 @@
 
 namespace millrace::client {
 
+Result<void> check_writer_memory(std::string_view option, std::size_t bytes);
+Error sealed_stream_error(const StreamName& stream);
+
 class WriterCore : public std::enable_shared_from_this<WriterCore> {
 public:
     // kInvalidArgument, kNotFound, kSealed, kUnavailable.
@@ -30,6 +33,10 @@ public:
 
     WriterCore(ClientCore& client, StreamName stream, WriterOptions options, const std::vector<SegmentRange>& segments);
     ~WriterCore();
+
+    // Sends all events to the segments of a transaction; `id` has the UUID form. REQUIRES: nothing was written yet.
+    void join_transaction(std::string id, bool connected_before);
+    bool connected_before() const { return connected_before_; }
 
     // Any thread. On the executor's own thread it never waits and sends at once.
     Result<void> write(std::optional<double> position, std::string_view payload,
@@ -45,6 +52,8 @@ public:
     Task<Result<void>> note_time(std::int64_t time);
     // Ends everything; events that are not acknowledged fail with kClosed.
     Task<void> stop();
+    // Fails every outstanding event and all later calls.
+    void fail(Error error);
 
 private:
     friend class SegmentWriter;
@@ -60,6 +69,7 @@ private:
     Task<Result<WriterPosition>> acknowledged_position();
 
     // ---- For segment writers ----
+    std::string name_of(SegmentId segment) const;
     bool stopping() const { return stopping_; }
     // Completes early, with false, when the writer stops.
     Task<bool> pause(std::chrono::nanoseconds duration);
@@ -69,13 +79,12 @@ private:
     // when there are none. Nothing, or the error that ends the writer. `gone`: it was deleted as well, so that nobody
     // can say any more what it had stored.
     Task<Result<void>> hand_over(SegmentWriter& sealed, bool gone);
-    // The writer cannot go on: every outstanding event fails.
-    void fail(Error error);
-    // Stops the segment writers; what is outstanding is told `error`.
+    // Stops the segment writers; outstanding events fail with `error`.
     void end(const Error& error);
 
     ClientCore& client_;
     const StreamName stream_;
+    std::string transaction_;  // empty outside a transaction
     Staging staging_;
     SuccessorFinder successors_{client_.controller, stream_};
     const std::chrono::milliseconds note_time_every_;

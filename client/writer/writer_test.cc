@@ -4,6 +4,7 @@
 // in order per key, whatever breaks, splits or merges.
 #include <gtest/gtest.h>
 
+#include "client/testing/oversized_event.h"
 #include "client/writer/writer_fixture.h"
 #include "tests/sim/seeded_test.h"
 
@@ -42,16 +43,16 @@ TEST(Writer, GathersEventsIntoBlocksWhileOthersAreOnTheirWay) {
     EXPECT_LT(w.cluster.appends, 50u);
 }
 
-TEST(Writer, TakesEmptyAndLargestEventsAndRefusesLargerOnes) {
+TEST(Writer, AppendsEmptyAndLargestEventsAndRefusesOversizedOnes) {
     WriterWorld w{1, 1};
     ASSERT_TRUE(w.writer->write(0.5, "", {}).ok());
-    const std::string largest(kMaxEventBytes, 'x');
+    const std::string largest(8 << 20, 'x');
     ASSERT_TRUE(w.writer->write(0.5, largest, {}).ok());
     ASSERT_TRUE(w.writer->write(std::nullopt, "after", {}).ok());
-    const auto refused = w.writer->write(0.5, largest + "y", {});
+    const auto refused = w.writer->write(0.5, OversizedEvent{}.text(), {});
     ASSERT_FALSE(refused.ok());
     EXPECT_TRUE(refused.error().is(ErrorCode::kTooLarge));
-    EXPECT_NE(refused.error().detail().find("8388608"), std::string::npos);
+    EXPECT_NE(refused.error().detail().find("1073741824"), std::string::npos);
     ASSERT_TRUE(w.flush().ok());
     EXPECT_EQ(w.cluster.segment(w.first()).events(), (std::vector<std::string>{"", largest, "after"}));
 }

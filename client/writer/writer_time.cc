@@ -10,6 +10,9 @@
 namespace millrace::client {
 
 Task<Result<void>> WriterCore::note_time(std::int64_t time) {
+    if (!transaction_.empty()) {
+        co_return Error{ErrorCode::kFailedPrecondition, "a transaction cannot note a time; pass the time to commit()"};
+    }
     if (note_time_every_.count() > 0) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "this writer notes the wall clock by itself; set WriterOptions::note_time_every to 0 to note "

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "client/testing/oversized_event.h"
 #include "millrace/client.h"
 #include "tests/endtoend/local_cluster.h"
 
@@ -198,11 +199,11 @@ TEST_F(EndToEnd, TailReaderSeesWhatIsWrittenLater) {
 TEST_F(EndToEnd, EventsOfEverySizeComeBack) {
     const StreamName stream = make_stream("sizes", 1);
     auto writer = client_->create_writer(stream).value();
-    const std::vector<std::size_t> sizes{0, 1, 7, 4096, 65'536, 1'048'577, 3'000'000, kMaxEventBytes};
+    const std::vector<std::size_t> sizes{0, 1, 7, 4096, 65'536, 1'048'577, 3'000'000, 8 << 20};
     for (const std::size_t size : sizes) {
         ASSERT_TRUE(writer->write("k", std::string(size, static_cast<char>('a' + size % 26))));
     }
-    EXPECT_TRUE(writer->write("k", std::string(kMaxEventBytes + 1, 'x')).error().is(ErrorCode::kTooLarge));
+    EXPECT_TRUE(writer->write("k", client::OversizedEvent{}.text()).error().is(ErrorCode::kTooLarge));
     ASSERT_TRUE(writer->close());
     const auto events = read_all(stream);
     ASSERT_EQ(events.size(), sizes.size());

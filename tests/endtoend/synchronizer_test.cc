@@ -62,7 +62,7 @@ TEST_F(Synchronizers, WaitForAChangeAcrossARestart) {
 }
 
 TEST_F(Synchronizers, Failures) {
-    EXPECT_TRUE(fails(them_->update_unconditionally({std::string(kMaxEventBytes, 'x')}), ErrorCode::kTooLarge));
+    EXPECT_TRUE(fails(them_->update_unconditionally({std::string(8 << 20, 'x')}), ErrorCode::kTooLarge));
     ASSERT_TRUE(them_->update_unconditionally({"short"}));
     EXPECT_TRUE(fails(me_->fetch(), ErrorCode::kCorrupt));
     EXPECT_TRUE(fails(me_->compact(), ErrorCode::kCorrupt));

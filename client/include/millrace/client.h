@@ -18,6 +18,8 @@
 #include "millrace/reader_group.h"
 #include "millrace/state_synchronizer.h"
 #include "millrace/stream_manager.h"
+#include "millrace/table.h"
+#include "millrace/transaction.h"
 
 namespace millrace {
 
@@ -38,7 +40,7 @@ public:
     // Checks the options (kInvalidArgument); connects only when first used.
     static Result<std::unique_ptr<Client>> create(ClientOptions options);
 
-    // Destroy all writers, readers and synchronizers first.
+    // Destroy all writers, transactions, readers and synchronizers first.
     virtual ~Client() = default;
 
     virtual StreamManager& streams() = 0;
@@ -52,7 +54,7 @@ public:
                                                                ReaderOptions options = {}) = 0;
 
     // The functions below have bodies so that older subclasses still compile. In such a subclass they return
-    // kUnsupported, and groups() aborts.
+    // kUnsupported, and groups() and tables() abort.
 
     virtual GroupManager& groups() { check_failed("the subclass of Client implements groups()", __FILE__, __LINE__); }
 
@@ -82,6 +84,14 @@ public:
     virtual Result<std::unique_ptr<StateSynchronizer>> create_synchronizer(const StreamName& /*stream*/,
                                                                            SharedState& /*state*/) {
         return not_overridden("create_synchronizer");
+    }
+
+    virtual TableManager& tables() { check_failed("the subclass of Client implements tables()", __FILE__, __LINE__); }
+
+    // Errors: kNotFound (no such stream), kInvalidArgument (the options).
+    virtual Result<std::unique_ptr<TransactionalWriter>> create_transactional_writer(
+        const StreamName& /*stream*/, const TransactionOptions& /*options*/ = {}) {
+        return not_overridden("create_transactional_writer");
     }
 
 private:

@@ -14,8 +14,9 @@
 
 namespace millrace {
 
-// An event's payload is 0 .. kMaxEventBytes.
-inline constexpr std::size_t kMaxEventBytes = 8 * 1024 * 1024;
+// An event's payload is 0 .. kMaxEventBytes (1 GiB). Writers and readers hold a whole event in memory. While the writer
+// uploads an event above 8 MiB, later events for the same segment wait.
+inline constexpr std::size_t kMaxEventBytes = 1024 * 1024 * 1024;
 
 struct WriterOptions {
     // Memory limit for unacknowledged events; write() blocks at this limit. Each event counts as its size plus 16

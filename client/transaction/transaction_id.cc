@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <cctype>
+
+#include "common/base/binary.h"
+#include "millrace/transaction.h"
+
+namespace millrace {
+
+namespace {
+
+constexpr std::string_view kUuidShape = "00000000-0000-0000-0000-000000000000";
+
+}  // namespace
+
+std::string TransactionId::to_string() const {
+    std::string text{kUuidShape};
+    std::size_t digits = 0;
+    for (char& c : text) {
+        if (c == '-') continue;
+        const auto half = static_cast<std::uint64_t>(digits < 16 ? high : low);
+        c = "0123456789abcdef"[(half >> (60 - 4 * (digits % 16))) & 0xf];
+        ++digits;
+    }
+    return text;
+}
+
+Result<TransactionId> TransactionId::parse(std::string_view text) {
+    const auto fits = [](char c, char shape) {
+        return shape == '-' ? c == '-' : std::isxdigit(static_cast<unsigned char>(c)) != 0;
+    };
+    if (!std::ranges::equal(text, kUuidShape, fits)) {
+        return Error{ErrorCode::kInvalidArgument, "'" + std::string{text.substr(0, 80)} +
+                                                      "' is not a transaction id; an id has hex digits in the form " +
+                                                      std::string{kUuidShape}};
+    }
+    std::string digits{text};
+    std::erase(digits, '-');
+    const ByteBuffer bytes = from_hex(digits);
+    BigEndianReader reader{bytes.view()};
+    return TransactionId{reader.i64(), reader.i64()};
+}
+
+}  // namespace millrace

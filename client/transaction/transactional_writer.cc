@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/transaction/transactional_writer.h"
+
+#include "client/bridge/home_object.h"
+#include "client/transaction/transaction_core.h"
+#include "client/writer/event_writer.h"
+
+namespace millrace::client {
+
+namespace {
+
+class TransactionFace final : public Transaction {
+public:
+    TransactionFace(ClientCore& client, std::shared_ptr<TransactionCore> core)
+        : client_{client}, core_{std::move(core)}, events_{wrap_writer(client, core_->events())} {}
+    ~TransactionFace() override { close_at_home(client_, core_); }
+
+    TransactionId id() const override { return core_->id(); }
+    EventWriter& events() override { return *events_; }
+
+    Result<void> wait_until_visible(std::chrono::milliseconds timeout) override {
+        return block_on<void>(
+            client_.home, [&] { return core_->wait_until_visible(end_of_timeout(client_.runtime.clock, timeout)); });
+    }
+    Result<void> abort() override {
+        return block_on<void>(client_.home, [&] { return core_->abort(); });
+    }
+    Result<TransactionStatus> status() override {
+        return block_on<TransactionStatus>(client_.home, [&] { return core_->status(); });
+    }
+
+private:
+    Result<void> commit_at(std::optional<std::int64_t> time) override {
+        return block_on<void>(client_.home, [&] { return core_->commit(time); });
+    }
+
+    ClientCore& client_;
+    const std::shared_ptr<TransactionCore> core_;
+    const std::unique_ptr<EventWriter> events_;
+};
+
+class TransactionalWriterFace final : public TransactionalWriter {
+public:
+    TransactionalWriterFace(ClientCore& client, std::shared_ptr<TransactionalWriterCore> core)
+        : client_{client}, core_{std::move(core)} {}
+
+    Result<std::unique_ptr<Transaction>> begin() override {
+        return open([&] { return core_->begin(); });
+    }
+    Result<std::unique_ptr<Transaction>> resume(TransactionId id) override {
+        return open([&] { return core_->resume(id); });
+    }
+    Result<TransactionStatus> status(TransactionId id) override {
+        return block_on<TransactionStatus>(client_.home, [&] { return core_->status(id); });
+    }
+
+private:
+    Result<std::unique_ptr<Transaction>> open(UniqueFunction<Task<Result<std::shared_ptr<TransactionCore>>>()> start) {
+        MR_TRY(auto core, block_on<std::shared_ptr<TransactionCore>>(client_.home, std::move(start)));
+        return std::unique_ptr<Transaction>{std::make_unique<TransactionFace>(client_, std::move(core))};
+    }
+
+    ClientCore& client_;
+    const std::shared_ptr<TransactionalWriterCore> core_;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<TransactionalWriter>> make_transactional_writer(ClientCore& client, const StreamName& stream,
+                                                                       const TransactionOptions& options) {
+    MR_TRY(auto core, block_on<std::shared_ptr<TransactionalWriterCore>>(
+                          client.home, [&] { return TransactionalWriterCore::open(client, stream, options); }));
+    return std::unique_ptr<TransactionalWriter>{std::make_unique<TransactionalWriterFace>(client, std::move(core))};
+}
+
+}  // namespace millrace::client
