@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/machine.h"
+#include "common/wire/event.h"
 
 namespace millrace::cli {
 namespace {
@@ -71,7 +72,7 @@ void add_bench_options(CLI::App& command, BenchArguments& arguments, CommandLine
         ->type_name("N")
         ->capture_default_str();
     command.add_option("--size", arguments.size, "Payload size of each event")
-        ->check(CLI::Range(std::uint32_t{0}, static_cast<std::uint32_t>(kMaxEventBytes)))
+        ->check(CLI::Range(std::uint32_t{0}, static_cast<std::uint32_t>(wire::kMaxEventPayload)))
         ->type_name("BYTES")
         ->capture_default_str();
     command.add_option("--writers", arguments.writers, "Number of writers, used in turn")

@@ -26,6 +26,8 @@ void add_commands(CLI::App& root, CommandLine& line) {
     add_write_command(root, line);
     add_read_command(root, line);
     add_group_commands(root, line);
+    add_transaction_commands(root, line);
+    add_table_commands(root, line);
     add_bench_commands(root, line);
     add_admin_commands(root, line);
     add_settings_command(root, line);

@@ -45,6 +45,8 @@ std::string event_json(const Event& event, const StreamName* stream) {
 }  // namespace
 
 void append_event(std::string& text, EventFormat format, const Event& event, const StreamName* stream) {
+    // Otherwise the newline after a large event would copy it once more.
+    if (event.payload.size() > kOutputBytes) text.reserve(text.size() + event.payload.size() + kLengthBytes);
     if (format == EventFormat::kLengths) {
         const auto prefix = length_prefix(event.payload.size());
         text.append(prefix.data(), prefix.size());

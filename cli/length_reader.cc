@@ -66,9 +66,15 @@ Result<LengthReader::Length> LengthReader::next_length() {
 Result<EventInput::Item> LengthReader::next() {
     MR_TRY(const Length length, next_length());
     if (length.end) return Item{.end = true, .text = {}};
-    event_.resize(length.bytes);
-    MR_TRY(const std::size_t got, take(event_.data(), length.bytes));
-    if (got < length.bytes) return cut(got, length.bytes, "");
+    // The buffer grows with the input, because any four bytes of text can look like a huge length.
+    event_.clear();
+    while (event_.size() < length.bytes) {
+        const std::size_t at = event_.size();
+        const std::size_t wanted = std::min(length.bytes - at, kInputBytes);
+        event_.resize(at + wanted);
+        MR_TRY(const std::size_t got, take(event_.data() + at, wanted));
+        if (got < wanted) return cut(at + got, length.bytes, "");
+    }
     return Item{.text = event_};
 }
 

@@ -71,7 +71,11 @@ Result<bool> LineReader::fill() {
         scanned_ -= begin_;
         begin_ = 0;
     }
-    if (buffer_.size() - end_ < kReadBytes / 2) buffer_.resize(buffer_.size() * 2);
+    if (buffer_.size() - end_ < kReadBytes / 2) {
+        // Saves the copies of further doublings. Untouched capacity costs no memory.
+        if (buffer_.size() > line_bytes_max_ / 4) buffer_.reserve(line_bytes_max_ + 2 * kReadBytes);
+        buffer_.resize(buffer_.size() + kReadBytes);
+    }
     MR_TRY(const std::size_t got, read_more());
     if (begun_) return got > 0;
     begun_ = true;

@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/write_progress.h"
 
+#include <algorithm>
 #include <iostream>
 
 #include "cli/command.h"
 #include "cli/machine.h"
+#include "common/wire/event.h"
 
 namespace millrace::cli {
 namespace {
 
 constexpr std::int64_t kShowEveryNs = 250'000'000;
+constexpr std::uint64_t kSlowUploadNsPerByte = 200;  // 5 MB/s
 
 }  // namespace
 
@@ -38,6 +41,10 @@ void WriteProgress::wipe() {
     shown_ = false;
 }
 
+void WriteProgress::note_event(std::size_t bytes) {
+    if (bytes > wire::kMaxEventPayload) largest_upload_ = std::max<std::uint64_t>(largest_upload_, bytes);
+}
+
 void WriteProgress::begin_waiting() {
     moved_ns_ = now_ns();
     warned_ = false;
@@ -51,8 +58,9 @@ std::chrono::nanoseconds WriteProgress::stalled() {
         moved_ns_ = now;
         warned_ = false;
     }
-    const std::int64_t stalled_ns = now - moved_ns_;
-    if (stalled_ns >= patience_ns_ && !warned_) warn(stalled_ns);
+    const std::uint64_t upload_ns = std::min(largest_upload_, stats.outstanding_bytes) * kSlowUploadNsPerByte;
+    const std::int64_t stalled_ns = now - moved_ns_ - static_cast<std::int64_t>(upload_ns);
+    if (stalled_ns >= patience_ns_ && !warned_) warn(now - moved_ns_);
     return std::chrono::nanoseconds{stalled_ns};
 }
 

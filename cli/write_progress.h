@@ -21,6 +21,9 @@ public:
     void show(std::uint64_t events, std::uint64_t bytes);
     void wipe();
 
+    // An event above 8 MiB gets no acknowledgement during its upload, so stalled() leaves time for that.
+    void note_event(std::size_t bytes);
+
     // From now on acknowledgements are waited for.
     void begin_waiting();
     // For how long nothing has been acknowledged since, although something is outstanding.
@@ -37,6 +40,7 @@ private:
     bool shown_ = false;
     std::uint64_t acknowledged_ = 0;  // when it was looked at last
     std::int64_t moved_ns_ = 0;       // when that rose, or nothing was outstanding
+    std::uint64_t largest_upload_ = 0;
     bool warned_ = false;
 };
 
