@@ -42,7 +42,7 @@ void spread_rates(const Bands& from, float weight, Bands& onto) {
     auto target = onto.begin();
     for (auto source = from.begin(); source != from.end() && target != onto.end();) {
         const double high = std::min(source->keys.high, target->keys.high);
-        const double common = high - std::max(source->keys.low, target->keys.low);
+        const double common = std::max(0.0, high - std::max(source->keys.low, target->keys.low));
         const float share = weight * static_cast<float>(common / (source->keys.high - source->keys.low));
         target->events_per_second += share * source->events_per_second;
         target->bytes_per_second += share * source->bytes_per_second;

@@ -13,7 +13,7 @@ namespace millrace::controller::scaling {
 
 using Bands = std::vector<cluster::Heatmap::Band>;
 
-// Adds `weight` times the rates of `from` to the bands of `onto` that have the same keys. Both cover all keys.
+// Adds `weight` times the rates of `from` to the bands of `onto` that have the same keys. `onto` covers all keys.
 void spread_rates(const Bands& from, float weight, Bands& onto);
 
 class LoadHistory {

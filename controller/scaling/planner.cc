@@ -50,7 +50,9 @@ void Planner::follow(const stream::Epoch& epoch, double now) {
     auto old = before.begin();
     for (const stream::Segment& segment : epoch.segments) {
         while (old != before.end() && old->segment.range.high <= segment.range.low) ++old;
-        if (old != before.end() && old->segment == segment) {
+        // A rolling transaction brings a segment back under its number, in a new epoch.
+        if (old != before.end() && old->segment.id.number() == segment.id.number()) {
+            old->segment = segment;
             if (std::exchange(lower_is_new, false)) old->mergeable_for = 0;
             segments_.push_back(std::move(*old++));
             continue;

@@ -2,6 +2,7 @@
 #include "controller/scaling/stream_load.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "controller/service/decisions.h"
 #include "controller/store/records.h"
@@ -14,6 +15,7 @@ namespace {
 constexpr int kUnmeasuredRoundsMax = 2;
 // Longer than the longest period that a planner looks at, so that it has seen the rest.
 constexpr int kIdleRoundsOfPlanner = 3600;
+constexpr std::size_t kReplacedMax = 1024;
 
 }  // namespace
 
@@ -23,7 +25,7 @@ void StreamLoad::add(const cluster::LoadReport::Stream& report) {
     for (const cluster::LoadReport::Segment& segment : report.segments) {
         if (amounts_.size() > 2 * stream::kMaxSegments) break;
         stale_ = stale_ || static_cast<std::uint32_t>(segment.id.epoch().number()) > epoch_;
-        Amount& amount = amounts_[segment.id];
+        Amount& amount = amounts_[segment.id.number()];
         amount.events += static_cast<double>(segment.events);
         amount.bytes += static_cast<double>(segment.bytes);
     }
@@ -40,8 +42,16 @@ void StreamLoad::follow(const StreamName& name, const records::StreamRecord& rec
     const bool scales = record.config().scale_type() != service::pb::ScalingPolicy::FIXED_NUM_SEGMENTS &&
                         record.config().target_rate() > 0 && record.state() != records::StreamRecord::SEALED;
     if (!places_.empty() && matches(record) && scales == has_policy()) return;
+    // A rolling transaction passes through the key ranges of its own epoch for a moment.
+    const bool may_roll = record.has_scale() && record.current().reference_epoch() != record.current().epoch();
+    if (may_roll && !places_.empty() && record.nonce() == nonce_) return;
 
-    if (record.nonce() != nonce_) history_ = {};
+    const stream::Epoch epoch = store::to_epoch(record.current());
+    remember_replaced(epoch);
+    if (record.nonce() != nonce_) {
+        history_ = {};
+        replaced_.clear();
+    }
     if (record.nonce() != nonce_ || !scales || !store::same_scaling(record.config(), config_)) planner_.reset();
     nonce_ = record.nonce();
     epoch_ = record.current().epoch();
@@ -50,7 +60,6 @@ void StreamLoad::follow(const StreamName& name, const records::StreamRecord& rec
         planner_.emplace(options, Bounds{static_cast<std::size_t>(config_.min_segments()), service::max_segments(name),
                                          static_cast<std::size_t>(config_.scale_factor())});
     }
-    const stream::Epoch epoch = store::to_epoch(record.current());
     if (planner_) planner_->follow(epoch, static_cast<double>(now_ms) / 1000);
     places_.clear();
     const Bands before = std::exchange(rates_, {});
@@ -59,6 +68,39 @@ void StreamLoad::follow(const StreamName& name, const records::StreamRecord& rec
         rates_.push_back({segment.range});
     }
     spread_rates(before, 1, rates_);
+}
+
+void StreamLoad::remember_replaced(const stream::Epoch& next) {
+    for (std::size_t i = 0; i < places_.size(); ++i)
+        replaced_[places_[i].id.number()] = {rates_[i].keys, places_[i].container};
+    for (const stream::Segment& segment : next.segments) replaced_.erase(segment.id.number());
+    while (replaced_.size() > kReplacedMax) replaced_.erase(replaced_.begin());
+    just_scaled_ = true;
+}
+
+cluster::Heatmap::Band StreamLoad::take_rates(std::int32_t number, KeyRange keys, double seconds) {
+    const auto found = amounts_.extract(number);
+    const Amount amount = found ? found.mapped() : Amount{};
+    return {.keys = keys,
+            .events_per_second = static_cast<float>(amount.events / seconds),
+            .bytes_per_second = static_cast<float>(amount.bytes / seconds)};
+}
+
+std::vector<bool> StreamLoad::add_older_transactions(std::span<const double> measured) {
+    std::vector<bool> covered(rates_.size());
+    // The round of a scale still has the last appends of ordinary writers to the replaced segments.
+    if (std::exchange(just_scaled_, false) || amounts_.empty()) return covered;
+    for (const auto& [number, replaced] : replaced_) {
+        const double seconds = measured[replaced.container.number()];
+        if (seconds == 0 || !amounts_.contains(number)) continue;
+        const cluster::Heatmap::Band older = take_rates(number, replaced.keys, seconds);
+        spread_rates({older}, 1, rates_);
+        if (!planner_ || load_of(older) < Planner::kMergeBelow) continue;
+        for (std::size_t i = 0; i < rates_.size(); ++i) {
+            if (rates_[i].keys.low < older.keys.high && older.keys.low < rates_[i].keys.high) covered[i] = true;
+        }
+    }
+    return covered;
 }
 
 bool StreamLoad::is_dormant() const {
@@ -88,11 +130,13 @@ std::optional<Plan> StreamLoad::end_round(std::span<const double> measured, std:
             continue;
         }
         place.unmeasured_rounds = 0;
-        const auto found = amounts_.extract(place.id);
-        const Amount amount = found ? found.mapped() : Amount{};
-        rates_[i].events_per_second = static_cast<float>(amount.events / seconds);
-        rates_[i].bytes_per_second = static_cast<float>(amount.bytes / seconds);
-        if (planner_) planner_->measure(i, seconds, load_of(rates_[i]));
+        rates_[i] = take_rates(place.id.number(), rates_[i].keys, seconds);
+    }
+    // Nobody knows yet how the load of older transactions divides among the new segments, so the planner waits.
+    const std::vector<bool> covered = add_older_transactions(measured);
+    for (std::size_t i = 0; planner_ && i < places_.size(); ++i) {
+        const double seconds = measured[places_[i].container.number()];
+        if (seconds > 0 && !covered[i]) planner_->measure(i, seconds, load_of(rates_[i]));
     }
     // The rest belongs to sealed segments, or to a new stream of this name.
     stale_ = stale_ || !amounts_.empty();

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <unordered_map>
@@ -53,15 +54,27 @@ private:
         int unmeasured_rounds = 0;
     };
 
+    // A transaction that began before a scale goes on writing to the key ranges of its own epoch.
+    struct Replaced {
+        KeyRange keys;
+        ContainerId container;
+    };
+
     double load_of(const cluster::Heatmap::Band& rates) const;
+    cluster::Heatmap::Band take_rates(std::int32_t number, KeyRange keys, double seconds);
+    void remember_replaced(const stream::Epoch& next);
+    // Adds the load of older transactions to rates_. Returns which segments have much of it in their key range.
+    std::vector<bool> add_older_transactions(std::span<const double> measured);
 
     bool stale_ = true;
     std::uint64_t nonce_ = 0;
     std::uint32_t epoch_ = 0;
     records::ConfigRecord config_;
-    std::vector<Place> places_;                      // in the order of keys
-    Bands rates_;                                    // in the same order
-    std::unordered_map<SegmentId, Amount> amounts_;  // since the last round
+    std::vector<Place> places_;                         // in the order of keys
+    Bands rates_;                                       // in the same order
+    std::unordered_map<std::int32_t, Amount> amounts_;  // since the last round, by segment number
+    std::map<std::int32_t, Replaced> replaced_;         // by segment number
+    bool just_scaled_ = false;
     int idle_rounds_ = 0;
     std::optional<Planner> planner_;
     LoadHistory history_;

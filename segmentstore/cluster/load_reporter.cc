@@ -1,9 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/cluster/load_reporter.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace millrace::segmentstore {
+
+namespace {
+
+// Leaves one row for each segment, however many transactions it had.
+void add_up(std::vector<cluster::LoadReport::Segment>& rows) {
+    std::ranges::sort(rows, {}, &cluster::LoadReport::Segment::id);
+    for (const cluster::LoadReport::Segment& row : std::exchange(rows, {})) {
+        if (rows.empty() || rows.back().id != row.id) rows.push_back({row.id});
+        rows.back().events += row.events;
+        rows.back().bytes += row.bytes;
+    }
+}
+
+}  // namespace
 
 LoadReporter::LoadReporter(Runtime runtime, SegmentStore& store, Sink sink)
     : clock_{runtime.clock}, store_{store}, sink_{std::move(sink)} {
@@ -27,15 +42,21 @@ cluster::LoadReport LoadReporter::collect(bool roll_call) {
     cluster::LoadReport report;
     report.containers =
         store_.take_load(roll_call, [&report](std::string_view name, const container::SegmentLoad& load) {
-            const Result<ParsedSegmentName> parsed = parse_segment_name(name);
+            // Transactions and large events count for their parent segment while they are written. At the merge they
+            // would look like a burst.
+            const std::string_view parent =
+                name.substr(0, std::min(name.find("#transaction."), name.find("#transient.")));
+            if (parent != name && load.bytes == 0) return;
+            const Result<ParsedSegmentName> parsed = parse_segment_name(parent);
             if (!parsed) return;
             // Internal streams, such as the state of a reader group, never scale.
             if (!check_user_name("scope", parsed->stream.scope) || !check_user_name("stream", parsed->stream.stream))
                 return;
             cluster::LoadReport::Stream& stream = report.streams[parsed->stream];
-            stream.reshaped = stream.reshaped || load.reshaped;
+            stream.reshaped = stream.reshaped || (load.reshaped && parent == name);
             if (load.bytes > 0) stream.segments.push_back({parsed->segment, load.events, load.bytes});
         });
+    for (auto& [name, stream] : report.streams) add_up(stream.segments);
     return report;
 }
 
