@@ -48,6 +48,8 @@ public:
     // The segments of these transactions are merged, or deleted. Another controller may have recorded that already.
     void finish_commits(const std::set<Id>& merged);
     void finish_aborts(const std::set<Id>& deleted, std::int64_t now_ms);
+    // A client has sealed their target, as the writer of a byte stream may. They must not block a seal for ever.
+    void give_up_commits(const std::set<Id>& refused);
 
     // Aborts the transactions that the stream can no longer take, and admits commits to its current epoch.
     void follow_stream();

@@ -196,8 +196,15 @@ Task<void> Coordinator::finish(Worker& worker, Batch batch) {
     for (const records::TransactionRecord& one : batch.transactions) ids.insert(batch.id_of(one));
     Result<void> done;
     if (&worker == &merger_) {
+        const bool is_sealing = batch.stream->record.has_seal();
         done = co_await context_.work.merge(std::move(batch));
-        if (done) done = co_await apply([&](Book& book) { book.finish_commits(ids); });
+        if (done) {
+            done = co_await apply([&](Book& book) { book.finish_commits(ids); });
+        } else if (is_sealing && done.error().is(ErrorCode::kSealed)) {
+            MR_LOG_WARN("commits are aborted, because a client has sealed their segment", {"stream", name_.to_string()},
+                        {"count", ids.size()});
+            done = co_await apply([&](Book& book) { book.give_up_commits(ids); });
+        }
     } else {
         done = co_await context_.work.remove(std::move(batch));
         if (done) done = co_await apply([&](Book& book) { book.finish_aborts(ids, now_ms()); });
