@@ -9,6 +9,8 @@
 
 #include "client/streams/stream_admin.h"
 #include "client/writer/writer_core.h"
+#include "controller/segments/wire_segments.h"
+#include "controller/time/mark_log.h"
 #include "tests/endtoend/sim/sim_nodes.h"
 
 namespace millrace::testing {
@@ -64,6 +66,23 @@ protected:
     }
     StreamDescription description() {
         return world_.run([this] { return admin_->describe(stream_); }).value();
+    }
+    // Waits for one period, and returns the newest watermark as "lower..upper position".
+    std::string next_watermark() {
+        world_.run_for(std::chrono::milliseconds{10'200});
+        const StreamName marks{"s", "_MARKt"};
+        const auto segments =
+            world_.run([&] { return client_->controller.current_segments(marks, client_->controller.normally()); });
+        const std::string segment = segment_name(marks, segments.value().at(0).id);
+        controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
+        controller::time::MarkLog log{store, segment};
+        const auto last =
+            world_.run([&] { return log.read_last(Deadline::after(runtime_.clock, std::chrono::seconds{5})); }).value();
+        world_.run([&] { return store.close(); });
+        if (!last) return "none";
+        Position position{stream_, {}};
+        for (const auto& entry : last->cut) position.offsets[entry.segment.id] = entry.offset;
+        return std::to_string(last->lower) + ".." + std::to_string(last->upper) + " " + position.to_string();
     }
 
     sim::World world_{7};

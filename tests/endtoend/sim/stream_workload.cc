@@ -12,6 +12,7 @@
 #include "common/runtime/rare.h"
 #include "tests/endtoend/sim/sim_cluster.h"
 #include "tests/endtoend/sim/sim_nodes.h"
+#include "tests/endtoend/sim/transaction_load.h"
 
 namespace millrace::testing {
 
@@ -341,6 +342,12 @@ Task<void> StreamWorkload::write_events(std::shared_ptr<Writer> writer) {
     --writing_;
 }
 
+Task<void> StreamWorkload::write_transactions(std::string writer) {
+    const Result<void> done = co_await transactions_->write(writer, stretch_ * 1500ms, stop_scaling_);
+    if (!done) problems_.insert("writer " + writer + " failed: " + done.error().to_string());
+    --writing_;
+}
+
 Task<Result<void>> StreamWorkload::scale_once() {
     MR_CO_TRY(const StreamDescription now, co_await admin_->describe(kStream));
     for (const auto& segment : now.segments) {
@@ -535,29 +542,33 @@ std::string StreamWorkload::read_all() {
     return {};
 }
 
-Task<Result<std::uint64_t>> StreamWorkload::segments_left() {
+Task<Result<std::vector<std::string>>> StreamWorkload::segments_left(std::vector<std::string> names) {
     const Deadline deadline = Deadline::after(runtime_.clock, 5min);
     std::map<std::string, std::unique_ptr<client::RequestConnection>> connections;  // by host
-    std::uint64_t left = 0;
+    std::vector<std::string> left;
     wire::RequestId id = 0;
     std::optional<Error> failed;
     // Scales that failed may have used numbers that nobody was told of.
-    for (std::int32_t number = 0; number < segments_max_ + 8 && !failed; ++number) {
-        for (std::int32_t epoch = 0; epoch <= std::min(number, epochs_max_ + 2) && !failed; ++epoch) {
-            const std::string name = segment_name(kStream, SegmentId::of(number, StreamEpoch{epoch}));
-            const Endpoint store = cluster_->store_of(name);
-            std::unique_ptr<client::RequestConnection>& connection = connections[store.host];
-            if (!connection) {
-                auto link = co_await client::SegmentLink::open(runtime_, store, deadline);
-                connection = std::make_unique<client::RequestConnection>(runtime_, std::move(link).value());
-            }
-            ++id;
-            auto reply = co_await connection->call(wire::GetStreamSegmentInfo{id, name, ""}, id, deadline);
-            if (!reply)
-                failed = std::move(reply).error();
-            else if (const auto* info = std::get_if<wire::StreamSegmentInfo>(&*reply))
-                left += info->exists ? 1 : 0;
+    for (std::int32_t number = 0; number < segments_max_ + 8; ++number) {
+        // Only a roll brings a number into a later epoch.
+        const std::int32_t last = transactions_ ? epochs_max_ + 8 : std::min(number, epochs_max_ + 2);
+        for (std::int32_t epoch = 0; epoch <= last; ++epoch)
+            names.push_back(segment_name(kStream, SegmentId::of(number, StreamEpoch{epoch})));
+    }
+    for (const std::string& name : names) {
+        if (failed) break;
+        const Endpoint store = cluster_->store_of(name);
+        std::unique_ptr<client::RequestConnection>& connection = connections[store.host];
+        if (!connection) {
+            auto link = co_await client::SegmentLink::open(runtime_, store, deadline);
+            connection = std::make_unique<client::RequestConnection>(runtime_, std::move(link).value());
         }
+        ++id;
+        auto reply = co_await connection->call(wire::GetStreamSegmentInfo{id, name, ""}, id, deadline);
+        if (!reply)
+            failed = std::move(reply).error();
+        else if (const auto* info = std::get_if<wire::StreamSegmentInfo>(&*reply); info && info->exists)
+            left.push_back(name);
     }
     for (const auto& [host, connection] : connections) co_await connection->close();
     if (failed) co_return std::move(*failed);
@@ -567,13 +578,17 @@ Task<Result<std::uint64_t>> StreamWorkload::segments_left() {
 std::string StreamWorkload::clean_up() {
     // Requests that were held back may still come; workflows that they began end.
     world_.run_for(10s);
+    Result<std::vector<std::string>> of_transactions = std::vector<std::string>{};
+    if (transactions_) of_transactions = world_.run([this] { return transactions_->audit(); });
+    if (!of_transactions) return "auditing the transactions: " + of_transactions.error().to_string();
     const Result<void> removed = world_.run([this] { return admin_->remove(kStream); });
     if (!removed) return "removing the stream: " + removed.error().to_string();
     world_.run_for(10s);
     std::uint64_t unfinished = 0;
     std::string names;
     for (const std::string& path : cluster_->metadata_paths()) {
-        if (!path.starts_with("/controller/intents/") || path.find('+') == std::string::npos) continue;
+        const bool is_work = path.starts_with("/controller/intents/") || path.starts_with("/controller/transacti");
+        if (!is_work || path.find('+') == std::string::npos) continue;
         ++unfinished;
         names += path + " ";
     }
@@ -581,9 +596,9 @@ std::string StreamWorkload::clean_up() {
     if (auto problem = wait([this] { return cluster_->at_rest(); }, kSettleMax, "balance and all copies");
         !problem.empty())
         return problem;
-    const auto left = world_.run([this] { return segments_left(); });
+    const auto left = world_.run([&] { return segments_left(*of_transactions); });
     if (!left) return "looking for segments: " + left.error().to_string();
-    history_.add(history::Measure{"segments leaked", kStream.to_string(), *left, 0});
+    history_.add(history::Measure{"segments leaked", left->empty() ? "" : left->front(), left->size(), 0});
     return {};
 }
 
@@ -593,6 +608,13 @@ std::string StreamWorkload::run() {
     for (const auto& writer : writers_) {
         ++writing_;
         world_.spawn_on(client_node_, [this, writer] { return write_events(writer); }, "writer " + writer->name);
+    }
+    if (options_.transactions) {
+        transactions_ = std::make_unique<TransactionLoad>(*client_, kStream, history_, world_.clock(), random_.next());
+        for (const char* name : {"t0", "t1", "t2"}) {
+            ++writing_;
+            world_.spawn_on(client_node_, [this, name] { return write_transactions(name); }, name);
+        }
     }
     const std::uint64_t readers = random_.between(1, 3);
     for (std::uint64_t i = 0; i <= readers; ++i) {

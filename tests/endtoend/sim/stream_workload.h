@@ -25,6 +25,8 @@
 
 namespace millrace::testing {
 
+class TransactionLoad;
+
 class StreamWorkload {
 public:
     struct Options {
@@ -32,7 +34,8 @@ public:
         bool rpc_faults = true;              // by seed
         bool reply_faults = true;            // by seed
         client::ClientMutations mutations;
-        bool on_nodes = false;  // a cluster of three nodes instead of one store
+        bool on_nodes = false;      // a cluster of three nodes instead of one store
+        bool transactions = false;  // transactional writers join the others
     };
 
     explicit StreamWorkload(std::uint64_t seed) : StreamWorkload(seed, Options{}) {}
@@ -65,13 +68,15 @@ private:
     std::string clean_up();
 
     Task<void> write_events(std::shared_ptr<Writer> writer);
+    Task<void> write_transactions(std::string writer);
     Task<void> scale_now_and_then();
     Task<Result<void>> scale_once();
     Task<void> truncate_now_and_then();
     bool is_lost_to_truncation(const Error& error) const;
     Task<Result<void>> truncate_once();
     Task<void> follow(std::shared_ptr<Reader> reader);
-    Task<Result<std::uint64_t>> segments_left();
+    // Looks for these segments, and for all that the stream may have had.
+    Task<Result<std::vector<std::string>>> segments_left(std::vector<std::string> names);
     std::string wait(UniqueFunction<bool()> done, std::chrono::nanoseconds limit, const std::string& what);
     history::Time time() const { return world_.now().time_since_epoch().count(); }
 
@@ -93,6 +98,7 @@ private:
     std::unique_ptr<sim::FaultInjector> injector_;
     std::vector<std::shared_ptr<Writer>> writers_;
     std::vector<std::shared_ptr<Reader>> readers_;
+    std::unique_ptr<TransactionLoad> transactions_;
     bool stop_writing_ = false;
     bool stop_scaling_ = false;
     std::size_t writing_ = 0;    // writers that still write

@@ -2,8 +2,6 @@
 //
 // Seeking by time, and watermarks, in a simulated cluster.
 #include "client/writer/time_notes.h"
-#include "controller/segments/wire_segments.h"
-#include "controller/time/mark_log.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 
 namespace millrace::testing {
@@ -42,22 +40,6 @@ protected:
     void note(client::TimeNotes& writer, std::int64_t time) {
         const Position position = tail();
         ASSERT_TRUE(world_.run([&] { return writer.note(time, position.offsets); }).ok());
-    }
-    // Waits for one period, and returns the newest watermark as "lower..upper position".
-    std::string next_watermark() {
-        world_.run_for(10200ms);
-        const StreamName marks{"s", "_MARKt"};
-        const auto segments =
-            world_.run([&] { return client_->controller.current_segments(marks, client_->controller.normally()); });
-        const std::string segment = segment_name(marks, segments.value().at(0).id);
-        controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
-        controller::time::MarkLog log{store, segment};
-        const auto last = world_.run([&] { return log.read_last(Deadline::after(runtime_.clock, 5s)); }).value();
-        world_.run([&] { return store.close(); });
-        if (!last) return "none";
-        Position position{stream_, {}};
-        for (const auto& entry : last->cut) position.offsets[entry.segment.id] = entry.offset;
-        return std::to_string(last->lower) + ".." + std::to_string(last->upper) + " " + position.to_string();
     }
 };
 

@@ -1,0 +1,355 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Transactions in a simulated cluster, with one fault or one kind of bad input at a time.
+#include "common/cluster/load_report.h"
+#include "controller/segments/wire_segments.h"
+#include "tests/endtoend/sim/nodes_fixture.h"
+#include "tests/endtoend/sim/transaction_load.h"
+
+namespace millrace::testing {
+namespace {
+
+using namespace std::chrono_literals;
+using enum TransactionStatus;
+
+class Transacting : public NodesFixture {
+protected:
+    static constexpr std::int64_t kBytes = 8 * 108;  // of a filled transaction
+
+    void start(std::int32_t segments = 2) {
+        start_with({.min_segments = segments});
+        calls_.emplace(client_->controller, stream_);
+    }
+    Task<Result<TransactionId>> create(std::chrono::milliseconds lease) {
+        MR_CO_TRY(const auto created, co_await calls_->create(lease, client_->controller.normally()));
+        co_return created.id;
+    }
+    Result<TransactionId> begin(std::chrono::milliseconds lease = 10min) {
+        return world_.run([&] { return create(lease); });
+    }
+    // Has events for all keys, written after a resume. Nobody pings it.
+    TransactionId filled() {
+        const TransactionId id = begin().value();
+        world_.run([&]() -> Task<void> {
+            const auto writer = std::make_shared<client::TransactionalWriterCore>(*client_, stream_,
+                                                                                  TransactionOptions{.lease = 10min});
+            const auto transaction = (co_await writer->resume(id)).value();
+            for (int i = 0; i < 8; ++i)
+                EXPECT_TRUE(transaction->events()->write((i + 0.5) / 8, std::string(100, 'x'), {}).ok());
+            EXPECT_TRUE((co_await transaction->flush()).ok());
+            co_await transaction->close();
+        });
+        return id;
+    }
+    bool commit(TransactionId id, std::optional<std::int64_t> time = {}, std::string writer = "w") {
+        return world_.run([&] { return calls_->commit(id, writer, time); }).ok();
+    }
+    bool abort(TransactionId id) {
+        return world_.run([&] { return calls_->abort(id); }).ok();
+    }
+    Result<TransactionStatus> ping(TransactionId id, std::chrono::milliseconds lease) {
+        return world_.run([&] { return calls_->ping(id, lease); });
+    }
+    Result<TransactionStatus> status(TransactionId id) {
+        return world_.run([&] { return calls_->status(id); });
+    }
+    TransactionStatus after(std::chrono::nanoseconds time, TransactionId id) {
+        world_.run_for(time);
+        return status(id).value();
+    }
+    void split_first() {
+        const auto one = description().segments.at(0);
+        const double middle = one.range.high / 2;
+        ASSERT_TRUE(
+            world_.run([&] { return admin_->scale(stream_, {one.id}, {{0, middle}, {middle, one.range.high}}); }).ok());
+    }
+    Result<std::int64_t> length_of(const std::string& segment) {
+        controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
+        auto length = world_.run([&] { return store.length(segment, Deadline::after(runtime_.clock, 5s)); });
+        world_.run([&] { return store.close(); });
+        return length;
+    }
+    std::int64_t bytes_from(const Position& from) {
+        const auto segments =
+            world_.run([&] { return client_->controller.segments_between(stream_, from.offsets, {}); });
+        std::int64_t bytes = 0;
+        for (const SegmentId id : segments.value()) bytes += length_of(segment_name(stream_, id)).value();
+        for (const auto& [id, offset] : from.offsets) bytes -= std::max<std::int64_t>(offset, 0);
+        return bytes;
+    }
+    std::int64_t bytes() {
+        return bytes_from(world_.run([&] { return admin_->head(stream_); }).value());
+    }
+    std::ptrdiff_t segments_of(TransactionId id) {
+        const auto names = world_.run([&] { return transaction_segments(*client_, stream_, id); }).value();
+        return std::ranges::count_if(names, [this](const std::string& name) { return length_of(name).ok(); });
+    }
+    std::ptrdiff_t znodes() {
+        return std::ranges::count_if(nodes_->metadata_paths(), [](const std::string& path) {
+            return path.starts_with("/controller/transacti") && path.find('+') != std::string::npos;
+        });
+    }
+    cluster::NodeId holder() { return holder_of(nodes_->state(), cluster::name_group_of(stream_))->id; }
+    void spawn_many(int count, const std::function<Task<void>()>& task) {
+        for (running_ += count; count > 0; --count) {
+            world_.spawn_on(
+                client_host_,
+                [this, task]() -> Task<void> {
+                    co_await task();
+                    --running_;
+                },
+                "client");
+        }
+    }
+    void join() {
+        ASSERT_TRUE(within(1min, [this] { return running_ == 0; }));
+    }
+
+    std::optional<client::TransactionCalls> calls_;
+    int running_ = 0;
+};
+
+TEST_F(Transacting, TheFirstDecisionHoldsAndMayBeRepeated) {
+    start();
+    const TransactionId kept = filled();
+    const TransactionId dropped = filled();
+    EXPECT_EQ(bytes(), 0);
+    EXPECT_EQ(segments_of(dropped), 2);
+    for (int round = 0; round < 2; ++round) {
+        EXPECT_TRUE(commit(kept));
+        EXPECT_FALSE(abort(kept));
+        EXPECT_TRUE(abort(dropped));
+        EXPECT_FALSE(commit(dropped));
+        EXPECT_EQ(ping(kept, 10s).value(), kCommitting);
+        EXPECT_EQ(ping(dropped, 10s).value(), kAborting);
+        for (const std::uint32_t node : {1, 2, 3}) nodes_->machine(node).jump_wall_clock(1000h);
+        restart_all();
+    }
+    EXPECT_EQ(after(10s, kept), kCommitted);
+    EXPECT_EQ(bytes(), kBytes);
+    EXPECT_EQ(segments_of(kept) + segments_of(dropped), 0);
+    EXPECT_EQ(world_.run([&] { return completed_transactions(*client_, stream_); }).value(),
+              (std::map<TransactionId, bool>{{kept, true}, {dropped, false}}));
+}
+
+TEST_F(Transacting, BadInputChangesNothing) {
+    start();
+    for (const auto lease : {-1ms, 9999ms, 600'001ms, std::chrono::milliseconds::max()})
+        EXPECT_EQ(begin(lease).error().code(), ErrorCode::kInvalidArgument);
+    const TransactionId id = begin().value();
+    for (const auto lease : {0ms, 600'001ms}) EXPECT_EQ(ping(id, lease).error().code(), ErrorCode::kInvalidArgument);
+    EXPECT_FALSE(commit(id, 1, std::string(1025, 'w')));
+
+    const StreamName other{"s", "other"};
+    calls_.emplace(client_->controller, other);
+    EXPECT_EQ(begin().error().code(), ErrorCode::kNotFound);
+    EXPECT_FALSE(commit(id));
+    ASSERT_TRUE(world_.run([&] { return admin_->create_stream(other, {}); }).ok());
+    const TransactionId foreign = begin().value();
+    calls_.emplace(client_->controller, stream_);
+    for (const TransactionId wrong : {foreign, {}, {-1, -1}, {id.high, id.low + 1}, {id.high + (1LL << 32), id.low}}) {
+        EXPECT_FALSE(commit(wrong));
+        EXPECT_FALSE(abort(wrong));
+        EXPECT_EQ(status(wrong).error().code(), ErrorCode::kNotFound);
+        EXPECT_EQ(ping(wrong, 10s).error().code(), ErrorCode::kNotFound);
+    }
+    EXPECT_EQ(after(1s, id), kOpen);
+}
+
+TEST_F(Transacting, LeasesFollowPingsAndIgnoreTheWallClock) {
+    start();
+    const TransactionId id = begin(10s).value();
+    for (const std::chrono::hours jump : {1000h, -2000h}) {
+        for (const std::uint32_t node : {1, 2, 3}) nodes_->machine(node).jump_wall_clock(jump);
+        EXPECT_EQ(after(9s, id), kOpen);
+        EXPECT_EQ(ping(id, 10s).value(), kOpen);
+    }
+    EXPECT_EQ(after(12s, id), kAborted);
+    EXPECT_FALSE(commit(id));
+}
+
+TEST_F(Transacting, LeasesExpireWithoutACallAfterARestartAndAfterAFailover) {
+    start();
+    const TransactionId first = begin(30s).value();
+    world_.run_for(29s);
+    restart_all();
+    EXPECT_EQ(segments_of(first), 2);
+    world_.run_for(45s);
+    EXPECT_EQ(segments_of(first), 0);
+    const TransactionId second = begin(10s).value();
+    nodes_->kill(holder());
+    world_.run_for(25s);
+    EXPECT_EQ(segments_of(second), 0);
+}
+
+TEST_F(Transacting, AnotherControllerStandsInForAFrozenHolder) {
+    start();
+    const TransactionId id = filled();
+    nodes_->keep_sessions();
+    sim::Node& frozen = nodes_->machine(holder());
+    frozen.pause();
+    EXPECT_TRUE(commit(id) || commit(id));
+    frozen.resume();
+    EXPECT_FALSE(abort(id));
+    EXPECT_EQ(after(10s, id), kCommitted);
+    EXPECT_EQ(bytes(), kBytes);
+}
+
+TEST_F(Transacting, ARollReplacesOnlyTheSegmentsThatDiffer) {
+    start();
+    const TransactionId old = filled();
+    split_first();
+    const TransactionId young = filled();
+    const auto before = description().segments;
+    ASSERT_TRUE(commit(old) && commit(young));
+    EXPECT_EQ(after(2s, young), kCommitted);
+    EXPECT_EQ(world_.run([&] { return admin_->tail(stream_); })->to_string(), "s/t:0.1@864,3.2@216,3.3@216");
+    EXPECT_EQ(bytes(), 2 * kBytes);
+    // A scale may name segments as they were before the roll.
+    EXPECT_TRUE(
+        world_.run([&] { return client_->controller.start_scale(stream_, {before[0].id}, {before[0].range}); }).ok());
+}
+
+TEST_F(Transacting, SeekingAndRetentionCrossRolls) {
+    start();
+    const std::vector<TransactionId> ids{filled(), filled(), filled()};
+    split_first();
+    std::vector<WallTime> times;
+    for (const TransactionId id : {ids[0], ids[1]}) {
+        world_.run_for(2s);
+        times.push_back(runtime_.clock.wall_now());
+        ASSERT_TRUE(commit(id));
+        ASSERT_EQ(after(2s, id), kCommitted);
+    }
+    EXPECT_EQ(bytes_from(world_.run([&] { return admin_->position_at(stream_, times[0]); }).value()), 2 * kBytes);
+    EXPECT_EQ(bytes_from(world_.run([&] { return admin_->position_at(stream_, times[1]); }).value()), kBytes);
+
+    StreamConfig config{.min_segments = 3};
+    config.retention = {.by = RetentionPolicy::By::kMilliseconds, .least = 1000};
+    ASSERT_TRUE(world_.run([&] { return admin_->update_configuration(stream_, config); }).ok());
+    world_.run_for(4min);
+    EXPECT_EQ(bytes(), 0);
+    // Retention has deleted a parent of this one.
+    ASSERT_TRUE(commit(ids[2]));
+    EXPECT_EQ(after(2s, ids[2]), kCommitted);
+    EXPECT_EQ(bytes(), kBytes);
+}
+
+TEST_F(Transacting, CommitsCarryEventTimeThroughARoll) {
+    start();
+    const TransactionId old = filled();
+    split_first();
+    ASSERT_TRUE(commit(old, 100));
+    world_.run_for(2s);
+    EXPECT_EQ(next_watermark(), "100..100 s/t:0.1@432,2.0@432");
+    // A time that goes back does not count, but its transaction commits.
+    ASSERT_TRUE(commit(filled(), 50));
+    ASSERT_TRUE(commit(filled(), 200));
+    world_.run_for(1s);
+    EXPECT_EQ(next_watermark(), "200..200 s/t:0.1@1296,3.2@432,3.3@432");
+}
+
+TEST_F(Transacting, ASealFinishesCommitsAndAbortsTheRest) {
+    start();
+    std::vector<TransactionId> ids;
+    for (int i = 0; i < 4; ++i) {
+        ids.push_back(filled());
+        split_first();
+    }
+    const TransactionId open = filled();
+    std::size_t next = 0;
+    spawn_many(4, [&]() -> Task<void> { EXPECT_TRUE((co_await calls_->commit(ids[next++], "", {})).ok()); });
+    join();
+    ASSERT_TRUE(world_.run([&] { return admin_->seal(stream_); }).ok());
+    EXPECT_EQ(bytes(), 4 * kBytes);
+    EXPECT_EQ(status(open).value(), kAborted);
+    EXPECT_EQ(segments_of(open), 0);
+    EXPECT_NE(begin().error().detail().find("sealed"), std::string::npos);
+
+    make_stream_again({});
+    EXPECT_EQ(znodes(), 0);
+    const TransactionId fresh = filled();
+    EXPECT_FALSE(commit(ids[0]));
+    EXPECT_EQ(status(fresh).value(), kOpen);
+}
+
+TEST_F(Transacting, ASegmentThatAClientHasSealedDoesNotBlockTheSeal) {
+    start(1);
+    const TransactionId id = filled();
+    const std::string segment = segment_name(stream_, SegmentId{0});
+    controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
+    EXPECT_TRUE(world_.run([&] { return store.seal(segment, Deadline::after(runtime_.clock, 5s)); }).ok());
+    world_.run([&] { return store.close(); });
+    ASSERT_TRUE(commit(id));
+    ASSERT_TRUE(world_.run([&] { return admin_->seal(stream_); }).ok());
+    EXPECT_EQ(status(id).value(), kAborted);
+    EXPECT_EQ(segments_of(id), 0);
+}
+
+// Each round kills all nodes a little later, until the work is over before the kill.
+TEST_F(Transacting, ACrashAtAnyMomentOfARollLosesAndLeaksNothing) {
+    start();
+    int interrupted = 0;
+    for (std::chrono::microseconds delay{0};; delay += 5ms + delay / 4) {
+        const TransactionId kept = filled();
+        const TransactionId dropped = filled();
+        split_first();
+        ASSERT_TRUE(abort(dropped) && commit(kept));
+        world_.run_for(delay);
+        const auto is_work = [](const std::string& path) {
+            return path.ends_with("+s+t") && !path.starts_with("/controller/transactions/");
+        };
+        if (std::ranges::none_of(nodes_->metadata_paths(), is_work)) break;
+        ++interrupted;
+        restart_all();
+        ASSERT_TRUE(within(30s, [&] { return std::ranges::none_of(nodes_->metadata_paths(), is_work); }));
+        EXPECT_EQ(bytes(), kBytes);
+        EXPECT_EQ(segments_of(kept) + segments_of(dropped), 0);
+        EXPECT_EQ(description().segments.size(), 3u);
+        make_stream_again({.min_segments = 2});
+    }
+    EXPECT_GT(interrupted, 5);
+}
+
+TEST_F(Transacting, ASteadyFlowOfCommitsDoesNotStarveScalesOrASeal) {
+    start();
+    int commits = 0;
+    spawn_many(16, [&]() -> Task<void> {
+        while (const auto id = co_await create(10s)) {
+            if (co_await calls_->commit(*id, "", {})) ++commits;
+        }
+    });
+    for (int i = 0; i < 3; ++i) {
+        EXPECT_TRUE(within(5s, [&, goal = commits + 100] { return commits > goal; }));
+        const MonotonicTime began = world_.now();
+        split_first();
+        EXPECT_LT(world_.now() - began, 3s);
+    }
+    EXPECT_TRUE(world_.run([&] { return admin_->seal(stream_); }).ok());
+    join();
+    EXPECT_LT(description().epoch.number(), 30);
+}
+
+TEST_F(Transacting, ThousandsOfAbandonedTransactionsExpireWithoutDelayingOthers) {
+    start(1);
+    std::vector<TransactionId> abandoned;
+    spawn_many(100, [&]() -> Task<void> {
+        for (int i = 0; i < 26; ++i) abandoned.push_back((co_await create(10s)).value());
+    });
+    join();
+    for (int i = 0; i < 20; ++i) {
+        const TransactionId id = filled();
+        ASSERT_TRUE(commit(id));
+        EXPECT_EQ(after(1s, id), kCommitted);
+    }
+    for (std::size_t i = 0; i < abandoned.size(); i += 100) {
+        EXPECT_EQ(status(abandoned[i]).value(), kAborted);
+        EXPECT_EQ(segments_of(abandoned[i]), 0);
+    }
+    EXPECT_EQ(znodes(), 2);  // the record and one page
+    delete_stream();
+    EXPECT_EQ(znodes(), 0);
+}
+
+}  // namespace
+}  // namespace millrace::testing
