@@ -104,9 +104,11 @@ Task<Result<void>> segments_table(Runtime, StoreView& view, const AdminArguments
         if (container == nullptr) continue;
         for (const auto& segment : container->segments()) {
             if (segment->merged || segment->name.find(arguments.match) == std::string::npos) continue;
+            const std::string state = segment->committed.sealed    ? "sealed"
+                                      : segment->policy.is_table() ? "table"
+                                                                   : "open";
             table.row({segment->name, number, segment->committed.start_offset, segment->committed.length,
-                       segment->tiered.end(), segment->committed.sealed ? std::string{"sealed"} : std::string{"open"},
-                       segment->attributes.size()});
+                       segment->tiered.end(), state, segment->attributes.size()});
         }
     }
     co_return ok();

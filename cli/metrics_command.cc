@@ -23,6 +23,7 @@
 #include "segmentstore/container/container_metrics.h"
 #include "segmentstore/log/journal/journal_metrics.h"
 #include "segmentstore/server/server_metrics.h"
+#include "segmentstore/tables/table_metrics.h"
 
 namespace millrace::cli {
 namespace {
@@ -33,6 +34,7 @@ std::vector<telemetry::MetricAbout> every_metric() {
     server.errors.count(ErrorCode::kInternal);
     const container::ContainerMetrics container{ContainerId{0}};
     const log::JournalMetrics journal;
+    const tables::TableMetrics table;
     const controller::retention::RetentionMetrics retention;
     const controller::scaling::ScalingMetrics scaling;
     const controller::scaling::StreamMetrics stream{"other"};

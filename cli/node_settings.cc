@@ -19,7 +19,8 @@ NodeSettings::NodeSettings(NodeRoles roles)
                    &keyvalue_buffers});
     if (is_store) return;
     leave_all_out({&data_dir, &storage_place, &advertise_inside, &segmentstore_port, &send_queue, &first_frame,
-                   &incomplete, &stall, &tiering_window, &tiering_age, &cache, &admitted, &received, &unsent});
+                   &incomplete, &stall, &tiering_window, &tiering_age, &cache, &admitted, &received, &unsent,
+                   &table_memory});
 }
 
 Result<void> NodeSettings::validate() const {

@@ -24,7 +24,9 @@ int run_server_process(const ServerSettings& settings, std::function<Task<int>(A
     check_memory_settings(settings, memory_limit());
     int code = kFailed;
     {
-        AsioRuntime runtime;
+        AsioRuntimeOptions options;
+        options.blocking_threads = 8;  // tables that wait for RocksDB should leave threads for the metadata
+        AsioRuntime runtime{options};
         code = runtime.run_main([&]() -> Task<int> { return serve(runtime); });
     }
     // Everything else has ended in order. If nobody reads stderr, the log's thread would wait for ever.

@@ -5,6 +5,8 @@
 
 #include <vector>
 
+#include "common/keyvalue/rocksdb/rocksdb_engine.h"
+
 namespace millrace::cli {
 
 // In any spelling: also "0", "[::]" and "0:0:0:0:0:0:0:0".
@@ -73,6 +75,9 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     options.first_frame_limit = *first_frame;
     options.incomplete_limit = *incomplete;
     options.stall_limit = *stall;
+    const std::size_t quarter = table_memory->bytes / 4;
+    options.table_hot_bytes = quarter;
+    options.table_engine = keyvalue::make_rocksdb_engine({.cache_bytes = quarter, .write_buffers_bytes = 2 * quarter});
     return options;
 }
 

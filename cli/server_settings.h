@@ -191,6 +191,11 @@ struct ServerSettings : config::SettingsSet {
                  {256 << 20},
                  "Limit on unsent data across all connections; above it, reads wait",
                  {.min = ByteSize{16 << 20}, .max = ByteSize{64ull << 30}}};
+    Bytes table_memory{*this,
+                       "table-memory-bytes",
+                       {128 << 20},
+                       "Memory for the rows of tables; unused while there are no tables",
+                       {.min = ByteSize{4 << 20}, .max = ByteSize{64ull << 30}}};
     Bytes keyvalue_cache{*this,
                          "keyvalue-cache-bytes",
                          {8 << 20},

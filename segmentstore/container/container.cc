@@ -148,6 +148,10 @@ std::int64_t Container::wall_ms(MonotonicTime now) {
 Outcome Container::create(std::string_view name, const ScalePolicy& policy) {
     if (stopped_) return {Status::kStopped, Lsn{}};
     if (!legal_segment_name(name)) return {Status::kInvalidArgument, Lsn{}};
+    return create_named(name, policy);
+}
+
+Outcome Container::create_named(std::string_view name, const ScalePolicy& policy) {
     if (const auto existing = table_.find(name); existing && !existing->admitted.deleted) {
         return {Status::kAlreadyExists, fact(existing->admitted.newest)};
     }
@@ -413,6 +417,7 @@ void Container::on_committed(Lsn lsn, std::optional<LogPosition> end) {
 void Container::count_append(const PendingOperation& append, MonotonicTime now) {
     counts_.appended_events += static_cast<std::uint64_t>(append.event_count);
     counts_.appended_bytes += append.data_bytes;
+    if (append.event_count == 0 && is_internal_name(append.segment->name)) return;
     metrics_.appended_events.add(static_cast<std::uint64_t>(append.event_count));
     metrics_.appended_bytes.add(append.data_bytes);
     metrics_.append_seconds.observe(std::chrono::duration<double>(now - append.admitted_at).count());

@@ -51,6 +51,9 @@ namespace millrace::container {
 using tiering::TieringOptions;
 using tiering::TieringStep;
 
+// The store keeps data of its own in segments with such names. No client can create one, because of the blank.
+constexpr bool is_internal_name(std::string_view name) { return name.starts_with("#internal "); }
+
 struct ContainerOptions {
     ContainerId id;
     // Long-term storage; none: everything stays in the log.
@@ -97,6 +100,8 @@ public:
     Task<void> close();
 
     Outcome create(std::string_view name, const ScalePolicy& policy);
+    // REQUIRES: is_internal_name(name).
+    Outcome create_internal(std::string_view name) { return create_named(name, {}); }
     Outcome seal(std::string_view name);
     Outcome remove(std::string_view name);
     // While the disk is full, this is the committed state, and depends on no operation.
@@ -152,6 +157,13 @@ public:
     Task<ReadOutcome> read(std::string name, std::int64_t offset, std::size_t length, ReadWait& wait) {
         return reader_.read(std::move(name), offset, length, wait);
     }
+
+    // See SegmentTable::find(). An answer that rests on the result must wait for fact().
+    std::shared_ptr<const Segment> find(std::string_view name) const { return table_.find(name); }
+    std::shared_ptr<const Segment> find(SegmentKey key) const { return table_.find(key); }
+    Dependency fact(Lsn lsn) const { return settlement_.fact(lsn); }
+    // Why nothing can be admitted now, if so.
+    std::optional<Status> refusal() const;
 
     // Whether an outcome with this dependency may leave.
     bool settled(const Dependency& on) const { return settlement_.settled(on); }
@@ -209,9 +221,7 @@ private:
     };
 
     Dependency done(Lsn lsn) const { return settlement_.done(lsn); }
-    Dependency fact(Lsn lsn) const { return settlement_.fact(lsn); }
-    // Why nothing can be admitted now, if so.
-    std::optional<Status> refusal() const;
+    Outcome create_named(std::string_view name, const ScalePolicy& policy);
     std::int64_t wall_ms(MonotonicTime now);
     Lsn admit(OperationType type, const std::shared_ptr<Segment>& segment, Operation::What what,
               std::span<const Bytes> data, std::int32_t event_count);

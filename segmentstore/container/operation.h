@@ -52,6 +52,12 @@ struct ScalePolicy {
     std::int8_t scale_type = 0;
     std::int64_t rollover_size_bytes = 0;
 
+    // Tables neither scale nor roll over. A negative rollover size, which no client can set, marks a table segment and
+    // holds the length of its keys (0: any length).
+    static ScalePolicy of_table(std::int32_t key_bytes) { return {0, 0, -1 - key_bytes}; }
+    bool is_table() const { return rollover_size_bytes < 0; }
+    std::size_t table_key_bytes() const { return static_cast<std::size_t>(-1 - rollover_size_bytes); }
+
     // The type and the rate, as the value of policy_attribute().
     std::int64_t packed() const { return (std::int64_t{scale_type} << 32) | static_cast<std::uint32_t>(target_rate); }
     void unpack(std::int64_t value) {

@@ -14,6 +14,11 @@
 #include "common/runtime/signal.h"
 #include "segmentstore/container/container.h"
 
+namespace millrace::tables {
+class Tables;
+struct Shared;
+}  // namespace millrace::tables
+
 namespace millrace::segmentstore {
 
 using ContainerHandle = std::shared_ptr<container::Container>;
@@ -29,10 +34,14 @@ public:
 
     // Empty: it does not serve here now.
     const ContainerHandle& find(ContainerId id) const { return places_[id.number()].container; }
+    // Null: the container does not serve here now, or the store has no tables. Valid until the caller waits.
+    tables::Tables* tables_of(ContainerId id) const { return places_[id.number()].tables; }
     // It will serve soon, so requests for it may wait.
     bool is_opening(ContainerId id) const { return places_[id.number()].opening; }
 
-    void set_serving(ContainerId id, ContainerHandle container) { set(id, {std::move(container), false}); }
+    void set_serving(ContainerId id, ContainerHandle container, tables::Tables* its_tables = nullptr) {
+        set(id, {std::move(container), false, its_tables});
+    }
     void set_opening(ContainerId id) { set(id, {nullptr, true}); }
     void set_away(ContainerId id) { set(id, {}); }
 
@@ -50,6 +59,7 @@ private:
     struct Place {
         ContainerHandle container;
         bool opening = false;
+        tables::Tables* tables = nullptr;
     };
 
     void set(ContainerId id, Place place) {

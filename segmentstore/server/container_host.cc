@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/telemetry/log.h"
+#include "segmentstore/tables/tables.h"
 
 namespace millrace::segmentstore {
 
@@ -97,7 +98,8 @@ Task<Result<ContainerHandle>> ContainerHost::open(Place& place) {
 }
 
 Task<void> ContainerHost::serve_until_it_ends(Place& place, ContainerHandle container) {
-    parts_.directory.set_serving(place.id, container);
+    const auto its_tables = options_.tables ? std::make_unique<tables::Tables>(*options_.tables, *container) : nullptr;
+    parts_.directory.set_serving(place.id, container, its_tables.get());
     enter(place, State::kServing);
     if (!options_.logs_share_a_journal) {
         MR_LOG_INFO("container serves", {"container", place.id.number()}, {"epoch", place.log->epoch().number()},
@@ -106,6 +108,7 @@ Task<void> ContainerHost::serve_until_it_ends(Place& place, ContainerHandle cont
     while (place.wanted && !place.failed && !closing_) co_await place.changed.wait();
     enter(place, State::kClosing);
     co_await close(place, container);
+    if (its_tables) co_await its_tables->close();
     events_.closed(*container);
 }
 
@@ -178,6 +181,11 @@ Task<Result<void>> ContainerHost::tried() {
 std::string ContainerHost::halted() const {
     std::string all;
     for (const Place& place : places_) {
+        const tables::Tables* its_tables = parts_.directory.tables_of(place.id);
+        if (its_tables != nullptr && !its_tables->trouble().empty()) {
+            all += (all.empty() ? "" : "; ") + std::string{"the tables of container "} + to_string(place.id) +
+                   " do not open: " + its_tables->trouble();
+        }
         const bool does_not_open = place.failing && place.wanted && place.error;
         if (!place.halted && !does_not_open) continue;
         all += (all.empty() ? "" : "; ") + std::string{"container "} + std::to_string(place.id.number()) +

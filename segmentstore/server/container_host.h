@@ -55,6 +55,7 @@ public:
         bool logs_share_a_journal = false;
         // Then: whether it has failed. No container may be there to notice.
         std::function<bool()> journal_has_failed;
+        tables::Shared* tables = nullptr;  // null: the store has no tables
     };
     struct Events {
         std::function<void(Error)> journal_failed;  // the process must end

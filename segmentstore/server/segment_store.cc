@@ -235,6 +235,19 @@ void SegmentStoreImpl::make_host() {
         options.log_refusing = [this] { return journal_->stats().full; };
         options.journal_has_failed = [this] { return journal_->stats().failed; };
     }
+    if (options_.table_engine) {
+        options.tables = &tables_.emplace(tables::Shared{
+            .runtime = runtime_,
+            .engine = *options_.table_engine,
+            .credits = credits_,
+            .directory = options_.data_directory + "/tables",
+            // Most changes are then truncated before their window moves to long-term storage.
+            .checkpoint_bytes = options.tiering.window_bytes / 2,
+            .checkpoint_age = options_.tiering_age_max,
+            .hot_bytes_limit = options_.table_hot_bytes,
+            .hot_bytes_share = options_.table_hot_bytes / options_.containers / 4,
+        });
+    }
     ContainerHost::Events events;
     events.journal_failed = [this](Error error) { on_journal_failed(std::move(error)); };
     events.changed = options_.container_changed;

@@ -20,6 +20,10 @@
 #include "segmentstore/server/container_status.h"
 #include "segmentstore/storage/object_storage.h"
 
+namespace millrace::keyvalue {
+class Engine;
+}  // namespace millrace::keyvalue
+
 namespace millrace::segmentstore {
 
 struct SegmentStoreOptions {
@@ -66,6 +70,11 @@ struct SegmentStoreOptions {
     std::function<void()> container_changed = nullptr;
     // False while a node of a cluster has not learnt its containers yet. It then sends no writer elsewhere.
     std::function<bool()> knows_its_containers = [] { return true; };
+
+    // Keeps the rows of table segments in <data_directory>/tables. Null: table requests are answered as unsupported.
+    std::shared_ptr<keyvalue::Engine> table_engine = nullptr;
+    // Memory for recently used rows, for all containers together.
+    std::size_t table_hot_bytes = 32ull * 1024 * 1024;
 };
 
 class SegmentStore {
@@ -73,8 +82,8 @@ public:
     // Completes when every container serves or is halted, see halted(). Errors: those of Journal::open and
     // Network::listen, and the first damage if no container can serve.
     static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options);
-    // The same on logs and a storage that the caller has opened, as a node of a cluster does. The options' data
-    // directory, storage directory and journal do not count. Completes as soon as the port is open: no container opens
+    // The same on logs and a storage that the caller has opened, as a node of a cluster does. The options for
+    // the storage directory and the journal do not count. Completes as soon as the port is open: no container opens
     // until serve() asks for it. Errors as Network::listen.
     static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options,
                                                              std::unique_ptr<log::Logs> logs,

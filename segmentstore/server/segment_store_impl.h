@@ -19,6 +19,7 @@
 #include "segmentstore/server/server_metrics.h"
 #include "segmentstore/server/session.h"
 #include "segmentstore/server/throttle.h"
+#include "segmentstore/tables/shared.h"
 
 namespace millrace::segmentstore {
 
@@ -84,6 +85,7 @@ private:
     ContainerDirectory containers_;
     Throttle throttle_;
     SessionShared shared_;
+    std::optional<tables::Shared> tables_;
     std::unique_ptr<ContainerHost> host_;
 
     std::unique_ptr<Listener> listener_;

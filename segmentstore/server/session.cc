@@ -32,6 +32,7 @@ Session::~Session() { MR_CHECK(gate_.inside() == 0); }
 
 Task<void> Session::run() {
     co_await serve_frames();
+    finished_ = true;
     draining_ = true;
     wake();
     for (auto& [id, queue] : queues_) {
@@ -124,8 +125,8 @@ const std::string& concerned(const wire::MergeSegmentsBatch& message) { return m
 
 // The memory that a held request takes beyond its struct and its segment's name.
 template <class M>
-std::size_t extra_bytes(const M&) {
-    return 0;
+std::size_t extra_bytes(const M& message) {
+    return tables::payload_bytes(message);
 }
 std::size_t extra_bytes(const wire::MergeSegments& message) {
     return message.source.size() + message.attribute_updates.size() * sizeof(wire::AttributeUpdate);
@@ -192,9 +193,13 @@ bool Session::refuse_access(Permission needed, const std::string& segment, const
     return true;
 }
 
-template <class Reply>
-Session::Next Session::on(Reply message) {
-    return Error{ErrorCode::kBadRequest, wire::to_string(wire::type_of(message)) + " is not for a server"};
+template <class Other>
+Session::Next Session::on(Other message) {
+    if constexpr (std::is_constructible_v<tables::Request, Other>) {
+        return on_table(std::move(message));
+    } else {
+        return Error{ErrorCode::kBadRequest, wire::to_string(wire::type_of(message)) + " is not for a server"};
+    }
 }
 
 Session::Next Session::on(wire::Hello message) {
@@ -217,7 +222,7 @@ const ContainerHandle& Session::container_for(const std::string& segment) const 
 }
 
 bool Session::refuse_name(const std::string& segment, wire::RequestId request) {
-    if (segment.size() <= kMaxSegmentNameBytes) return false;
+    if (segment.size() <= kMaxSegmentNameBytes && !container::is_internal_name(segment)) return false;
     send_message(error_message(request, segment, illegal_name(segment), kIllegalArgument));
     return true;
 }

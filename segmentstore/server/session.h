@@ -33,6 +33,7 @@
 #include "segmentstore/server/reply_queue.h"
 #include "segmentstore/server/segment_reads.h"
 #include "segmentstore/server/session_shared.h"
+#include "segmentstore/tables/request.h"
 
 namespace millrace::segmentstore {
 
@@ -40,6 +41,8 @@ class Session final : container::CommitListener, ReplyRoom, ReadAnswers {
 public:
     // Replies that wait for the log; beyond, or beyond send_queue_bytes of them, no more frames are taken.
     static constexpr std::size_t kMaxWaitingReplies = 65'536;
+    // Limits the table requests that wait for cold rows; see weight_of() in session_tables.cc.
+    static constexpr std::size_t kMaxQueuedTableWeight = 32 * 1024 * 1024;
     static constexpr std::size_t kMaxReadBytes = 2 * 1024 * 1024;
     static constexpr std::int32_t kMinReadBytes = 8;
     // Whether there is room for small appends is looked at after so much of them.
@@ -122,8 +125,8 @@ private:
     Next on(wire::UpdateSegmentPolicy message);
     Next on(wire::GetSegmentAttribute message);
     Next on(wire::UpdateSegmentAttribute message);
-    template <class Reply>
-    Next on(Reply message);  // replies have no business here
+    template <class Other>
+    Next on(Other message);  // table requests, and replies, which have no business here
 
     // The container of a segment. REQUIRES: it serves here, which admit() has seen to.
     const ContainerHandle& container_for(const std::string& segment) const;
@@ -173,7 +176,7 @@ private:
     void refuse_stopped(const Asked& asked);
     void release(SessionWriter& writer);
     void forget_finished_writers();
-    // Answers a request whose segment's name is too long to be kept. Whether it did.
+    // Answers a request whose segment's name is too long or internal. Returns whether it did.
     bool refuse_name(const std::string& segment, wire::RequestId request);
 
     // session_merges.cc
@@ -185,6 +188,12 @@ private:
     Next refuse_merge(const ContainerHandle& container, const container::MergeOutcome& outcome, const Asked& asked);
     // Deletes the segment if this connection created it as a transient one.
     void abandon_transient(const std::string& name);
+
+    // session_tables.cc
+    Next on_table(tables::Request request);
+    void send_table_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer);
+    // As refuse_name(), and also refuses a table: for requests that treat a segment as bytes.
+    bool refuse_non_stream(const std::string& segment, wire::RequestId request);
 
     // session_reads.cc
     bool answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) override;
@@ -221,6 +230,7 @@ private:
     std::unordered_map<std::uint32_t, std::unique_ptr<ReplyQueue>> queues_;  // by container; they stay
     std::size_t waiting_replies_ = 0;
     std::size_t waiting_reply_bytes_ = 0;
+    std::size_t queued_table_weight_ = 0;
     Signal fewer_replies_;
     std::set<std::string> transients_;  // created here and not merged yet
 
@@ -228,6 +238,7 @@ private:
     std::shared_ptr<const Principal> principal_;
     std::string token_;
 
+    bool finished_ = false;  // no reply may be queued any more
     bool draining_ = false;  // frames are dropped
     bool ending_ = false;    // the end after the drain is under way
     Gate gate_;

@@ -70,6 +70,11 @@ void Session::set_up(const std::shared_ptr<SessionWriter>& writer, const std::sh
     if (!refused) writer->container = shared_.containers.find(writer->place);
     if (!writer->container) return refuse_set_up(*writer, message.request_id, "");
     writer->queue = &queue_of(writer->container);
+    // A name that is too long is simply not found.
+    if (message.segment.size() <= kMaxSegmentNameBytes && refuse_non_stream(message.segment, message.request_id)) {
+        writer->failed = true;
+        return;
+    }
     container::SetupOutcome outcome = writer->container->setup_append(message.segment, message.writer_id);
     writer->handle = std::move(outcome.handle);
     if (outcome.status == container::Status::kStopped)

@@ -86,7 +86,8 @@ void Session::abandon_transient(const std::string& name) {
 }
 
 bool Session::refuse_source(const Asked& target, const std::string& source, const std::string& token) {
-    if (refuse_name(source, target.request) || refuse_access(Permission::kReadUpdate, source, token, target.request))
+    if (refuse_access(Permission::kReadUpdate, source, token, target.request) ||
+        refuse_non_stream(source, target.request))
         return true;
     if (shared_.containers.container_of(source) == shared_.containers.container_of(target.segment)) return false;
     send_message(cannot_merge(target, "'" + source + "' belongs to another container than the target"));
@@ -112,7 +113,7 @@ Session::Next Session::refuse_merge(const ContainerHandle& container, const cont
 
 Session::Next Session::on(wire::MergeSegments message) {
     const Asked asked{message.request_id, message.target};
-    if (refuse_name(message.target, message.request_id) ||
+    if (refuse_non_stream(message.target, message.request_id) ||
         refuse_source(asked, message.source, message.delegation_token))
         return ok();
     const auto changes = to_changes(message.attribute_updates);
@@ -136,7 +137,7 @@ Session::Next Session::on(wire::MergeSegments message) {
 }
 
 Session::Next Session::on(wire::MergeSegmentsBatch message) {
-    if (refuse_name(message.target, message.request_id)) return ok();
+    if (refuse_non_stream(message.target, message.request_id)) return ok();
     const Asked asked{message.request_id, message.target};
     std::size_t names_bytes = 0;
     for (const std::string& source : message.sources) {

@@ -25,7 +25,7 @@ Bytes joined(const container::ReadOutcome& outcome) {
 }  // namespace
 
 Session::Next Session::on(wire::ReadSegment message) {
-    if (refuse_name(message.segment, message.request_id)) return ok();
+    if (refuse_non_stream(message.segment, message.request_id)) return ok();
     const auto limit = static_cast<std::size_t>(
         std::clamp<std::int64_t>(message.suggested_length, kMinReadBytes, static_cast<std::int64_t>(kMaxReadBytes)));
     reads_.read(container_for(message.segment), {message.request_id, message.segment, message.offset}, limit);

@@ -9,7 +9,7 @@ namespace millrace::segmentstore {
 
 bool Session::replies_have_room() const {
     return waiting_replies_ <= kMaxWaitingReplies && waiting_reply_bytes_ <= shared_.send_queue_bytes &&
-           connection_.queued_bytes() <= shared_.send_queue_bytes;
+           connection_.queued_bytes() <= shared_.send_queue_bytes && queued_table_weight_ <= kMaxQueuedTableWeight;
 }
 
 Task<Result<void>> Session::room_for_replies() {

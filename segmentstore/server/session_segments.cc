@@ -57,7 +57,7 @@ Session::Next Session::on(wire::SealSegment message) {
 }
 
 Session::Next Session::on(wire::DeleteSegment message) {
-    if (refuse_name(message.segment, message.request_id)) return ok();
+    if (refuse_non_stream(message.segment, message.request_id)) return ok();
     const ContainerHandle& container = container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) outcome = container->remove(message.segment);
@@ -65,7 +65,7 @@ Session::Next Session::on(wire::DeleteSegment message) {
 }
 
 Session::Next Session::on(wire::TruncateSegment message) {
-    if (refuse_name(message.segment, message.request_id)) return ok();
+    if (refuse_non_stream(message.segment, message.request_id)) return ok();
     const ContainerHandle& container = container_for(message.segment);
     container::TruncateOutcome outcome;
     outcome.status = container::Status::kFull;
@@ -75,7 +75,7 @@ Session::Next Session::on(wire::TruncateSegment message) {
 }
 
 Session::Next Session::on(wire::UpdateSegmentPolicy message) {
-    if (refuse_name(message.segment, message.request_id)) return ok();
+    if (refuse_non_stream(message.segment, message.request_id)) return ok();
     const ContainerHandle& container = container_for(message.segment);
     container::AttributeOutcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) {

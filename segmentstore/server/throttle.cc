@@ -12,7 +12,8 @@ namespace {
 bool frees_space(wire::FrameType type) {
     return type == wire::FrameType::kTruncateSegment || type == wire::FrameType::kSealSegment ||
            type == wire::FrameType::kDeleteSegment || type == wire::FrameType::kCreateSegment ||
-           type == wire::FrameType::kUpdateSegmentPolicy || type == wire::FrameType::kMergeSegmentsBatch;
+           type == wire::FrameType::kUpdateSegmentPolicy || type == wire::FrameType::kMergeSegmentsBatch ||
+           type == wire::FrameType::kCreateTableSegment || type == wire::FrameType::kDeleteTableSegment;
 }
 
 }  // namespace
@@ -28,6 +29,10 @@ bool adds_to_log(wire::FrameType type) {
         case wire::FrameType::kCreateSegment:
         case wire::FrameType::kSealSegment:
         case wire::FrameType::kDeleteSegment:
+        case wire::FrameType::kCreateTableSegment:
+        case wire::FrameType::kDeleteTableSegment:
+        case wire::FrameType::kUpdateTableEntries:
+        case wire::FrameType::kRemoveTableKeys:
         case wire::FrameType::kCreateTransientSegment:
         case wire::FrameType::kMergeSegments:
         case wire::FrameType::kMergeSegmentsBatch:

@@ -60,6 +60,7 @@ void LocalCluster::start() {
                                                                   {.directory = directory_ + "/metadata"}),
                    "metadata store");
         segmentstore::SegmentStoreOptions store_options;
+        store_options.table_engine = keyvalue::make_rocksdb_engine();
         store_options.data_directory = directory_;
         store_options.listen = {.host = "127.0.0.1", .port = segment_store_port_};
         store_options.containers = 4;

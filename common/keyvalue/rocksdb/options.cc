@@ -31,7 +31,8 @@ rocksdb::CompressionType best_compression() {
 SharedParts::SharedParts(const EngineOptions& options, rocksdb::Env* environment)
     : engine_options{options},
       env{environment},
-      cache{rocksdb::NewLRUCache(options.cache_bytes)},
+      // Two shards only: a filter that is larger than its shard would be read from disk for every lookup.
+      cache{rocksdb::NewLRUCache(options.cache_bytes, 1)},
       // Nobody stalls for it: a store that writes above the sum moves its own part to disk.
       write_buffers{std::make_shared<rocksdb::WriteBufferManager>(options.write_buffers_bytes)},
       rate_limiter{options.background_bytes_per_second == 0 ? nullptr

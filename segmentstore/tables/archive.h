@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The durable form of a container's tables: the changelog and the newest checkpoint. Both lie in internal segments, so
+// the container replicates, tiers, fences and deletes them like any other data. The log commits operations in order:
+// a step here that was admitted after another one never survives a crash without it.
+// Thread rule: the container's executor. Lifetime: no call outlives the archive.
+#pragma once
+
+#include <string>
+
+#include "segmentstore/container/container.h"
+#include "segmentstore/tables/formats.h"
+#include "segmentstore/tables/shared.h"
+
+namespace millrace::tables {
+
+class Archive {
+public:
+    Archive(Shared& shared, container::Container& container) : shared_{shared}, container_{container} {}
+
+    // Whether a table of this container was ever changed.
+    static bool exists_in(const container::Container& container);
+
+    // Waits until the changelog is committed, and reads the manifest. Before any other call.
+    Task<Result<void>> load();
+    // Running calls end soon with kClosed.
+    void cancel() { cancelled_ = true; }
+
+    // The changelog is readable from checkpointed() to end().
+    const Progress& checkpointed() const { return manifest_.progress; }
+    std::int64_t end() const;
+    // Some bytes from the start of [begin, end).
+    Task<Result<Bytes>> read_changes(std::int64_t begin, std::int64_t end);
+    // May take the buffer's memory. REQUIRES: the container has no refusal().
+    container::Lsn append_change(ByteBuffer& change);
+
+    // Copies the checkpoint, if there is one, into a directory without a store.
+    Task<Result<void>> restore(std::string directory);
+    // Makes `pin` the checkpoint and truncates the changelog at `progress`, which the files include. Returns how many
+    // bytes it had to copy. `pin` outlives the call.
+    Task<Result<std::uint64_t>> checkpoint(keyvalue::PinnedFiles& pin, Progress progress);
+    // Deletes the changes and files that the checkpoint does not need.
+    void remove_garbage();
+
+private:
+    struct Appender {
+        container::WriterHandle handle;
+        std::int64_t appends = 0;
+    };
+
+    Appender open_appender(const std::string& segment);
+    container::Lsn append(Appender& appender, const Bytes& bytes);
+    Task<Result<Bytes>> read(std::string segment, std::int64_t begin, std::int64_t end);
+    Task<Result<void>> restore_file(keyvalue::Restore& restore, Manifest::File file);
+    // Returns the number of the new segment.
+    Task<Result<std::uint64_t>> copy_file(keyvalue::PinnedFiles& pin, std::size_t index);
+    // After it, the container has no refusal().
+    Task<Result<void>> wait_for_room(std::uint64_t file_bytes);
+    Task<Result<void>> wait_committed(container::Lsn lsn);
+
+    Shared& shared_;
+    container::Container& container_;
+    Appender changelog_;
+    Manifest manifest_;
+    std::int64_t manifest_number_ = container::kNoAttributeValue;
+    bool cancelled_ = false;
+};
+
+}  // namespace millrace::tables

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Checks of all requests, and the requests that change a table.
+#include "segmentstore/tables/call.h"
+
+#include <algorithm>
+#include <numeric>
+
+namespace millrace::tables {
+
+using container::Status;
+
+std::optional<Answer> Call::from_memory() {
+    if (container_.stopped()) return Answer{};
+    if (const auto* message = std::get_if<wire::CreateTableSegment>(&request_)) return create(*message);
+    if (!segment_ || segment_->admitted.deleted) return Answer{Status::kNoSuchSegment, fact()};
+    if (!is_table()) return illegal("the segment is not a table");
+    if (const auto* message = std::get_if<wire::DeleteTableSegment>(&request_)) return remove(*message);
+    if (std::string why = check_keys(); !why.empty()) return illegal(std::move(why));
+    if (state_ == nullptr) return std::nullopt;
+    if (const auto* message = std::get_if<wire::UpdateTableEntries>(&request_))
+        return change(Change::Kind::kPut, message->table_segment_offset);
+    if (const auto* message = std::get_if<wire::RemoveTableKeys>(&request_))
+        return change(Change::Kind::kRemove, message->table_segment_offset);
+    return read_from_memory();
+}
+
+std::string Call::check_keys() const {
+    using std::to_string;
+    std::string why;
+    std::size_t count = 0;
+    for_each_key(request_, [&](const wire::TableKey& key, std::string_view value) {
+        const std::size_t size = key.key.size();
+        if (!why.empty()) return;
+        if (++count > kRequestKeysMax) {
+            why = "a request can have at most " + to_string(kRequestKeysMax) + " keys";
+        } else if (is_hashed() ? size == 0 || size > kKeyBytesMax : size != key_bytes()) {
+            why = "a key has " + to_string(size) + " bytes; the keys of this table have " +
+                  (is_hashed() ? "1 to " + to_string(kKeyBytesMax) : to_string(key_bytes()));
+        } else if (value.size() > kValueBytesMax) {
+            why = "a value has " + to_string(value.size()) + " bytes; the limit is " + to_string(kValueBytesMax);
+        } else if (key.version < wire::kTableKeyNotExists && key.version != wire::kNoTableKeyVersion &&
+                   changes_keys(request_)) {
+            why = to_string(key.version) + " is not a key version";
+        }
+    });
+    return why;
+}
+
+void Call::add_cold_keys(State::Keys& keys) const {
+    if (!is_table() || !check_keys().empty()) return;
+    for_each_key(request_, [&](const wire::TableKey& key, std::string_view) {
+        if (state_->hot().find(id(), as_text(key.key)) == nullptr) keys.emplace_back(id(), as_text(key.key));
+    });
+}
+
+Answer Call::create(const wire::CreateTableSegment& message) {
+    if (message.key_length < 0 || message.key_length > kFixedKeyBytesMax) {
+        return illegal("the key length is " + std::to_string(message.key_length) + "; it can be 1 to " +
+                       std::to_string(kFixedKeyBytesMax) + ", or 0 for keys of any length");
+    }
+    const container::Outcome outcome =
+        container_.create(message.segment, container::ScalePolicy::of_table(message.key_length));
+    if (outcome.status != Status::kOk) return {outcome.status, outcome.depends_on};
+    return answer(wire::SegmentCreated{}, outcome.depends_on);
+}
+
+std::optional<Answer> Call::remove(const wire::DeleteTableSegment& message) {
+    if (message.must_be_empty) {
+        if (!is_hashed()) return unsupported("deleteTableSegment");
+        if (state_ == nullptr) return std::nullopt;
+        if (state_->table(id()).keys > 0) return answer(wire::TableSegmentNotEmpty{});
+    }
+    const container::Outcome outcome = container_.remove(message.segment);
+    if (outcome.status != Status::kOk) return Answer{outcome.status, outcome.depends_on};
+    // A state that opens later finds the segment missing.
+    if (state_ != nullptr) state_->drop(id());
+    return answer(wire::SegmentDeleted{}, outcome.depends_on);
+}
+
+std::optional<Answer> Call::change(Change::Kind kind, std::int64_t expected_length) {
+    if (segment_->admitted.sealed) return Answer{Status::kSealed, fact()};
+    if (expected_length >= 0 && expected_length != state_->table(id()).length) {
+        metrics_.conflicts.add();
+        wire::SegmentIsTruncated mismatch;
+        mismatch.start_offset = state_->table(id()).length;
+        mismatch.offset = expected_length;
+        return answer(std::move(mismatch));
+    }
+    Change change{kind, is_hashed(), id(), {}};
+    bool must_wait = state_->is_behind();
+    const Row* conflict = nullptr;
+    for_each_key(request_, [&](const wire::TableKey& key, std::string_view value) {
+        const Row* row = state_->hot().find(id(), as_text(key.key));
+        must_wait = must_wait || row == nullptr;
+        if (must_wait || conflict != nullptr) return;
+        if (key.version != wire::kNoTableKeyVersion && key.version != row->stamp.version) conflict = row;
+        // Java's exists() removes an absent key, which needs no write. The length of a hash table must advance, though.
+        if (kind == Change::Kind::kPut || row->stamp.exists() || is_hashed())
+            change.items.push_back({as_text(key.key), value, {}});
+    });
+    if (must_wait) return std::nullopt;
+    if (conflict == nullptr) return admit(change);
+    metrics_.conflicts.add();
+    return conflict->stamp.exists() ? answer(wire::TableKeyBadVersion{}) : answer(wire::TableKeyDoesNotExist{});
+}
+
+Answer Call::admit(Change& change) {
+    if (const auto refused = container_.refusal(); refused && !change.items.empty()) return {*refused};
+    const std::int64_t first_version = state_->table(id()).length;
+    const container::Dependency depends_on = change.items.empty() ? fact() : state_->change(change);
+    if (change.kind == Change::Kind::kRemove) return answer(wire::TableKeysRemoved{}, depends_on);
+    wire::TableEntriesUpdated updated;
+    updated.versions.resize(change.items.size());
+    std::iota(updated.versions.begin(), updated.versions.end(), first_version);
+    return answer(std::move(updated), depends_on);
+}
+
+container::Dependency Call::fact() const {
+    if (!segment_) return container_.fact({});
+    const container::Lsn changed = state_ != nullptr ? state_->table(id()).newest : container::Lsn{};
+    return container_.fact(std::max(segment_->admitted.newest, changed));
+}
+
+Answer Call::illegal(std::string why) const {
+    wire::ErrorMessage message;
+    message.message = std::move(why);
+    message.error_code = 0;  // an illegal argument
+    return answer(std::move(message));
+}
+
+Answer Call::unsupported(const char* operation) const {
+    wire::OperationUnsupported message;
+    message.operation_name = operation;
+    return answer(std::move(message));
+}
+
+Answer Call::failed(const Error& error) const {
+    if (error.is(ErrorCode::kNoSpace)) return {Status::kFull};
+    // Clients retry after the answer of a stopped container.
+    if (error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut)) return {};
+    wire::ErrorMessage message;
+    message.message = "the table cannot be served: " + error.to_string();
+    message.error_code = -1;  // unspecified
+    return answer(std::move(message));
+}
+
+}  // namespace millrace::tables

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The resources and options that the tables of all containers of a store share.
+// Thread rule: the shard's executor. Lifetime: outlives the tables.
+#pragma once
+
+#include <chrono>
+#include <string>
+
+#include "common/keyvalue/keyvalue.h"
+#include "common/runtime/permits.h"
+#include "common/runtime/runtime.h"
+#include "segmentstore/container/admission.h"
+#include "segmentstore/tables/table_metrics.h"
+
+namespace millrace::tables {
+
+struct Shared {
+    Runtime runtime;
+    keyvalue::Engine& engine;
+    container::AdmissionCredits& credits;
+    std::string directory;  // holds one local store for each container that has tables
+    // A checkpoint is due after this many bytes of changes, or when a change is this old.
+    std::uint64_t checkpoint_bytes = 0;
+    std::chrono::nanoseconds checkpoint_age{};
+    // While all containers together hold more than the limit, each evicts its hot rows down to the share.
+    std::size_t hot_bytes_limit = 0;
+    std::size_t hot_bytes_share = 0;
+
+    std::size_t hot_bytes = 0;
+    TableMetrics metrics{};
+    // Flushes and compactions block a thread for long, so only one container at a time may run them.
+    std::unique_ptr<Permits> maintenance = std::make_unique<Permits>(1);
+};
+
+}  // namespace millrace::tables

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The rows of a container's tables, as admitted. A change goes to the changelog and to the hot rows at once, and to the
+// local store in the background. The local store is only a copy: open() rebuilds it from the archive unless it holds a
+// prefix of the committed changelog. After a failure, the owner closes this object and opens a new one.
+// Thread rule: the container's executor. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "common/runtime/gate.h"
+#include "segmentstore/tables/archive.h"
+#include "segmentstore/tables/hot_rows.h"
+
+namespace millrace::tables {
+
+class State {
+public:
+    struct Table : Totals {
+        container::Lsn newest;  // its last change since open()
+    };
+    using Keys = std::vector<std::pair<TableId, std::string_view>>;
+
+    // `on_failed` is called once when failure() is set.
+    State(Shared& shared, container::Container& container, std::function<void()> on_failed)
+        : shared_{shared}, container_{container}, on_failed_{std::move(on_failed)} {}
+
+    // `rebuild`: the local store is known to be damaged.
+    Task<Result<void>> open(bool rebuild);
+    Task<void> close();
+    void fail(Error error);
+    const std::optional<Error>& failure() const { return failure_; }
+
+    Table table(TableId id) const;
+    HotRows& hot() { return hot_; }
+    // Makes these keys hot. The caller makes no change meanwhile.
+    Task<Result<void>> fetch(Keys keys);
+
+    // Admits a put or a removal and fills in its `replaced` stamps.
+    // REQUIRES: its keys are hot, and the container has no refusal().
+    container::Lsn change(Change& change);
+    // The segment of this table was deleted. Its rows go in the background.
+    void drop(TableId id);
+
+    // Whether changes must wait for catch_up(), because too many have not reached the local store.
+    bool is_behind() const { return admitted_.offset - written_.offset > kUnwrittenBytesMax; }
+    // Completes when store() shows all changes so far.
+    Task<Result<void>> catch_up() { return wait_written(admitted_.offset); }
+    keyvalue::Reader& store() { return *store_; }
+
+private:
+    static constexpr std::size_t kBatchBytes = 256 * 1024;
+    static constexpr std::int64_t kUnwrittenBytesMax = 4 * 1024 * 1024;
+
+    // state.cc
+    container::Lsn record(const Change& change);
+    void apply(const Change& change, container::Lsn lsn);
+    void apply_item(const Change& change, const Change::Item& item, Totals& totals);
+    Task<Result<void>> write_batch();
+    Task<void> write_loop();
+    Task<Result<void>> wait_written(std::int64_t offset);
+
+    // state_recovery.cc
+    std::string directory() const;
+    Task<Result<void>> open_store();
+    Task<void> close_store();
+    Task<Result<bool>> store_matches_changelog();
+    Task<Result<void>> replay();
+
+    // state_checkpoints.cc
+    bool changelog_is_long() const;
+    Task<void> checkpoint_loop();
+    Task<Result<void>> drop_deleted();
+    Task<Result<std::unique_ptr<keyvalue::PinnedFiles>>> pin_files();
+    Task<Result<void>> checkpoint();
+
+    Shared& shared_;
+    container::Container& container_;
+    const std::function<void()> on_failed_;
+    Archive archive_{shared_, container_};
+    HotRows hot_{shared_};
+    std::unique_ptr<keyvalue::Store> store_;
+    std::map<TableId, Table> tables_;
+    std::vector<TableId> deleted_;  // their rows are still there
+
+    Progress admitted_;
+    Progress written_;            // to the local store
+    std::int64_t awaited_ = 0;    // a caller waits until this offset is written
+    keyvalue::WriteBatch batch_;  // the next write
+    std::set<TableId> changed_;   // by batch_
+    ByteBuffer scratch_;
+
+    std::uint64_t last_checkpoint_bytes_ = 0;
+    std::uint64_t dropped_bytes_ = 0;  // since the last checkpoint
+    std::optional<Error> failure_;
+    Signal write_due_;
+    Signal wrote_;
+    Signal checkpoint_due_;
+    Gate gate_;
+};
+
+}  // namespace millrace::tables

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The table segments of one container (docs/internals/decisions/tables.md). Requests are decided one at a time, in the
+// order of their arrival. A request whose rows are in memory is decided at once. Any other waits in a queue, and one
+// lookup in the local store serves all that wait. A container without tables opens no store and runs no coroutine.
+// Thread rule: the container's executor. Lifetime: close the container, then this; the container outlives it.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <optional>
+
+#include "common/base/unique_function.h"
+#include "common/runtime/gate.h"
+#include "segmentstore/container/container.h"
+#include "segmentstore/tables/request.h"
+
+namespace millrace::tables {
+
+class Call;
+class State;
+struct Shared;
+
+class Tables {
+public:
+    using Done = UniqueFunction<void(const Request&, Answer)>;
+
+    // Begins to recover the container's tables in the background. REQUIRES: the container has recovered.
+    Tables(Shared& shared, container::Container& container);
+    ~Tables();
+    Task<void> close();
+
+    // Empty: the request had no effect, and must go to enqueue().
+    std::optional<Answer> answer_now(const Request& request);
+    // `done` is called once, never inside this call. The caller limits how much it enqueues.
+    void enqueue(Request request, Done done);
+
+    // Why the tables do not open; empty if they do.
+    std::string trouble() const;
+
+private:
+    struct Waiting {
+        Request request;
+        Done done;
+        MonotonicTime since;
+        bool retried = false;
+    };
+
+    bool is_open() const;
+    Call call_for(const Request& request);
+    void wake();
+    Task<void> run();
+    Task<void> reopen();
+    // Answers the first request of the queue, or brings it a step closer to its answer.
+    Task<Result<void>> advance();
+    bool lacks_room(const Request& request) const;
+    void finish(Answer answer);
+
+    Shared& shared_;
+    container::Container& container_;
+    std::unique_ptr<State> state_;
+    std::deque<Waiting> queue_;
+    std::optional<Error> open_error_;
+    MonotonicTime next_open_{};
+    std::chrono::seconds open_pause_{0};
+    bool damaged_ = false;  // the local store
+    bool opening_ = false;
+    bool running_ = false;
+    Signal work_;
+    Gate gate_;
+};
+
+}  // namespace millrace::tables
