@@ -33,7 +33,7 @@ def locked(directory: Path) -> Iterator[None]:
 
 
 def create(directory: Path, executable: str) -> None:
-    state = State(free_block(), executable, [])
+    state = State(free_block(), executable, [], is_new=True)
     for name in ["storage", *(daemon.name for daemon in Cluster(directory, state).daemons)]:
         if (directory / name).exists():
             raise ClusterError(f"{directory} has '{name}', but no {FILE}. Choose a new directory for the cluster.")

@@ -2,7 +2,9 @@
 """ZooKeeper, three bookies and three nodes in one directory."""
 
 import contextlib
+import dataclasses
 import json
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
@@ -37,11 +39,16 @@ class Cluster:
     def start(self) -> None:
         """Starts the processes that do not run, and waits until the nodes share the containers evenly."""
         self._check_node_options()
+        if self._state.is_new:
+            self._discard_first_attempt()
         with self._undo_on_failure():
             if not self.zookeeper.runs():
                 self._start_zookeeper()
             # Bookies come first, so that every log begins with three copies.
             self._start_bookies([n for n in NUMBERS if not self.bookies[n].runs()])
+            if self._state.is_new:
+                self._state.is_new = False
+                dataclasses.replace(State.load(self._directory), is_new=False).save(self._directory)
             for number, node in self.nodes.items():
                 if not node.runs():
                     say(f"starting node {number}")
@@ -56,8 +63,8 @@ class Cluster:
         say(f"killed {names}" if running else f"node {number} and its bookie are already down")
 
     def restart(self, number: int) -> None:
-        if not self.zookeeper.runs():
-            raise ClusterError(f"the ZooKeeper of {self._directory} does not run. Use 'start' instead of 'restart'.")
+        if self._state.is_new or not self.zookeeper.runs():
+            raise ClusterError(f"the cluster in {self._directory} does not run. Use 'start' instead of 'restart'.")
         self._check_node_options()
         node = self.nodes[number]
         # The node needs its bookie while it passes its containers on.
@@ -95,6 +102,13 @@ class Cluster:
             kill(down)
             raise
 
+    def _discard_first_attempt(self) -> None:
+        """A bookie that was killed while it wrote its first cookies never starts again. No events exist yet."""
+        kill(self.daemons)
+        for daemon in (self.zookeeper, *self.bookies.values()):
+            with contextlib.suppress(FileNotFoundError):
+                shutil.rmtree(self._directory / daemon.name)
+
     def _start_zookeeper(self) -> None:
         say("starting ZooKeeper (the first start in a clone downloads 100 MB)")
         port = self.zookeeper.ports[0]
@@ -108,7 +122,7 @@ class Cluster:
             if not bookie.runs():
                 settings = apache.bookie_settings(bookie.name, HOST, bookie.ports[0], self.zookeeper.address)
                 (self._directory / f"{bookie.name}.conf").write_text(settings)
-        if not any((self._directory / bookie.name).exists() for bookie in self.bookies.values()):
+        if self._state.is_new:
             self._create_ledger_root()
         for number in numbers:
             say(f"starting bookie {number}")
@@ -120,8 +134,7 @@ class Cluster:
     def _create_ledger_root(self) -> None:
         shell = [*apache.java(JAVA_MEMORY_MB), apache.SHELL, "-conf", "bookie1.conf"]
         created = self._run(*shell, "initnewcluster")
-        # An interrupted start may have created the root already.
-        if created.returncode != 0 and self._run(*shell, "whatisinstanceid").returncode != 0:
+        if created.returncode != 0:
             raise ClusterError(f"BookKeeper cannot create its root:\n{(created.stdout + created.stderr)[-2000:]}")
 
     def _node_command(self, number: int) -> list[str]:

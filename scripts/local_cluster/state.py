@@ -16,6 +16,8 @@ class State:
     first_port: int
     executable: str
     node_options: list[str]
+    # No node has started yet, so the cluster has no data.
+    is_new: bool = False
 
     @staticmethod
     def load(directory: Path) -> "State":
@@ -32,3 +34,8 @@ class State:
             print(json.dumps(dataclasses.asdict(self), indent=2), file=file, flush=True)
             os.fsync(file.fileno())
         temporary.replace(directory / FILE)
+        descriptor = os.open(directory, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)

@@ -64,6 +64,10 @@ class ClusterScriptTest(SystemTest):
         with socket.create_server(("127.0.0.1", int(port))):
             self.refused(self.cluster("start"), 1, f"{port}: address in use")
         self.assertEqual(self.running(), {})
+        # The clean-up kills bookie 1 at some point of its first start. This is the worst that it can leave.
+        cookie = Path(self.directory, CLUSTER, "bookie1/journal/current/VERSION")
+        cookie.parent.mkdir(parents=True, exist_ok=True)
+        cookie.write_text("")
 
     def test_events_survive_kill_restart_and_stop(self) -> None:
         self.fail_to_start()
