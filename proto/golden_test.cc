@@ -16,6 +16,8 @@
 #include "proto/records/controller.pb.h"
 #include "proto/records/log.pb.h"
 #include "proto/records/snapshot.pb.h"
+#include "proto/records/tables.pb.h"
+#include "proto/records/transactions.pb.h"
 #include "proto/testing/page_tables.h"
 #include "proto/testing/sample_bytes.h"
 
@@ -34,7 +36,9 @@ std::vector<Documented> documented() {
              {io::pravega::controller::stream::api::grpc::v1::StreamInfo::descriptor()->file()}},
             {"docs/formats/records.md",
              {records::StreamRecord::descriptor()->file(), records::LogRecord::descriptor()->file(),
-              records::SnapshotManifest::descriptor()->file(), records::ContainerMap::descriptor()->file()}}};
+              records::KeyValueTableRecord::descriptor()->file(),
+              records::SnapshotManifest::descriptor()->file(), records::ContainerMap::descriptor()->file(),
+              records::TransactionsRecord::descriptor()->file()}}};
 }
 
 // "A.B": without the package.
@@ -210,7 +214,8 @@ TEST(RecordExamples, AreWhatThePageSays) {
         }
     }
     EXPECT_EQ(seen, (std::set<std::string>{"ScopeRecord", "StreamRecord", "ReaderGroupRecord", "RetentionSetRecord",
-                                           "LogRecord", "SnapshotAnchor", "ContainerMap"}));
+                                           "LogRecord", "SnapshotAnchor", "ContainerMap", "TransactionsRecord",
+                                           "KeyValueTableRecord"}));
 }
 
 TEST(RecordExamples, SayWhatTheTextAroundThemSays) {
@@ -249,6 +254,7 @@ TEST(RecordExamples, SayWhatTheTextAroundThemSays) {
     EXPECT_EQ(group.config().automatic_checkpoint_ms(), 30'000);
     EXPECT_EQ(group.config().starting(0).stream(), "x");
     EXPECT_EQ(example("SnapshotAnchor", records::SnapshotAnchor{}).lsn(), 300u);
+    EXPECT_EQ(example("TransactionsRecord", records::TransactionsRecord{}).open(0).lease_ms(), 10'000u);
     const auto map = example("ContainerMap", records::ContainerMap{});
     EXPECT_EQ(map.assigned(0), 1u);
     EXPECT_EQ(map.assigned(1), 2u);

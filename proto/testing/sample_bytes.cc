@@ -35,6 +35,7 @@ constexpr int kElements = 2;  // of a repeated field
 
 // ---- The encoder ----
 
+std::uint64_t zigzag(std::int64_t value) { return static_cast<std::uint64_t>(value < 0 ? -2 * value - 1 : 2 * value); }
 void put_varint(std::string& out, std::uint64_t value) {
     while (value >= 0x80) {
         out.push_back(static_cast<char>(value | 0x80));
@@ -64,6 +65,8 @@ bool put_scalar(std::string& out, const std::string& type, int number, int eleme
         put_varint(out, static_cast<std::uint64_t>(sample_integer(number, element, 32)));
     else if (type == "int64")
         put_varint(out, static_cast<std::uint64_t>(sample_integer(number, element, 64)));
+    else if (type == "sint64")
+        put_varint(out, zigzag(sample_integer(number, element, 64)));
     else if (type == "uint32")
         put_varint(out, sample_unsigned(number, element, 32));
     else if (type == "uint64")
