@@ -81,16 +81,14 @@ class UsageTest(SystemTest):
         with open(self.path("long"), "wb") as file:
             file.write(b"first\nsecond\n" + b"x" * (9 << 20) + b"\nfourth\n")
         result = self.cli("write", "s/t", self.path("long"), "--key", "k")
-        self.refused(result, 1, "line 3 ", "8388608")
-        self.assertEqual(result.err.splitlines()[-1], "acknowledged 2 events")
-        self.assertEqual(self.done(self.cli("read", "s/t")).out, b"first\nsecond\n")
+        self.assertEqual(self.done(result).err.splitlines()[-1], "acknowledged 4 events")
+        with open(self.path("long"), "rb") as file:
+            self.assertTrue(self.done(self.cli("read", "s/t")).out == file.read())
 
     def test_line_of_eight_mebibytes_fits(self):
         line = os.urandom(8 << 20).replace(b"\n", b"x") + b"\n"
         self.done(self.cli("write", "s/t", "--key", "k", stdin=line))
         self.assertEqual(self.done(self.cli("read", "s/t")).out, line)
-        # With a number before it, it does not fit any more.
-        self.refused(self.cli("write", "s/t", "--key", "k", "--number", stdin=line), 1, "line 1 ")
 
     def test_binary_file(self):
         lines = sorted({os.urandom(1 + i % 300).replace(b"\n", b"\0") for i in range(2000)})

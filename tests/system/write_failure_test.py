@@ -144,11 +144,14 @@ class WriteFailureTest(SystemTest):
         server = self.server()
         self.stream_on(server)
         at = server.controller
-        result = run("write", "s/t", "--key", "k", "--number", controller=at, stdin=b"one\n" + b"x" * (9 << 20) + b"\nthree\n")
-        self.refused(result, 1, "line 2 is longer than", "lines 1 to 1 are stored: go on with --skip 1\n")
+        with open(self.path("sparse"), "wb") as file:
+            file.write(b"one\n")
+            file.seek((1 << 30) + 1, os.SEEK_CUR)
+            file.write(b"\nthree\n")
+        result = run("write", "s/t", file.name, "--key", "k", "--number", controller=at)
+        self.refused(result, 1, "line 2 is longer than 1073741824", "lines 1 to 1 are stored: go on with --skip 1\n")
         # The one that does not fit can be left out.
-        self.done(run("write", "s/t", "--key", "k", "--number", "--skip", "2", controller=at,
-                      stdin=b"one\n" + b"x" * (9 << 20) + b"\nthree\n"))
+        self.done(run("write", "s/t", "--key", "k", "--number", "--skip", "2", file.name, controller=at))
         self.assertEqual(self.done(run("read", "s/t", controller=at)).out, b"1 one\n3 three\n")
         self.refused(run("write", "s/t", "--skip", "5", controller=at, stdin=b"one\n"), 1, "the input has only 1 lines")
 

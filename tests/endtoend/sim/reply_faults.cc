@@ -72,7 +72,7 @@ private:
             wire::kFrameHeaderBytes + static_cast<std::size_t>(wire::read_frame_header(ByteView{arrived_}).length);
         if (arrived_.size() < size) return false;
         const ByteView frame = ByteView{arrived_}.first(size);
-        if (strikes(faults_->lose_one_in)) {
+        if (strikes(faults_->lose_one_in) || (faults_->lose_if && faults_->lose_if(frame))) {
             MR_PROBE("endtoend.reply_lost");
             lost_ = true;
             return true;

@@ -14,6 +14,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 
 #include "common/runtime/clock.h"
@@ -29,6 +30,7 @@ struct ReplyFaults {
     std::uint32_t late_one_in = 0;
     std::chrono::milliseconds late_max{3000};
     std::uint32_t double_one_in = 0;
+    std::function<bool(ByteView frame)> lose_if{};
 
     // All chances zero.
     void heal() { *this = ReplyFaults{}; }
