@@ -25,6 +25,11 @@ def command(*arguments, **options):
     return done.stdout
 
 
+def code_of(name, language="cpp"):
+    with open(os.path.join(ROOT, "docs", "use", name), encoding="utf-8") as page:
+        return re.findall(rf"^```{re.escape(language)}\n(.*?)^```$", page.read(), re.MULTILINE | re.DOTALL)
+
+
 class ExamplesTest(unittest.TestCase):
     """The producer and the consumer of client/examples, built into a directory, against a server."""
 
@@ -103,21 +108,30 @@ class PackageTest(ExamplesTest):
                             f"-L{library}", "-lmillrace_client", f"-Wl,-rpath,{library}")
                     command(program)
 
+    def link(self, compiler, text):
+        """Builds a program against the installed library, and returns its path."""
+        library = os.path.dirname(command("find", self.prefix, "-name", "libmillrace_client.so").strip())
+        program = os.path.join(self.directory, "program")
+        command(compiler, "-std=c++20", "-Wall", "-Wextra", "-Werror", "-Wno-unused-variable", f"-I{self.prefix}/include",
+                "-x", "c++", "-", "-o", program, f"-L{library}", "-lmillrace_client", f"-Wl,-rpath,{library}", input=text)
+        return program
+
+    def test_the_first_program_of_the_page_runs(self):
+        server = Server(os.path.join(self.directory, "hello")).start()
+        self.addCleanup(server.close)
+        (text,) = code_of("cpp.md", "c++")
+        self.assertEqual(command(self.link(COMPILERS[0], text.replace("127.0.0.1:9090", server.controller))), "hello\nworld\n")
+
     def test_the_pages_code_compiles(self):
-        with open(os.path.join(ROOT, "docs", "use", "cpp.md"), encoding="utf-8") as page:
-            pieces = re.findall(r"^```cpp\n(.*?)^```$", page.read(), re.MULTILINE | re.DOTALL)
+        pieces = code_of("cpp.md") + code_of("transactions.md") + code_of("tables.md")
         self.assertGreaterEqual(len(pieces), 8)
         text = "#include <millrace/client.h>\n#include <cstdio>\n#include <stdexcept>\n#include <string>\nusing millrace::ReaderOptions;\n"
         for number, piece in enumerate(pieces):
             text += (f"void piece_{number}([[maybe_unused]] millrace::Client& client, "
                      f"[[maybe_unused]] const millrace::StreamName& stream) {{\n{piece}}}\n")
-        source = os.path.join(self.directory, "page.cc")
-        with open(source, "w", encoding="utf-8") as out:
-            out.write(text)
         for compiler in COMPILERS:
             with self.subTest(compiler=compiler):
-                command(compiler, "-std=c++20", "-Wall", "-Wextra", "-Werror", "-Wno-unused-variable", "-fsyntax-only",
-                        f"-I{self.prefix}/include", source)
+                self.link(compiler, text + "int main() {}\n")
 
     def test_nothing_but_the_public_names_is_exported(self):
         library = command("find", self.prefix, "-name", "libmillrace_client.so").strip()
