@@ -17,6 +17,12 @@ millrace_library(client
     streams/stream_cut.cc
     streams/stream_manager.cc
     synchronizer/synchronizer.cc
+    table/calls.cc
+    table/iterator.cc
+    table/layout.cc
+    table/table_core.cc
+    table/table_manager.cc
+    table/values.cc
   USES base runtime runtime_asio model wire transport rpc rpc_grpc proto)
 target_include_directories(millrace_client PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 if(NOT MILLRACE_SANITIZER)

@@ -3,23 +3,14 @@
 
 #include <algorithm>
 
+#include "client/control/call_into.h"
 #include "proto/controller/controller.pb.h"
-#include "proto/controller/methods.h"
 
 namespace millrace::client::group {
 
 namespace {
 
 namespace api = io::pravega::controller::stream::api::grpc::v1;
-
-// Returns the fate of earlier attempts. The messages live in the caller's frame.
-Task<Result<Fate>> call_into(ControllerClient& controller, std::string name, Patience patience,
-                             const google::protobuf::MessageLite& request, google::protobuf::MessageLite& reply) {
-    MR_CO_TRY(const auto answer, co_await controller.controllers().call(proto::controller_method(name),
-                                                                        request.SerializeAsString(), patience));
-    if (reply.ParseFromString(answer.body)) co_return answer.before;
-    co_return Error{ErrorCode::kBadRequest, "the controller's reply to " + name + " is malformed", Fate::kUnknown};
-}
 
 Error failed_to(const std::string& verb, const GroupName& group) {
     return {ErrorCode::kInternal,

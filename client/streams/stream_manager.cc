@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/streams/stream_admin.h"
+#include "client/table/calls.h"
 
 namespace millrace::client {
 
@@ -21,6 +22,9 @@ public:
     }
     Result<void> delete_scope(const std::string& scope) override {
         return block_on<void>(client_.home, [this, scope] { return admin_.delete_scope(scope); });
+    }
+    Result<void> delete_scope_recursive(const std::string& scope) override {
+        return block_on<void>(client_.home, [&] { return table::delete_scope_recursive(client_.controller, scope); });
     }
     Result<bool> create_stream(const StreamName& stream, const StreamConfig& config) override {
         return block_on<bool>(client_.home, [this, stream, config] { return admin_.create_stream(stream, config); });

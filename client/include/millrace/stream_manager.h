@@ -97,6 +97,12 @@ public:
     virtual Result<Position> position_at(const StreamName& /*stream*/, std::chrono::system_clock::time_point /*time*/) {
         return Error{ErrorCode::kUnsupported, "this StreamManager does not implement position_at()"};
     }
+
+    // Deletes the scope with all its streams, reader groups and tables. Succeeds if the scope does not exist. Once the
+    // deletion has begun, the server finishes it, even if this call times out.
+    virtual Result<void> delete_scope_recursive(const std::string& /*scope*/) {
+        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement delete_scope_recursive()"};
+    }
 };
 
 }  // namespace millrace

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/table/iterator.h"
+
+#include <algorithm>
+
+#include "client/streams/at_once.h"
+
+namespace millrace::client::table {
+
+namespace {
+
+// REQUIRES: a greater key of this length exists.
+std::string key_after(std::string key) {
+    const std::size_t length = key.size();
+    key.resize(key.find_last_not_of('\xff') + 1);
+    key.back() = static_cast<char>(static_cast<unsigned char>(key.back()) + 1);
+    key.resize(length, '\0');
+    return key;
+}
+
+class MergingIterator final : public TableIterator {
+public:
+    MergingIterator(std::shared_ptr<TableCore> core, std::vector<Span> spans, bool keys_only)
+        : core_{std::move(core)},
+          keys_only_{keys_only},
+          page_entries_{std::clamp(8192 / static_cast<std::int32_t>(spans.size() + 1), 4, 1024)} {
+        for (Span& span : spans) drained_.push_back(std::make_unique<Cursor>(Cursor{std::move(span), {}}));
+    }
+
+    Result<std::optional<TableEntry>> next() override {
+        if (!drained_.empty()) MR_TRY_VOID(refill());
+        if (heap_.empty()) return std::optional<TableEntry>{};
+        std::ranges::pop_heap(heap_, later);
+        std::vector<TableEntry>& page = heap_.back()->page;
+        std::optional<TableEntry> entry{std::move(page.back())};
+        page.pop_back();
+        if (page.empty()) {
+            drained_.push_back(std::move(heap_.back()));
+            heap_.pop_back();
+        } else {
+            std::ranges::push_heap(heap_, later);
+        }
+        return entry;
+    }
+
+private:
+    struct Cursor {
+        Span unread;
+        std::vector<TableEntry> page;  // in descending order
+        bool ended = false;
+    };
+
+    static bool later(const std::unique_ptr<Cursor>& a, const std::unique_ptr<Cursor>& b) {
+        return a->page.back().key > b->page.back().key;
+    }
+
+    Result<void> refill() {
+        const auto fetch_one = [this](std::size_t index) { return fetch(*drained_[index]); };
+        const Home& home = core_->home();
+        MR_TRY_VOID(block_on<void>(home, [&] { return for_each_at_once(home.executor, drained_.size(), fetch_one); }));
+        for (auto& cursor : std::exchange(drained_, {})) {
+            if (cursor->page.empty()) continue;
+            heap_.push_back(std::move(cursor));
+            std::ranges::push_heap(heap_, later);
+        }
+        return ok();
+    }
+
+    Task<Result<void>> fetch(Cursor& cursor) {
+        // A cursor keeps the page that it got in a refill that failed for another one.
+        if (cursor.ended || !cursor.page.empty()) co_return ok();
+        MR_CO_TRY(cursor.page, co_await core_->page(cursor.unread, page_entries_, keys_only_));
+        std::string last = cursor.unread.to;
+        if (!cursor.page.empty()) last = cursor.page.back().key.primary + cursor.page.back().key.secondary;
+        cursor.ended = last == cursor.unread.to;
+        if (!cursor.ended) cursor.unread.from = key_after(std::move(last));
+        std::ranges::reverse(cursor.page);
+        co_return ok();
+    }
+
+    const std::shared_ptr<TableCore> core_;
+    const bool keys_only_;
+    const std::int32_t page_entries_;
+    std::vector<std::unique_ptr<Cursor>> heap_;  // the smallest key on top
+    std::vector<std::unique_ptr<Cursor>> drained_;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<TableIterator>> make_iterator(std::shared_ptr<TableCore> core, const TableScan& scan) {
+    MR_TRY(auto spans, core->layout().spans(scan));
+    return std::unique_ptr<TableIterator>{
+        std::make_unique<MergingIterator>(std::move(core), std::move(spans), scan.keys_only)};
+}
+
+}  // namespace millrace::client::table

@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/table/table_core.h"
+
+#include "client/streams/at_once.h"
+
+namespace millrace::client::table {
+
+bool SendWindow::try_take(std::size_t bytes) {
+    // Small requests queue behind a waiting one, so that they cannot starve it.
+    if (bytes > 0 && (room_.waiting() > 0 || taken_ + bytes > kBytesMax)) return false;
+    taken_ += bytes;
+    return true;
+}
+
+Task<void> SendWindow::take(std::size_t bytes) {
+    while (!try_take(bytes)) co_await room_.wait();
+}
+
+void SendWindow::give_back(std::size_t bytes) {
+    taken_ -= bytes;
+    if (taken_ <= kBytesMax - kMaxTableBatchBytes) room_.notify_all();
+}
+
+template <class Request>
+Task<Result<wire::Message>> TableCore::ask(SegmentId partition, Request request, wire::FrameType success,
+                                           std::size_t update_bytes) {
+    request.segment = segment_name(stream_, partition);
+    return send({partition, success, update_bytes, [request = std::move(request)](wire::RequestId id) mutable {
+                     request.request_id = id;
+                     return wire::Message{request};
+                 }});
+}
+
+Task<Result<wire::Message>> TableCore::send(Call call) {
+    MR_CO_TRY(const Gate::Pass pass, client_.gate.enter());
+    Retry retry{client_.runtime.clock, options_.timeout, options_.timeout, kFailoverAllowance};
+    // Every attempt that was sent counts, even after WrongHost: a store can lose its container while it logs the
+    // update.
+    int updates_sent = 0;
+    const auto make = [&](wire::RequestId id) {
+        if (call.update_bytes > 0) ++updates_sent;
+        return call.make(id);
+    };
+    for (;;) {
+        if (!window_.try_take(call.update_bytes)) co_await window_.take(call.update_bytes);
+        retry.trying();
+        auto reply = co_await client_.pool.call(stream_, call.partition, make, retry, options_.timeout);
+        window_.give_back(call.update_bytes);
+        if (reply && wire::type_of(*reply) == call.success) co_return reply;
+        if (reply) co_return refusal(*reply, updates_sent > 1);
+        const auto pause = retry.failed(std::move(reply).error(), subject());
+        if (!pause) {
+            const Error& last = pause.error();
+            if (updates_sent == 0) co_return Error{last.code(), last.detail()};
+            co_return Error{last.code(), last.detail() + ". The update may have taken effect", Fate::kUnknown};
+        }
+        co_await sleep_for(client_.runtime.clock, *pause);
+    }
+}
+
+Error TableCore::refusal(const wire::Message& reply, bool maybe_applied) const {
+    const Fate fate = maybe_applied ? Fate::kUnknown : Fate::kNotApplied;
+    const bool key_missing = std::holds_alternative<wire::TableKeyDoesNotExist>(reply);
+    if (key_missing || std::holds_alternative<wire::TableKeyBadVersion>(reply)) {
+        // kVersionMismatch would make a read-modify-write loop apply its change a second time.
+        if (maybe_applied) {
+            return {ErrorCode::kUnavailable,
+                    subject() +
+                        ": the outcome of the update is unknown: its reply was lost, and its condition no longer "
+                        "holds. Read the key to find out",
+                    fate};
+        }
+        return {ErrorCode::kVersionMismatch,
+                subject() + (key_missing ? ": the key does not exist"
+                                         : ": the key exists, and its version is not the expected one")};
+    }
+    if (std::holds_alternative<wire::NoSuchSegment>(reply))
+        return {ErrorCode::kNotFound, subject() + " was deleted", fate};
+    if (std::holds_alternative<wire::SegmentIsSealed>(reply))
+        return {ErrorCode::kSealed, subject() + " is sealed", fate};
+    if (std::holds_alternative<wire::OperationUnsupported>(reply)) {
+        return {ErrorCode::kUnsupported, subject() + ": the segment store does not support tables", fate};
+    }
+    const auto* const error = std::get_if<wire::ErrorMessage>(&reply);
+    if (error == nullptr) return malformed_reply();
+    if (error->error_code == 0) return {ErrorCode::kInvalidArgument, subject() + ": " + error->message, fate};
+    return {ErrorCode::kInternal, subject() + ": " + error->message, Fate::kUnknown};
+}
+
+Error TableCore::malformed_reply() const {
+    return {ErrorCode::kBadRequest, subject() + ": the segment store's reply does not match the request",
+            Fate::kUnknown};
+}
+
+Task<Result<std::optional<TableEntry>>> TableCore::get(Batch key) {
+    const wire::TableKey& wanted = key.entries.front().key;
+    wire::ReadTable request;
+    request.keys = {wanted};
+    MR_CO_TRY(const auto reply, co_await ask(key.partition, std::move(request), wire::TableRead::kType));
+    const auto& entries = std::get<wire::TableRead>(reply).entries;
+    if (entries.size() != 1 || entries.front().key.key != wanted.key) co_return malformed_reply();
+    if (entries.front().key.version < 0) co_return std::optional<TableEntry>{};
+    co_return std::optional{layout_.entry(key.partition, entries.front())};
+}
+
+Task<Result<std::vector<TableVersion>>> TableCore::put(Batch batch) {
+    const std::size_t count = batch.entries.size();
+    wire::UpdateTableEntries request;
+    request.entries = std::move(batch.entries);
+    MR_CO_TRY(const auto reply,
+              co_await ask(batch.partition, std::move(request), wire::TableEntriesUpdated::kType, batch.bytes));
+    std::vector<TableVersion> versions;
+    for (const std::int64_t number : std::get<wire::TableEntriesUpdated>(reply).versions) {
+        versions.push_back({batch.partition.value, number});
+    }
+    if (versions.size() != count) co_return malformed_reply();
+    co_return versions;
+}
+
+Task<Result<void>> TableCore::remove(Batch batch) {
+    wire::RemoveTableKeys request;
+    for (wire::TableEntry& entry : batch.entries) request.keys.push_back(std::move(entry.key));
+    MR_CO_TRY_VOID(co_await ask(batch.partition, std::move(request), wire::TableKeysRemoved::kType, batch.bytes));
+    co_return ok();
+}
+
+Task<Result<std::vector<TableEntry>>> TableCore::page(Span span, std::int32_t count, bool keys_only) {
+    const wire::TableIteratorArgs range{{}, Bytes::copy_of(span.from), Bytes::copy_of(span.to)};
+    std::vector<wire::TableEntry> found;
+    if (keys_only) {
+        const wire::ReadTableKeys request{0, "", "", count, range};
+        MR_CO_TRY(auto reply, co_await ask(span.partition, request, wire::TableKeysRead::kType));
+        for (wire::TableKey& key : std::get<wire::TableKeysRead>(reply).keys) found.push_back({std::move(key), {}});
+    } else {
+        const wire::ReadTableEntries request{0, "", "", count, range};
+        MR_CO_TRY(auto reply, co_await ask(span.partition, request, wire::TableEntriesRead::kType));
+        found = std::move(std::get<wire::TableEntriesRead>(reply).entries);
+    }
+    std::vector<TableEntry> entries;
+    for (const wire::TableEntry& stored : found) {
+        const std::string_view key = as_text(stored.key.key);
+        if (key.size() != layout_.key_bytes() || key < span.from || key > span.to) co_return malformed_reply();
+        entries.push_back(layout_.entry(span.partition, stored));
+    }
+    co_return entries;
+}
+
+Task<Result<std::uint64_t>> TableCore::size() {
+    std::uint64_t total = 0;
+    const auto count = [&](std::size_t index) -> Task<Result<void>> {
+        MR_CO_TRY(const auto reply, co_await ask(layout_.partitions[index].id, wire::GetTableSegmentInfo{},
+                                                 wire::TableSegmentInfo::kType));
+        total += static_cast<std::uint64_t>(std::get<wire::TableSegmentInfo>(reply).entry_count);
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, layout_.partitions.size(), count));
+    co_return total;
+}
+
+}  // namespace millrace::client::table

@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/table/table_manager.h"
+
+#include "client/table/calls.h"
+#include "client/table/iterator.h"
+
+namespace millrace::client::table {
+
+namespace {
+
+// Counts a table's asynchronous requests. Any thread.
+class InFlight {
+public:
+    // Counts the request in any case. Returns false if the table is closed.
+    bool enter(std::size_t bytes, bool may_block) {
+        const MutexLock lock{mutex_};
+        while (may_block && full()) changed_.wait(mutex_);
+        ++requests_;
+        bytes_ += bytes;
+        return !closed_;
+    }
+    void leave(std::size_t bytes) {
+        const MutexLock lock{mutex_};
+        const bool was_full = full();
+        --requests_;
+        bytes_ -= bytes;
+        if (requests_ == 0 || (was_full && !full())) changed_.notify_all();
+    }
+    void wait() {
+        const MutexLock lock{mutex_};
+        while (requests_ > 0) changed_.wait(mutex_);
+    }
+    void close() {
+        const MutexLock lock{mutex_};
+        closed_ = true;
+    }
+
+private:
+    bool full() const MR_REQUIRES(mutex_) { return requests_ >= 1024 || bytes_ >= 64 * 1024 * 1024; }
+
+    Mutex mutex_;
+    Condition changed_;
+    std::size_t requests_ MR_GUARDED_BY(mutex_) = 0;
+    std::size_t bytes_ MR_GUARDED_BY(mutex_) = 0;
+    bool closed_ MR_GUARDED_BY(mutex_) = false;
+};
+
+class OpenTable final : public Table {
+public:
+    explicit OpenTable(std::shared_ptr<TableCore> core) : core_{std::move(core)} {}
+    ~OpenTable() override {
+        in_flight_->close();
+        if (!core_->home().is_here()) in_flight_->wait();
+    }
+
+    TableConfig config() const override { return layout().config; }
+
+    Result<std::optional<TableEntry>> get(const TableKey& key) override {
+        return run(&TableCore::get, layout().batch(key));
+    }
+    Result<TableVersion> put(const TableKey& key, std::string_view value, TableVersion expected) override {
+        MR_TRY(const auto versions, run(&TableCore::put, layout().batch(key, value, expected)));
+        return versions.front();
+    }
+    Result<void> remove(const TableKey& key, TableVersion expected) override {
+        return run(&TableCore::remove, layout().batch(key, {}, expected));
+    }
+    Result<std::vector<TableVersion>> put_all(const std::vector<TablePut>& batch) override {
+        return run(&TableCore::put, layout().batch(batch));
+    }
+    Result<void> remove_all(const std::vector<TableRemoval>& batch) override {
+        return run(&TableCore::remove, layout().batch(batch));
+    }
+    Result<std::unique_ptr<TableIterator>> scan(const TableScan& scan) override { return make_iterator(core_, scan); }
+    Result<std::uint64_t> size() override {
+        return block_on<std::uint64_t>(core_->home(), [this] { return core_->size(); });
+    }
+
+    void get_async(const TableKey& key, Done<std::optional<TableEntry>> done) override {
+        start(&TableCore::get, layout().batch(key), std::move(done));
+    }
+    void put_async(const std::vector<TablePut>& batch, Done<std::vector<TableVersion>> done) override {
+        start(&TableCore::put, layout().batch(batch), std::move(done));
+    }
+    void remove_async(const std::vector<TableRemoval>& batch, Done<void> done) override {
+        start(&TableCore::remove, layout().batch(batch), std::move(done));
+    }
+    Result<void> wait() override {
+        if (core_->home().is_here())
+            return Error{ErrorCode::kFailedPrecondition, "a callback must not call Table::wait()"};
+        in_flight_->wait();
+        return ok();
+    }
+
+private:
+    template <class T>
+    using Operation = Task<Result<T>> (TableCore::*)(Batch);
+
+    const Layout& layout() const { return core_->layout(); }
+
+    template <class T>
+    Result<T> run(Operation<T> operation, Result<Batch> batch) {
+        if (!batch) return std::move(batch).error();
+        return block_on<T>(core_->home(), [&] { return (*core_.*operation)(std::move(*batch)); });
+    }
+
+    template <class T>
+    void start(Operation<T> operation, Result<Batch> batch, Done<T> done) {
+        const std::size_t bytes = batch ? batch->bytes : 0;
+        if (!in_flight_->enter(bytes, !core_->home().is_here()))
+            batch = Error{ErrorCode::kClosed, "the table is closed"};
+        spawn(core_->home().executor,
+              [core = core_, in_flight = in_flight_, operation, bytes, batch = std::move(batch),
+               done = std::move(done)]() mutable -> Task<void> {
+                  if (batch) {
+                      Result<T> result = co_await (*core.*operation)(std::move(*batch));
+                      if (done) done(std::move(result));
+                  } else if (done) {
+                      done(std::move(batch).error());
+                  }
+                  done = nullptr;  // its captures must be gone when wait() returns
+                  in_flight->leave(bytes);
+              });
+    }
+
+    const std::shared_ptr<TableCore> core_;
+    const std::shared_ptr<InFlight> in_flight_ = std::make_shared<InFlight>();
+};
+
+class Manager final : public TableManager {
+public:
+    explicit Manager(ClientCore& client) : client_{client} {}
+
+    Result<bool> create(const TableName& name, const TableConfig& config) override {
+        return block_on<bool>(client_.home, [&] { return create_table(client_.controller, name, config); });
+    }
+    Result<std::vector<std::string>> list(const std::string& scope) override {
+        return block_on<std::vector<std::string>>(client_.home, [&] { return list_tables(client_.controller, scope); });
+    }
+    Result<std::unique_ptr<Table>> open(const TableName& name, TableOptions options) override {
+        if (options.timeout.count() < 1 || options.timeout > std::chrono::hours{1}) {
+            return Error{
+                ErrorCode::kInvalidArgument,
+                "TableOptions::timeout is " + std::to_string(options.timeout.count()) + " ms; it can be 1 ms to 1 h"};
+        }
+        MR_TRY(Layout layout, block_on<Layout>(client_.home, [&] { return fetch_layout(client_.controller, name); }));
+        auto core = std::make_shared<TableCore>(client_, window_, std::move(layout), options);
+        return std::unique_ptr<Table>{std::make_unique<OpenTable>(std::move(core))};
+    }
+    Result<void> remove(const TableName& name) override {
+        return block_on<void>(client_.home, [&] { return delete_table(client_.controller, name); });
+    }
+
+private:
+    ClientCore& client_;
+    SendWindow window_;
+};
+
+}  // namespace
+
+std::unique_ptr<TableManager> make_table_manager(ClientCore& client) { return std::make_unique<Manager>(client); }
+
+}  // namespace millrace::client::table
