@@ -17,6 +17,7 @@ namespace {
 struct ScopeArguments {
     std::string scope;
     bool if_not_exists = false;
+    bool recursive = false;
 };
 
 int create_scope(const CommandLine& line, const ScopeArguments& arguments) {
@@ -53,8 +54,14 @@ int delete_scope(const CommandLine& line, const ScopeArguments& arguments) {
     if (auto legal = check_user_name("scope", arguments.scope); !legal) return fail_usage(line, legal.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    if (const auto deleted = (*client)->streams().delete_scope(arguments.scope); !deleted)
-        return fail(line, deleted.error());
+    // The plain call comes first even with --recursive, because only it reports a misspelled scope.
+    auto deleted = (*client)->streams().delete_scope(arguments.scope);
+    if (!deleted && deleted.error().is(ErrorCode::kFailedPrecondition)) {
+        const std::string advice = " is not empty. Delete its streams, reader groups and tables, or use --recursive";
+        if (!arguments.recursive) return fail(line, {deleted.error().code(), "scope " + arguments.scope + advice});
+        deleted = (*client)->streams().delete_scope_recursive(arguments.scope);
+    }
+    if (!deleted) return fail(line, deleted.error());
     const std::string text = line.json() ? nlohmann::ordered_json{{"scope", arguments.scope}, {"deleted", true}}.dump()
                                          : "scope " + arguments.scope + " deleted";
     return report_done(line, text);
@@ -63,7 +70,7 @@ int delete_scope(const CommandLine& line, const ScopeArguments& arguments) {
 }  // namespace
 
 void add_scope_commands(CLI::App& root, CommandLine& line) {
-    CLI::App* scope = root.add_subcommand("scope", "Create, list and delete scopes, which hold streams");
+    CLI::App* scope = root.add_subcommand("scope", "Create, list and delete scopes, which hold streams and tables");
     scope->require_subcommand(1);
     const auto arguments = std::make_shared<ScopeArguments>();
 
@@ -82,10 +89,11 @@ void add_scope_commands(CLI::App& root, CommandLine& line) {
     list->footer("Examples:\n  millrace scope list\n  millrace scope list --output json");
     list->callback([&line, arguments] { line.action = [&line, arguments] { return list_scopes(line, *arguments); }; });
 
-    CLI::App* remove = scope->add_subcommand("delete", "Delete an empty scope");
+    CLI::App* remove = scope->add_subcommand("delete", "Delete a scope, which must be empty without --recursive");
     remove->add_option("SCOPE", arguments->scope, "The scope")->required();
+    remove->add_flag("--recursive", arguments->recursive, "Also delete its streams, reader groups and tables");
     add_client_options(*remove, line);
-    remove->footer("Examples:\n  millrace scope delete logs");
+    remove->footer("Examples:\n  millrace scope delete logs\n  millrace scope delete scratch --recursive");
     remove->callback(
         [&line, arguments] { line.action = [&line, arguments] { return delete_scope(line, *arguments); }; });
 }

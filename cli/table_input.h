@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The input of `millrace table put` and `millrace table load`. The path "-" means standard input.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "cli/table_text.h"
+
+namespace millrace::cli {
+
+// The whole input. kTooLarge: it does not fit into a value.
+Result<std::string> read_table_value(const std::string& path);
+
+// Puts one entry for each line that is not empty, many at a time, and returns their number. The last line of a key
+// wins. An error names the first line that failed; all lines before it are stored.
+Result<std::uint64_t> load_table_lines(Table& table, TableText format, const std::string& path);
+
+}  // namespace millrace::cli
