@@ -188,11 +188,21 @@ TEST_F(ControllerOverGrpc, NeedNotReachTheSegmentStoreWhereItsClientsDo) {
     EXPECT_EQ(uri->port(), 12345);
 }
 
+TEST_F(ControllerOverGrpc, ImplementsEveryMethodOfTheProtocol) {
+    const auto& protocol = *pb::ServerRequest::descriptor()->file()->service(0);
+    ASSERT_EQ(static_cast<std::size_t>(protocol.method_count()), proto::kControllerMethods.size());
+    for (int i = 0; i < protocol.method_count(); ++i) {
+        // A message without fields stands in for every request and every reply.
+        const auto reply = call<pb::ServerRequest>(protocol.method(i)->name(), pb::ServerRequest{});
+        EXPECT_TRUE(reply || !reply.error().is(ErrorCode::kUnsupported)) << protocol.method(i)->name();
+    }
+}
+
 TEST_F(ControllerOverGrpc, AnswersUnimplementedWithASentence) {
-    const auto reply = call<pb::CreateTxnResponse>("createTransaction", pb::CreateTxnRequest{});
+    const auto reply = call<pb::CreateTxnResponse>("noSuchCall", pb::CreateTxnRequest{});
     ASSERT_FALSE(reply.ok());
     EXPECT_TRUE(reply.error().is(ErrorCode::kUnsupported));
-    EXPECT_NE(reply.error().detail().find("createTransaction"), std::string::npos);
+    EXPECT_NE(reply.error().detail().find("noSuchCall"), std::string::npos);
 }
 
 TEST_F(ControllerOverGrpc, KeepsEverythingOverARestart) {

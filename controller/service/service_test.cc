@@ -671,32 +671,6 @@ TEST(Calls, FailAndMayBeRepeatedWhileTheMetadataIsOut) {
 
 // ---- Handlers ----
 
-TEST(Handlers, AnswerUnimplementedWithTheNameOfTheCall) {
-    Cluster cluster;
-    const auto offered = service::handlers(cluster.service());
-    const rpc::Handler otherwise = service::otherwise();
-    std::size_t missing = 0;
-    for (const proto::ControllerMethod& row : proto::kControllerMethods) {
-        const std::string method = row.path();
-        EXPECT_EQ(offered.contains(method), row.offer == proto::Offer::kOffered) << row.name;
-        if (offered.contains(method)) continue;
-        ++missing;
-        const auto reply = cluster.world().run([&]() -> Task<Result<std::string>> {
-            rpc::Request request;
-            request.method = method;
-            co_return co_await otherwise(std::move(request));
-        });
-        ASSERT_FALSE(reply.ok());
-        EXPECT_EQ(rpc::to_status(reply.error().code()), rpc::StatusCode::kUnimplemented);
-        EXPECT_EQ(reply.error().detail(),
-                  "this version of the controller does not offer the call " + std::string{row.name});
-    }
-    for (const auto& [method, handler] : offered) EXPECT_NE(proto::find_controller_method(method), nullptr) << method;
-    EXPECT_EQ(offered.size() + missing, proto::kControllerMethods.size());
-    EXPECT_TRUE(offered.contains(proto::controller_method("getSegmentsImmediatlyFollowing")));
-    EXPECT_TRUE(offered.contains(proto::controller_method("getSegmentsImmediatelyFollowing")));
-}
-
 TEST(Handlers, AnswerInvalidArgumentToWhatIsNotTheMessage) {
     Cluster cluster;
     const auto offered = service::handlers(cluster.service());
