@@ -290,7 +290,7 @@ TEST_F(Transacting, ASegmentThatAClientHasSealedDoesNotBlockTheSeal) {
 TEST_F(Transacting, ACrashAtAnyMomentOfARollLosesAndLeaksNothing) {
     start();
     int interrupted = 0;
-    for (std::chrono::microseconds delay{0};; delay += 5ms + delay / 4) {
+    for (std::chrono::microseconds delay{0};; delay += 4ms) {
         const TransactionId kept = filled();
         const TransactionId dropped = filled();
         split_first();
