@@ -53,6 +53,8 @@ public:
         return true;
     }
 
+    bool is_whole() const { return !broken_at_ && !inside_; }
+
     Result<void> result() const {
         if (!lost_) return ok();
         return Error{ErrorCode::kCorrupt, "the log " + path_ + " is damaged at offset " + std::to_string(*broken_at_) +
@@ -143,6 +145,15 @@ void put_synced_through(rocksdb::WriteBatch& batch, std::uint64_t sequence) {
     writer.u8(kMark);
     writer.u64(sequence);
     MR_CHECK(batch.PutLogData({reinterpret_cast<const char*>(mark.data()), mark.size()}).ok());
+}
+
+Result<void> check_manifest(const std::string& path, ByteView bytes) {
+    LogCheck check{path};
+    for (std::size_t at = 0; at < bytes.size(); at += kBlockBytes) {
+        if (!check.take_block(at, bytes.subspan(at, std::min(kBlockBytes, bytes.size() - at)))) break;
+    }
+    if (check.is_whole()) return ok();
+    return Error{ErrorCode::kCorrupt, "the manifest " + path + " is damaged"};
 }
 
 Result<void> check_logs(rocksdb::FileSystem& files, const std::string& db_path) {

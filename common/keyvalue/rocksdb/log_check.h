@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <string>
 
+#include "common/base/bytes.h"
 #include "common/base/result.h"
 
 namespace millrace::keyvalue {
@@ -21,5 +22,8 @@ void put_synced_through(rocksdb::WriteBatch& batch, std::uint64_t sequence);
 
 // kCorrupt names file and offset of a broken place that had been synced. Blocks.
 Result<void> check_logs(rocksdb::FileSystem& files, const std::string& db_path);
+
+// The manifest has the format of a log. kCorrupt unless `bytes` consists of whole records with their checksums.
+Result<void> check_manifest(const std::string& path, ByteView bytes);
 
 }  // namespace millrace::keyvalue

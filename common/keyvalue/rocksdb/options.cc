@@ -67,6 +67,8 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     options.wal_bytes_per_sync = 1024 * 1024;
     options.level_compaction_dynamic_level_bytes = true;
     options.target_file_size_base = 16 * 1024 * 1024;
+    // Every pin includes the whole manifest, which grows with each flush until it starts anew.
+    options.max_manifest_file_size = 4 * 1024 * 1024;
     options.compression = best_compression();
 
     // What a crash tears off the end is dropped here; whether it was the end is looked at before (log_check.h).

@@ -6,6 +6,7 @@
 #include "common/base/crc32c.h"
 #include "common/keyvalue/rocksdb/core.h"
 #include "common/keyvalue/rocksdb/errors.h"
+#include "common/keyvalue/rocksdb/log_check.h"
 
 namespace millrace::keyvalue {
 
@@ -76,6 +77,12 @@ Result<Core::Pin> list_files(DbHandle& handle) {
             const Bytes contents = Bytes::copy_of(file.replacement_contents);
             pinned.crc32c = crc32c(contents.view());
             pin.small.emplace(pinned.name, contents);
+        } else if (file.file_type == rocksdb::kDescriptorFile) {
+            // An open database never reads its manifest again, so damage would pass into the copy unnoticed.
+            const std::string path = file.directory + "/" + file.relative_filename;
+            MR_TRY(const ByteBuffer manifest, read_piece(handle.directory->files(), path, 0, file.size));
+            MR_TRY_VOID(check_manifest(path, manifest.view()));
+            pinned.crc32c = crc32c(manifest.view());
         } else if (file.file_checksum_func_name == "FileChecksumCrc32c" && file.file_checksum.size() == 4) {
             for (const char byte : file.file_checksum) {
                 pinned.crc32c = pinned.crc32c << 8 | static_cast<unsigned char>(byte);
