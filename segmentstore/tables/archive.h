@@ -41,6 +41,8 @@ public:
     Task<Result<std::uint64_t>> checkpoint(keyvalue::PinnedFiles& pin, Progress progress);
     // Deletes the changes and files that the checkpoint does not need.
     void remove_garbage();
+    // Waits until the log has room for a file of this size, and the container has no refusal(). kNoSpace after a while.
+    Task<Result<void>> wait_for_room(std::uint64_t file_bytes = UINT64_MAX);
 
 private:
     struct Appender {
@@ -54,8 +56,6 @@ private:
     Task<Result<void>> restore_file(keyvalue::Restore& restore, Manifest::File file);
     // Returns the number of the new segment.
     Task<Result<std::uint64_t>> copy_file(keyvalue::PinnedFiles& pin, std::size_t index);
-    // After it, the container has no refusal().
-    Task<Result<void>> wait_for_room(std::uint64_t file_bytes);
     Task<Result<void>> wait_committed(container::Lsn lsn);
 
     Shared& shared_;

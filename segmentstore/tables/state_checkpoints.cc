@@ -73,6 +73,8 @@ Task<Result<std::unique_ptr<keyvalue::PinnedFiles>>> State::pin_files() {
 
 Task<Result<void>> State::checkpoint() {
     const std::uint64_t dropped = dropped_bytes_;
+    // A flush on a full disk stops the local store, and reads with it. Only the space of a deleted table is worth that.
+    if (dropped == 0) MR_CO_TRY_VOID(co_await archive_.wait_for_room());
     MR_CO_TRY_VOID(co_await catch_up());
     const Progress progress = written_;
     MR_CO_TRY(const auto pin, co_await pin_files());

@@ -23,7 +23,11 @@ Task<Result<void>> State::open(bool rebuild) {
         MR_LOG_INFO("tables are rebuilt from their checkpoint", {"directory", directory()});
         co_await close_store();
         MR_CO_TRY_VOID(co_await shared_.engine.destroy(shared_.runtime, directory()));
-        MR_CO_TRY_VOID(co_await archive_.restore(directory()));
+        if (const Result<void> restored = co_await archive_.restore(directory()); !restored) {
+            // A partial copy would keep a disk full that the streams need, too.
+            (void)co_await shared_.engine.destroy(shared_.runtime, directory());
+            co_return restored;
+        }
         MR_CO_TRY_VOID(co_await open_store());
         MR_CO_TRY(usable, co_await store_matches_changelog());
         if (!usable) co_return Error{ErrorCode::kCorrupt, "the table checkpoint does not match the changelog"};

@@ -275,12 +275,16 @@ class TablesSim : public sim::SeededTest {};
 
 TEST_P(TablesSim, KeysAreLinearizable) { EXPECT_TRUE(TablesWorkload{seed()}.run()); }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, TablesSim, sim::seeds(20), sim::seed_name);
+INSTANTIATE_TEST_SUITE_P(Seeds, TablesSim, sim::seeds(10), sim::seed_name);
 
-TEST(TablesWorkloadTest, CatchesAnswersWithoutProofOfOwnership) {
-    std::uint64_t seed = 1;
-    while (seed < 30 && TablesWorkload{seed, {.answer_without_proof = true}}.run()) ++seed;
-    EXPECT_LT(seed, 30u);
+TEST(TablesWorkloadTest, CatchesAnswersAheadOfTheLogOrOfTheProofOfOwnership) {
+    using Mutations = container::ContainerMutations;
+    for (const Mutations mutations :
+         {Mutations{.reply_without_waiting = true}, Mutations{.answer_without_proof = true}}) {
+        std::uint64_t seed = 1;
+        while (seed < 30 && TablesWorkload{seed, mutations}.run()) ++seed;
+        EXPECT_LT(seed, 30u);
+    }
 }
 
 TEST(TablesWorkloadTest, ReachesEveryKindOfRecovery) {

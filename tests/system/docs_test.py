@@ -128,6 +128,7 @@ class WireTest(unittest.TestCase):
         catalogue = re.findall(r"X\((\w+), (-?\d+), k(\w+)\)", text_of("common", "wire", "catalogue.h"))
         self.assertGreater(len(catalogue), 60)
         served = set(re.findall(r"Next on\(wire::(\w+) ", text_of("segmentstore", "server", "session.h")))
+        served.update(re.findall(r"wire::(\w+)", text_of("segmentstore", "tables", "request.h")))
         self.assertIn("ReadSegment", served)
         page, not_served = text_of("docs", "protocol", "wire.md").split("\n## Requests that are not served\n")
         for name, code, sender in catalogue:
