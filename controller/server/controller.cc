@@ -132,9 +132,8 @@ private:
         };
         if (!options_.cluster) return start_rounds();
         const ClusterRole& role = *options_.cluster;
-        leader_.emplace(
-            runtime_, *role.view, metadata_, role.node, role.times,
-            Leader::Duties{.elected = start_rounds, .adopt_workflows = [this] { return resume(); }});
+        leader_.emplace(runtime_, *role.view, metadata_, role.node, role.times,
+                        Leader::Duties{.elected = start_rounds, .adopt_workflows = [this] { return resume(); }});
     }
 
     Task<Result<std::string>> status() {
