@@ -32,6 +32,9 @@ done
 jobs=$(nproc)
 failed=()
 left_out=()
+ctest_log=$logs/ctest.log
+mkdir -p "$logs"
+: >"$ctest_log"
 
 # What a part may take on two cores with an empty compiler cache, in minutes. Reported, not enforced: machines are shared.
 declare -A budget=([install]=2 [lint]=1 [quick]=8 [asan]=12 [tsan]=5 [release]=13 [java]=3)
@@ -59,7 +62,11 @@ part() {
 run_ctest() {
     local preset=$1
     shift
-    ctest --test-dir "$root/build/$preset" --output-on-failure --no-tests=error -j "$jobs" "$@"
+    ctest --test-dir "$root/build/$preset" --output-on-failure --no-tests=error -j "$jobs" "$@" | tee -a "$ctest_log"
+}
+# A failure would otherwise be lost among the lines of a thousand tests that passed.
+repeat_failures() {
+    awk '/Test +#[0-9]+: / { failed = /\*\*\*/ && !/Skipped/ } /^ +Start +[0-9]+: |tests passed, / { failed = 0 } failed' "$ctest_log" | tail -n 150
 }
 
 quick='^system\.(usage|no_server|standalone|stream|data)$'
@@ -91,5 +98,6 @@ test_java() {
 
 for name in install lint quick asan tsan release java; do part "$name"; done
 ((${#left_out[@]} == 0)) || say "== left out, because $begin_within minutes had passed: ${left_out[*]}. scripts/nightly.sh runs everything."
+repeat_failures
 ((${#failed[@]} == 0)) || die "== failed: ${failed[*]}"
 say "== all parts that ran have passed in $((SECONDS / 60)) minutes"
