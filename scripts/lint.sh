@@ -8,10 +8,11 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 cd "$root"
 shopt -s globstar nullglob
 
-python=(scripts/local_cluster tests/system/{cluster_script,compose}_test.py)
+python=(scripts/local_cluster scripts/*.py tests/system/{cluster_script,compose}_test.py)
 # Tests and benchmarks need no type annotations, and follow their harness in imports and paths.
 untyped=(tests/system/{nodes,java_cases,cluster_kill_loop}.py tests/system/{shell_user,{seek,group,heatmap,formats,scaling}_test}.py
-    tests/bench/{{failover,scaling,segments}_bench,java_scale_pause,scale_calls}.py)
+    tests/system/{crashes,python_cases,table_*,{python,flink,cluster_clients,merge,atomic_write}_test}.py
+    tests/bench/{{failover,scaling,segments,table,transaction}_bench,java_scale_pause,scale_calls}.py)
 shell=({scripts,docker,tests}/**/*.sh)
 # The programs in tests/released stay as they were released.
 mapfile -t cpp < <(find cli client cmake common controller proto segmentstore tests \

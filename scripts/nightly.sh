@@ -7,14 +7,15 @@
 #   images      100,000 journal directories as crashes and bad disks leave them
 #   fuzz        each fuzzer for two minutes
 #   kills       real servers under kill -9: 30, 200 and 200 times; nodes, bookies and ZooKeeper of a cluster: 50 times
-#   java        the Java client with 100,000 events, five kills and a stopped server
+#   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
+#   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   compose     the Docker image from source, and the cluster of docker/compose.yml (skipped where no engine runs)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
 # Without PART, all of them, after scripts/test.sh. A failed part does not stop the others; the last line names it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz kills java compose machines)
+all=(tests sanitizers seeds images fuzz kills large java compose machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -47,12 +48,19 @@ night_kills() {
     python3 -B "$system/kill_loop.py" 30
     python3 -B "$system/raw_kill_loop.py" 200
     python3 -B "$system/cluster_kill_loop.py" 50
+    TABLE_KILLS=200 python3 -B "$system/table_recovery_test.py" -k kills
     CONTROLLER_KILLS=200 build/release/tests/system/millrace_controller_kills_test
+}
+night_large() {
+    scripts/build.sh release millrace
+    MERGE_LARGEST=1 python3 -B "$system/merge_test.py"
+    ATOMIC_LONG=1 python3 -B "$system/atomic_write_test.py"
 }
 night_java() {
     scripts/build.sh release millrace millrace_check_history
-    CHECK_HISTORY=$root/build/release/tests/history/millrace_check_history JAVA_CASES_BUILD=$root/build/release/java \
-        JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 python3 -B "$system/java_test.py"
+    export CHECK_HISTORY=$root/build/release/tests/history/millrace_check_history JAVA_CASES_BUILD=$root/build/release/java
+    JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 python3 -B "$system/java_test.py"
+    python3 -B "$system/cluster_clients_test.py"
 }
 night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/compose_test.py" -v; }
 night_machines() {

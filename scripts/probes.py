@@ -6,6 +6,7 @@ probes.py FILE...   sums files that programs wrote under MILLRACE_PROBES, prints
                     declared ones that were never reached (exit 1 with --strict if there are any)
 probes.py --check   looks only whether each MR_PROBE and MR_RARE name is well formed and belongs to one place
 """
+
 import argparse
 import collections
 import pathlib
@@ -16,10 +17,12 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 ROOMS = ("cli", "client", "common", "controller", "segmentstore", "tests")
 SITE = re.compile(r'\bMR_(PROBE|RARE)\(\s*"([^"]*)"')
 NAME = re.compile(r"^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$")
+# The kind and "file:line" of each place that uses a name.
+Sites = dict[str, list[tuple[str, str]]]
 
 
-def declared():
-    """{name: [(kind, "file:line"), ...]} over the tree; tests of the macros themselves left out."""
+def declared() -> Sites:
+    """Finds the probes in the source tree, except in the tests of the macros themselves."""
     sites = collections.defaultdict(list)
     for room in ROOMS:
         for path in sorted((ROOT / room).rglob("*")):
@@ -32,7 +35,7 @@ def declared():
     return sites
 
 
-def check(sites):
+def check(sites: Sites) -> list[str]:
     wrong = []
     for name, places in sorted(sites.items()):
         where = ", ".join(place for _, place in places)
@@ -43,8 +46,8 @@ def check(sites):
     return wrong
 
 
-def sums(files):
-    counts = collections.Counter()
+def sums(files: list[str]) -> collections.Counter[str]:
+    counts: collections.Counter[str] = collections.Counter()
     for file in files:
         for number, line in enumerate(pathlib.Path(file).read_text(encoding="utf-8").splitlines(), 1):
             name, _, count = line.rpartition(" ")
@@ -54,7 +57,7 @@ def sums(files):
     return counts
 
 
-def main():
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("files", nargs="*", metavar="FILE")
     parser.add_argument("--check", action="store_true")

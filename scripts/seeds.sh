@@ -10,6 +10,9 @@
 #   endtoend        client, controller and segment store; 10,000 seeds take some minutes
 #   cluster         the same on three nodes with bookies and ZooKeeper: crashes, pauses, partitions, failovers
 #   groups          reader groups under scales, joins, and crashes of readers and servers
+#   merges          merges of segments among truncations, tiering and crashes
+#   tables          table segments through crashes and takeovers, checked for linearizability
+#   transactions    all or none, once and in order, on one server and in a cluster
 #   ledger          the model of the ledger client, for a thousand times COUNT; the log lists the planted mistakes that it noticed
 # A failure prints the command that replays its seed. MILLRACE_FIRST_SEED=n begins elsewhere. At the end: what it took in
 # core-hours, and which unlikely places were reached (probes.py).
@@ -25,13 +28,16 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [ledgers]=segmentstore/log/ledger/millrace_ledgers_sim_test
     [bookies]=segmentstore/log/ledger/millrace_ledger_bookies_test [echo]=tests/sim/echo/millrace_sim_echo_test
     [groups]=tests/endtoend/groups/millrace_sim_groups_test
+    [merges]=segmentstore/container/millrace_container_merges_test
+    [tables]=segmentstore/tables/millrace_table_segments_test
+    [transactions]=tests/endtoend/sim/millrace_sim_transactions_test
     [cluster]=tests/endtoend/sim/millrace_sim_nodes_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
 wanted=("$@")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies echo endtoend cluster groups ledger)
+((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies echo endtoend cluster groups merges tables transactions ledger)
 programs=()
 for name in "${wanted[@]}"; do
-    [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is no workload; there are log, container, owners, ledgers, bookies, echo, endtoend, cluster, groups and ledger."
+    [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is not a workload. Choose from: ${!known[*]}."
     programs+=("${known[$name]}")
 done
 "$root/scripts/build.sh" release "${programs[@]##*/}"

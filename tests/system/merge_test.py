@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Merges and transient segments, frame by frame (docs/protocol/wire.md). MERGE_LARGEST=1 also writes 1 GiB."""
 
+import itertools
 import os
 import struct
 import unittest
@@ -121,7 +122,7 @@ class MergeTest(StoreTest):
         self.link.truncate(source, 9)
         self.assert_answer(self.merge(source), frames.ERROR_MESSAGE, "the source is truncated")
         chain = [self.fill(transaction(number), b"x") for number in range(2, 19)]
-        for inner, outer in zip(chain, chain[1:], strict=False):
+        for inner, outer in itertools.pairwise(chain):
             self.assertEqual(self.merge(inner, target=outer)[0], MERGED)
         self.assert_answer(self.merge(chain[-1]), frames.ERROR_MESSAGE, "chain of 16 merges")
         self.assertEqual(self.link.info(SEGMENT)[1], 0)
