@@ -15,7 +15,6 @@
 #include "proto/records/cluster.pb.h"
 #include "proto/records/controller.pb.h"
 #include "proto/records/log.pb.h"
-#include "proto/records/snapshot.pb.h"
 #include "proto/records/tables.pb.h"
 #include "proto/records/transactions.pb.h"
 #include "proto/testing/page_tables.h"
@@ -36,8 +35,7 @@ std::vector<Documented> documented() {
              {io::pravega::controller::stream::api::grpc::v1::StreamInfo::descriptor()->file()}},
             {"docs/formats/records.md",
              {records::StreamRecord::descriptor()->file(), records::LogRecord::descriptor()->file(),
-              records::KeyValueTableRecord::descriptor()->file(),
-              records::SnapshotManifest::descriptor()->file(), records::ContainerMap::descriptor()->file(),
+              records::KeyValueTableRecord::descriptor()->file(), records::ContainerMap::descriptor()->file(),
               records::TransactionsRecord::descriptor()->file()}}};
 }
 
@@ -214,8 +212,7 @@ TEST(RecordExamples, AreWhatThePageSays) {
         }
     }
     EXPECT_EQ(seen, (std::set<std::string>{"ScopeRecord", "StreamRecord", "ReaderGroupRecord", "RetentionSetRecord",
-                                           "LogRecord", "SnapshotAnchor", "ContainerMap", "TransactionsRecord",
-                                           "KeyValueTableRecord"}));
+                                           "LogRecord", "ContainerMap", "TransactionsRecord", "KeyValueTableRecord"}));
 }
 
 TEST(RecordExamples, SayWhatTheTextAroundThemSays) {
@@ -253,17 +250,11 @@ TEST(RecordExamples, SayWhatTheTextAroundThemSays) {
     EXPECT_EQ(group.generation(), 1);
     EXPECT_EQ(group.config().automatic_checkpoint_ms(), 30'000);
     EXPECT_EQ(group.config().starting(0).stream(), "x");
-    EXPECT_EQ(example("SnapshotAnchor", records::SnapshotAnchor{}).lsn(), 300u);
     EXPECT_EQ(example("TransactionsRecord", records::TransactionsRecord{}).open(0).lease_ms(), 10'000u);
     const auto map = example("ContainerMap", records::ContainerMap{});
     EXPECT_EQ(map.assigned(0), 1u);
     EXPECT_EQ(map.assigned(1), 2u);
     EXPECT_EQ(map.known(0).address().host(), "a");
-}
-
-TEST(SnapshotAnchor, FitsIntoTheLogsRecord) {
-    const auto largest = message_by_name(*records::SnapshotAnchor::descriptor(), 0);
-    EXPECT_LE(largest->ByteSizeLong(), 256u);
 }
 
 }  // namespace
