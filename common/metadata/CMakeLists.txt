@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# metadata: the seam for everything small and fenced, a tree of versioned values; its rules, and fakes for tests.
+# metadata: the interface to a tree of small versioned values, its rules, and fakes for tests.
 millrace_library(metadata
   SOURCES ensemble_session.cc metadata_store.cc sessions.cc settled_store.cc tree_rules.cc watch_table.cc write_slots.cc
   USES telemetry base runtime)

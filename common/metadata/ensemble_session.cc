@@ -46,7 +46,7 @@ Task<SessionReply> EnsembleSession::call(SessionRequest request, Watcher watcher
 }
 
 Task<Result<ChangeId>> EnsembleSession::multi(std::vector<Operation> operations, Nonce nonce) {
-    // In the order of the calls, a bounded number at once.
+    // Tickets keep the multis in call order, and the slots limit how many are in flight.
     const std::uint64_t ticket = tickets_++;
     Result<void> admitted = co_await admit(operations);
     while (ticket != serving_ || slots_->full()) co_await turn_.wait();
@@ -96,7 +96,7 @@ Task<Result<std::optional<ChangeId>>> EnsembleSession::fate_of(Nonce nonce) {
     request.latest = true;
     const SessionReply reply = co_await call(std::move(request));
     if (reply.error) {
-        // The slot goes only with the session.
+        // A slot disappears only when its session ends.
         if (reply.error->is(ErrorCode::kNotFound)) co_return over();
         co_return *reply.error;
     }
@@ -200,7 +200,7 @@ void EnsembleSession::replied(std::uint64_t number, SessionReply reply) {
 void EnsembleSession::told(EventKind kind, std::string path) {
     auto watchers = std::make_shared<std::vector<Watcher>>(watches_.take(kind, path));
     if (kind != EventKind::kChildrenChanged) missing_.erase(path);
-    // Behind whoever waits for an earlier reply, before whoever waits for a later one.
+    // Posting keeps the order: watchers run after callers with earlier replies, and before callers with later ones.
     post(runtime_.executor, [watchers, kind, path = std::move(path)] {
         for (Watcher& watcher : *watchers) watcher(WatchEvent{kind, path});
     });

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The client's half of a session with an ensemble, apart from its messages: running calls, watches, the order of
-// writes, and the fate of those whose reply was lost (write_slots.h). A transport derives from EnsembleSession: it
-// sends requests and reports replies, events and the state of the connection, in the order in which the ensemble sent
-// them. EnsembleStore makes a MetadataStore of it. Thread rule: the executor of the runtime.
+// The transport-independent part of a client session with an ensemble. It tracks running calls, watches, the order of
+// writes, and the fate of writes whose reply was lost (write_slots.h). A transport derives from EnsembleSession, sends
+// the requests, and reports replies, events and connection state in the order that the ensemble sent them.
+// EnsembleStore wraps the session as a MetadataStore.
+// Thread rule: the runtime's executor.
 #pragma once
 
 #include <cstdint>
@@ -26,16 +27,16 @@ namespace millrace::metadata {
 struct SessionRequest {
     enum class Kind : std::uint8_t { kGet, kStat, kChildren, kMulti, kClose };
     Kind kind = Kind::kGet;
-    std::string path;                   // of a read
-    bool watch = false;                 // of a read
-    bool latest = false;                // of a read: Freshness::kLatest
-    std::vector<Operation> operations;  // of kMulti
-    Nonce nonce;                        // of kMulti, if a slot tells of it
+    std::string path;                   // reads only
+    bool watch = false;                 // reads only
+    bool latest = false;                // reads only: Freshness::kLatest
+    std::vector<Operation> operations;  // kMulti only
+    Nonce nonce;                        // kMulti only, if it uses a write slot
 };
 
 struct SessionReply {
     std::optional<Error> error;
-    std::optional<Node> node;  // of kGet and kStat; none: a stat of no node
+    std::optional<Node> node;  // for kGet and kStat; empty if kStat found no node
     std::vector<std::string> names;
     ChangeId change;
 };
@@ -56,7 +57,7 @@ public:
     // Ends the session, at the ensemble too if that can be reached.
     virtual Task<void> close() = 0;
 
-    // Ends every call and tells every watch; nothing else happens from then on.
+    // Expires the session locally: fails every call and notifies every watcher.
     void end();
 
     SessionId session() const { return session_; }
@@ -71,20 +72,20 @@ protected:
         Watcher watcher;
         OneShot<SessionReply> reply;
     };
-    // As a SetWatches request lists them.
+    // The watched paths, grouped as in a SetWatches request.
     struct Watched {
-        std::vector<std::string> nodes;    // that existed when last read
-        std::vector<std::string> missing;  // that did not
-        std::vector<std::string> parents;  // whose children
+        std::vector<std::string> nodes;    // existed when last read
+        std::vector<std::string> missing;  // did not exist when last read
+        std::vector<std::string> parents;  // watched for changes to their children
     };
 
     // ---- What the transport does ----
 
-    // replied() follows, or fail_calls(). Only while the session is connected.
+    // Called only while connected. The transport must follow up with replied() or fail_calls().
     virtual void send(std::uint64_t number, SessionRequest request) = 0;
-    // Looks at a multi before its turn to be sent. An error refuses it.
+    // Validates a multi before it is sent. An error rejects the multi.
     virtual Task<Result<void>> admit(const std::vector<Operation>& operations);
-    // Makes a read that follows show every write that took effect before the session was connected.
+    // Ensures that later reads see every write that took effect before the session connected.
     virtual Task<Result<void>> catch_up();
     virtual Error no_connection(Fate fate = Fate::kNotApplied) const;
 
@@ -97,15 +98,15 @@ protected:
     // Every running call ends now; writes have an unknown fate.
     void fail_calls();
 
-    // ---- What it may use ----
+    // ---- Helpers for the transport ----
 
-    // Sends the request at once and returns what will have the reply.
+    // Sends the request at once and returns the object that will receive the reply.
     std::shared_ptr<Pending> begin(SessionRequest request, Watcher watcher = {});
-    // Makes the nodes that tell the fate of writes. Nodes that exist already are left as they are.
+    // Creates the session's write slots. Leaves existing nodes unchanged.
     Task<Result<void>> make_slots(Deadline deadline);
-    // Sends a multi without a slot until it took effect, or its first node is there already.
+    // Retries a multi, without a write slot, until it succeeds or finds that its node already exists.
     Task<Result<void>> insist(std::vector<Operation> operations, Deadline deadline);
-    // An empty multi of the session, in the order of the others.
+    // Writes an empty multi, which acts as a barrier after the session's earlier writes.
     Task<Result<void>> write_nothing();
     Watched watched() const;
     const WatchTable& watches() const { return watches_; }
@@ -139,7 +140,7 @@ public:
         if (const auto session = session_.lock()) session->end();
     }
     bool stopped() const { return stopped_; }
-    // For the attempt: the session that it waits for now.
+    // The attempt calls this to register the session that stop() must end.
     void waits_for(const std::shared_ptr<EnsembleSession>& session) { session_ = session; }
 
 private:
@@ -159,8 +160,8 @@ public:
     Task<SessionState> state_changed(SessionState seen, Deadline deadline) override {
         return session_->state_changed(seen, deadline);
     }
-    // Ends the session as its owner would; ephemeral nodes go now if the ensemble is reached, otherwise after the
-    // session's timeout. May be called again.
+    // Ends the session. Ephemeral nodes disappear at once if the ensemble is reachable, otherwise after the session
+    // timeout. May be called again.
     Task<void> close();
 
 protected:

@@ -59,7 +59,7 @@ Task<Result<ChangeId>> MetadataStore::multi(std::vector<Operation> operations, N
     co_return co_await do_multi(std::move(operations), nonce, purpose);
 }
 
-// Each builds its list before it suspends; the list then belongs to multi().
+// Each of these builds its list of operations before it suspends, then moves the list into multi().
 Task<Result<ChangeId>> MetadataStore::create(std::string path, std::string value, Lifetime lifetime) {
     std::vector<Operation> operations;
     operations.emplace_back(Create{std::move(path), std::move(value), lifetime});

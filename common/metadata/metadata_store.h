@@ -1,29 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The one seam for everything small and fenced: a tree of versioned values, changed by compare-and-set, as seen by one
-// session. Its rules are those of ZooKeeper at its worst, so that code written on it runs on every implementation.
+// The interface to all metadata: one session's view of a tree of small versioned values, changed by compare-and-set. It
+// promises only ZooKeeper's weakest guarantees, so code written against it runs on every implementation.
 //
-// Paths: "/a/b", no trailing slash; a parent exists before its child; "/" always exists. "/.mr" and what is below it
-// belongs to implementations. Bounds: a path at most 8 KiB, a value at most 512 KiB, at most 1,000 children a node; a
-// multi at most 1,000 operations and 1,000,000 bytes of paths and values, to which each operation adds 128. Lists have
-// no pages. There are no nodes with numbers made by the server: a creation of unknown fate would have an unknown name
-// too; count with a compare-and-set.
+// Paths look like "/a/b", without a trailing slash. A parent must exist before its child; "/" always exists. The
+// subtree "/.mr" is reserved for implementations. Listings are not paginated. There are no sequential nodes, because a
+// create of unknown fate would also have an unknown name; keep a counter with compare-and-set instead.
 //
-// Order. Writes of all sessions take effect one after the other, each at once and as a whole, between its call and its
-// completion; those of one session in the order of the calls. A read shows the tree as it was after some write: never
-// before what this session has read in calls that completed before, never before a write of this session that
-// completed, and with Freshness::kLatest never before any write of anybody that completed before the call. Otherwise it
-// may lag behind. Exception: for some seconds after an ensemble has changed its leader, kLatest can miss the newest
-// writes of others. So let a compare-and-set decide; one that rests on the absence of a node creates and removes that
-// node in the same multi.
+// Limits: 8 KiB per path, 512 KiB per value, 1,000 children per node. A multi (a transaction) holds at most 1,000
+// operations and 1,000,000 bytes, counting paths, values and 128 bytes per operation.
 //
-// Unknown outcomes. A write can end with Fate::kUnknown: it took effect, or will until the session is connected again,
-// or never will. Every write carries a nonce, and fate_of() tells of the last ones which it was, for as long as the
-// session lives. SettledStore (settled_store.h) does that, and is what most code should use.
+// Order. Writes are linearizable: each takes effect atomically between its call and its completion. One session's
+// writes take effect in call order. A read may be stale, but it always reflects:
+// - everything that this session's completed reads have seen;
+// - this session's completed writes;
+// - with Freshness::kLatest, every session's writes that completed before the call.
+// Exception: for a few seconds after an ensemble changes its leader, kLatest can miss the newest writes of other
+// sessions. So make decisions with compare-and-set. To require that a node is absent, create and remove it in the same
+// multi.
 //
-// Sessions. kConnected <-> kSuspended -> kExpired. While suspended calls fail with kUnavailable; the ensemble may have
-// given the session up already without its owner knowing. Expired is final: every call fails with kClosed, and the
-// ephemeral nodes of the session are gone, or will be very soon. A session that ends by close() expires.
+// Unknown outcomes. A write that fails with Fate::kUnknown may have taken effect, and may still do so until the session
+// reconnects. Every write carries a nonce. While the session lives, fate_of() uses the nonce to find the outcome of a
+// recent write. Most code should use SettledStore (settled_store.h), which does this automatically.
+//
+// Sessions. kConnected <-> kSuspended -> kExpired. While a session is suspended, calls fail with kUnavailable, and the
+// ensemble may already have expired it. Expiry is final: every call fails with kClosed, and the session's ephemeral
+// nodes are gone or soon will be. close() also expires the session.
 //
 // Thread rule: the executor of the session's runtime; calls may overlap.
 #pragma once
@@ -44,22 +46,22 @@
 
 namespace millrace::metadata {
 
-// Of a value: 0 when created, one more at each set.
+// A node's version starts at 0 and increases by one with each set.
 using Version = StrongId<std::int64_t, struct VersionTag>;
 inline constexpr Version kAnyVersion{-1};
 
-// Of a write, in the order in which they took effect; not dense, never used twice. 0: none.
+// Identifies a write. Ids increase in commit order, may have gaps and are never reused. 0: none.
 using ChangeId = StrongId<std::uint64_t, struct ChangeIdTag>;
 // 0: none.
 using SessionId = StrongId<std::uint64_t, struct SessionIdTag>;
-// Chosen by who writes; 0: none. See MetadataStore::new_nonce().
+// The writer's unique tag for a write; 0: none. See MetadataStore::new_nonce().
 using Nonce = StrongId<std::uint64_t, struct NonceTag>;
 
 struct Stat {
     Version version;
     std::uint32_t children = 0;
     SessionId ephemeral_owner;  // none: the node is persistent
-    // The write that created the node: another one means that it was removed and created again.
+    // The write that created the node. It changes if the node is removed and created again.
     ChangeId created;
     // The write that last created it or set its value.
     ChangeId changed;
@@ -76,7 +78,7 @@ struct Node {
 
 enum class Lifetime : std::uint8_t {
     kPersistent,
-    kEphemeral,  // goes when the session of its creator ends; cannot have children
+    kEphemeral,  // removed when its creator's session ends; cannot have children
 };
 
 struct Create {
@@ -106,7 +108,7 @@ enum class EventKind : std::uint8_t {
     kChanged,
     kDeleted,
     kChildrenChanged,
-    kSessionLost,  // expired or closed: nothing more will be told
+    kSessionLost,  // the session expired or closed; no more events follow
 };
 std::string_view to_string(EventKind kind);
 
@@ -140,20 +142,27 @@ class MetadataStore {
 public:
     virtual ~MetadataStore() = default;
 
-    // Reads fail with: kNotFound (get, children); kInvalidArgument: the path; kUnavailable: try again; kClosed: the
-    // session is over; kTooLarge: it has thousands of watches already; kIo, kCorrupt of an embedded store.
+    // Errors of all reads:
+    // - kNotFound: the node does not exist (get and children only).
+    // - kInvalidArgument: the path is illegal.
+    // - kUnavailable: retry.
+    // - kClosed: the session has ended.
+    // - kTooLarge: the session already has thousands of watches.
+    // - kIo, kCorrupt: embedded store only.
     Task<Result<Node>> get(std::string path, ReadOptions options = {});
     // Empty: no such node.
     Task<Result<std::optional<Stat>>> stat(std::string path, ReadOptions options = {});
     // Names of the children, sorted.
     Task<Result<std::vector<std::string>>> children(std::string path, ReadOptions options = {});
 
-    // All or nothing, durable when it completes. Operations see what those before them did. On failure the detail names
-    // the operation's path. Without operations: nothing, and no change id. `nonce` (none: one is made) has not been
-    // used before. A store whose disk is nearly full goes on with what makes room. Errors: kNotFound (set, remove,
-    // check; or the parent of a create), kAlreadyExists, kVersionMismatch, kFailedPrecondition (remove of a node with
-    // children, create below an ephemeral one), kTooLarge, kInvalidArgument, kNoSpace, all certainly not applied;
-    // kUnavailable and kClosed, of either fate.
+    // Applies the operations atomically and durably. Each operation sees the effects of those before it. An empty multi
+    // does nothing and has no change id. `nonce` must be unused; by default the store generates one. A store with a
+    // nearly full disk still accepts Purpose::kMakesRoom.
+    // An error's detail names the failed operation's path. kUnavailable and kClosed may have either fate. These errors
+    // mean that nothing was applied:
+    // - kNotFound: the node of a set, remove or check is missing, or the parent of a create.
+    // - kFailedPrecondition: a remove found children, or a create found an ephemeral parent.
+    // - kAlreadyExists, kVersionMismatch, kTooLarge, kInvalidArgument, kNoSpace.
     Task<Result<ChangeId>> multi(std::vector<Operation> operations, Nonce nonce = {},
                                  Purpose purpose = Purpose::kOrdinary);
 
@@ -161,28 +170,30 @@ public:
     Task<Result<ChangeId>> set(std::string path, std::string value, Version expected);
     Task<Result<ChangeId>> remove(std::string path, Version expected = kAnyVersion);
 
-    // Differs from every other nonce of this and other sessions (with chance against it of one to 2^64).
+    // Returns a random nonce. Two nonces, of any sessions, collide with a probability of 1 in 2^64.
     virtual Nonce new_nonce() = 0;
-    // Of a multi of this session that ended with unknown fate: what became of it for good. Empty: it did not take
-    // effect and never will, so that it can be sent again, with another nonce. kNotFound: more than kUnsettledMax
-    // others ended so since, or the multi did not, or was asked for before; kUnavailable: ask again; kClosed: the
-    // session is over, so nobody can tell any more; kCorrupt.
+    // Returns the final outcome of one of this session's multis that failed with unknown fate. Empty means that the
+    // multi did not take effect and never will, so the caller may resend it with a new nonce. Errors:
+    // - kNotFound: the fate was never unknown, was already reported, or was forgotten (see kUnsettledMax).
+    // - kUnavailable: retry.
+    // - kClosed: the session has ended, so the outcome can no longer be determined.
+    // - kCorrupt.
     virtual Task<Result<std::optional<ChangeId>>> fate_of(Nonce nonce) = 0;
 
     virtual SessionId session() const = 0;
     virtual SessionState state() const = 0;
-    // The state, as soon as it is another than `seen`, or at the deadline.
+    // Waits until the state differs from `seen` or the deadline passes, and returns the state.
     virtual Task<SessionState> state_changed(SessionState seen, Deadline deadline) = 0;
 
 private:
-    // The paths are legal and not reserved, the operations within bounds and not none, the nonce is set.
+    // Implementations may assume legal, unreserved paths, a nonce, and a non-empty multi within the limits.
     virtual Task<Result<Node>> do_get(std::string path, ReadOptions options) = 0;
     virtual Task<Result<std::optional<Stat>>> do_stat(std::string path, ReadOptions options) = 0;
     virtual Task<Result<std::vector<std::string>>> do_children(std::string path, ReadOptions options) = 0;
     virtual Task<Result<ChangeId>> do_multi(std::vector<Operation> operations, Nonce nonce, Purpose purpose) = 0;
 };
 
-// Multis of unknown fate that a session remembers until fate_of() was asked; the oldest is forgotten for a further one.
+// A session remembers at least this many multis of unknown fate for fate_of(). It forgets the oldest first.
 inline constexpr std::size_t kUnsettledMax = 32;
 
 }  // namespace millrace::metadata

@@ -109,7 +109,7 @@ TEST_P(SettledWrites, HappenOnceOverBrokenConnections) {
 INSTANTIATE_TEST_SUITE_P(Seeds, SettledWrites, sim::seeds(10), sim::seed_name);
 
 TEST(SimulatedEnsemble, LosesRepliesOfWritesThatTookEffect) {
-    // Or the tests of settled writes prove little.
+    // Without lost replies, the tests of settled writes would prove little.
     std::uint64_t unheard = 0;
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
         SimulatedHarness harness{seed};
@@ -159,7 +159,7 @@ TEST(SettledStore, SendsAgainWhatDidNothing) {
     const auto result = world.run([&]() -> Task<Result<ChangeId>> { co_return co_await settled.create("/a", ""); });
     EXPECT_TRUE(result.ok());
     EXPECT_EQ(store.multis(), 3u);
-    // A refusal is an answer, also behind a lost one.
+    // A rejection is final, even after a lost attempt.
     store.set_fate([](std::uint64_t n) { return n == 3 ? Outcome::kLost : Outcome::kNormal; });
     const auto refused = world.run([&]() -> Task<Result<ChangeId>> { co_return co_await settled.create("/a", ""); });
     EXPECT_TRUE(refused.error().is(ErrorCode::kAlreadyExists));
@@ -298,7 +298,7 @@ TEST(SimulatedEnsemble, DoesTheSameAgainForTheSameSeed) {
 
 // ---- The suite itself ----
 
-// Goal: what is wrong with an ensemble is found by the suite's random histories.
+// Goal: the suite's random histories detect each planted defect.
 class PlantedDefect : public testing::TestWithParam<Defect> {};
 
 TEST_P(PlantedDefect, IsFoundByTheHistories) {

@@ -10,7 +10,7 @@ namespace millrace::metadata {
 
 namespace {
 
-// Between attempts that failed at once. An ensemble that is away is waited for inside an attempt.
+// Back-off after an attempt that failed at once. An attempt itself waits for an unreachable ensemble.
 constexpr std::chrono::milliseconds kFirstPause{50};
 constexpr std::chrono::seconds kLongestPause{5};
 
@@ -28,7 +28,7 @@ Task<Result<void>> KeptSessions::open_next() {
     if (!opened) co_return std::move(opened).error();
     const std::shared_ptr<EnsembleStore> before = std::exchange(current_, std::move(*opened));
     changed_.notify_all();
-    // Frees what the ensemble's client holds; whoever still has the store finds it expired.
+    // Frees the client library's resources. Remaining holders of the old store see it as expired.
     if (before) co_await before->close();
     co_return ok();
 }
@@ -74,7 +74,7 @@ Task<void> KeptSessions::close() {
     gate_.shut();
     opening_->stop();
     changed_.notify_all();
-    // An attempt that succeeded all the same leaves a session behind, which is then ended as well.
+    // Close twice, because an attempt in progress may still succeed and install a new session.
     if (current_) co_await current_->close();
     co_await gate_.close();
     if (current_) co_await current_->close();

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sessions with an ensemble, one after the other: when one expires, the next is opened at once. For code that lives
-// longer than a session. Once a session is over, none of its writes takes effect any more, so one read in the next
-// session tells what became of them.
+// A series of sessions with an ensemble, for code that outlives a session. When one expires, the next opens at once.
+// Writes cannot take effect after their session ends, so one read in the next session reveals their outcome.
 // Thread rule: one executor.
 #pragma once
 
@@ -24,36 +23,36 @@ class Sessions {
 public:
     virtual ~Sessions() = default;
 
-    // The newest session, which may be suspended or have just expired. It stays usable for as long as somebody holds
-    // it.
+    // The newest session, which may be suspended or have just expired. Callers may keep the pointer indefinitely.
     virtual std::shared_ptr<MetadataStore> current() const = 0;
 
-    // The session after `seen`, as soon as there is one; empty: the deadline passed, or there will be none.
+    // Waits for the session after `seen`. Returns null if the deadline passes or no more sessions will open.
     virtual Task<std::shared_ptr<MetadataStore>> after(std::shared_ptr<MetadataStore> seen, Deadline deadline) = 0;
 
     // Names the ensemble and says for how long it has not answered; empty: it answers.
     virtual std::string trouble() const = 0;
 };
 
-// Opens them. Lifetime: close() must have completed before destruction.
+// Opens a new session whenever one expires. Lifetime: close() must have completed before destruction.
 class KeptSessions final : public Sessions {
 public:
     // Opens one session, however long that takes: ZooKeeperMetadataStore::open(), or a simulated ensemble's.
     using Open = UniqueFunction<Task<Result<std::shared_ptr<EnsembleStore>>>(std::shared_ptr<Opening>)>;
 
-    // `ensemble` names it in messages.
+    // `ensemble` is the name to use in messages.
     KeptSessions(Runtime runtime, std::string ensemble, Open open)
         : runtime_{runtime}, ensemble_{std::move(ensemble)}, open_{std::move(open)} {}
 
-    // Waits for the first session; current() is valid from then on. kClosed: close() was called meanwhile. Another
-    // error says why there can be no session; call it no further.
+    // Waits for the first session, after which current() is valid. Returns kClosed if close() interrupts the wait. Any
+    // other error is permanent: do not retry.
     Task<Result<void>> start();
 
     std::shared_ptr<MetadataStore> current() const override { return current_; }
     Task<std::shared_ptr<MetadataStore>> after(std::shared_ptr<MetadataStore> seen, Deadline deadline) override;
     std::string trouble() const override;
 
-    // Ends the session in order, so that its ephemeral nodes go at once. No other follows, and waiting calls end.
+    // Closes the session cleanly, which removes its ephemeral nodes at once. Ends waiting calls and opens no new
+    // session.
     Task<void> close();
 
 private:

@@ -43,7 +43,7 @@ TEST_F(SessionsTest, OpenTheNextOneAfterAnExpiry) {
         if (second == nullptr) co_return;
         EXPECT_EQ(opened_, 5) << "it tries until it has a session";
         EXPECT_EQ(sessions.current(), second);
-        // The old one can still be asked, and says that it is over.
+        // The old session stays safe to call, and returns kClosed.
         EXPECT_EQ((co_await first->get("/")).error().code(), ErrorCode::kClosed);
         EXPECT_TRUE((co_await second->create("/mine", "", Lifetime::kEphemeral)).ok());
         EXPECT_EQ(co_await sessions.after(second, Deadline::after(world_.clock(), std::chrono::seconds{1})), nullptr);

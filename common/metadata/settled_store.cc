@@ -8,12 +8,12 @@ namespace millrace::metadata {
 
 namespace {
 
-// Between attempts: until the session is connected, then a moment that grows.
+// Backs off exponentially between attempts, and waits for a suspended session to reconnect.
 class Pauses {
 public:
     Pauses(MetadataStore& store, Clock& clock, Deadline deadline) : store_{store}, clock_{clock}, deadline_{deadline} {}
 
-    // False: it is no use to go on.
+    // Returns false if the caller should stop retrying.
     Task<bool> next() {
         co_await sleep_until(clock_, std::min(clock_.now() + pause_, deadline_.when()));
         pause_ = std::min(pause_ * 2, kLongest);
@@ -88,7 +88,7 @@ Task<Result<ChangeId>> SettledStore::multi(std::vector<Operation> operations, Pu
             const Result<std::optional<ChangeId>> fate = co_await settle(store_, clock_, nonce, deadline);
             if (!fate) co_return Error{error.code(), error.detail() + "; " + fate.error().detail(), Fate::kUnknown};
             if (*fate) co_return **fate;
-            // Nobody will ever hear of this attempt.
+            // This attempt will never take effect, so its fate is now kNotApplied.
             error = Error{error.code(), error.detail()};
         } else if (!error.is(ErrorCode::kUnavailable)) {
             co_return error;
@@ -98,7 +98,7 @@ Task<Result<ChangeId>> SettledStore::multi(std::vector<Operation> operations, Pu
     }
 }
 
-// Each builds its list before it suspends.
+// Each of these builds its list of operations before it suspends.
 Task<Result<ChangeId>> SettledStore::create(std::string path, std::string value, Lifetime lifetime) {
     std::vector<Operation> operations;
     operations.emplace_back(Create{std::move(path), std::move(value), lifetime});

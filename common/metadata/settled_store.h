@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A metadata store whose answers can be believed. Every call is tried again, until the patience of the store is over,
-// while the session is suspended or a call certainly did nothing; a write of unknown fate is settled by its nonce: when
-// it took effect the call succeeds, when it did not it is sent again. So a write takes effect once, or the error says
-// why not. What remains of unknown fate (Error::fate()) is a write that could not be settled in time, or whose session
-// ended. Thread rule: the session's executor. Lifetime: store and clock outlive it and its calls.
+// Wraps a metadata store with retries, so that a write takes effect exactly once or fails with a reason. It retries
+// transient errors for up to `patience`. It settles a write of unknown fate by looking up the nonce: if the write took
+// effect, the call succeeds; otherwise it resends the write. Callers see Fate::kUnknown only if the time runs out or
+// the session ends first.
+// Thread rule: the session's executor. Lifetime: the store and the clock must outlive this object and its calls.
 #pragma once
 
 #include <chrono>
@@ -17,8 +17,8 @@
 
 namespace millrace::metadata {
 
-// What became of a write of `store` that ended with unknown fate; empty: nothing, for good. Waits for the session to be
-// connected again. kTimedOut; kClosed, kNotFound as MetadataStore::fate_of().
+// Waits for the session to reconnect, then returns the outcome of a write of unknown fate. Empty means that the write
+// will never take effect. Errors: kTimedOut; kClosed and kNotFound as in MetadataStore::fate_of().
 Task<Result<std::optional<ChangeId>>> settle(MetadataStore& store, Clock& clock, Nonce nonce, Deadline deadline);
 
 class SettledStore {
@@ -28,7 +28,7 @@ public:
     SettledStore(MetadataStore& store, Clock& clock, std::chrono::nanoseconds patience = kPatience)
         : store_{store}, clock_{clock}, patience_{patience} {}
 
-    // As those of MetadataStore; watches are set there.
+    // See MetadataStore. To set a watch, use unsettled().
     Task<Result<Node>> get(std::string path, Freshness freshness = Freshness::kSession);
     Task<Result<std::optional<Stat>>> stat(std::string path, Freshness freshness = Freshness::kSession);
     Task<Result<std::vector<std::string>>> children(std::string path, Freshness freshness = Freshness::kSession);

@@ -148,7 +148,7 @@ Result<void> TreeChanges::create(const Create& create, Multi& multi) {
         return Error{ErrorCode::kFailedPrecondition,
                      "the parent of " + path + " is ephemeral: it cannot have children"};
     }
-    // The reserved node is not counted against the users of the root.
+    // The reserved node does not count towards the root's limit.
     const std::size_t most = kMaxChildren + (parent_path == "/" ? 1 : 0);
     if (parent->stat->children >= most) {
         return Error{ErrorCode::kTooLarge,
@@ -173,7 +173,7 @@ Result<TreeChanges::Change*> TreeChanges::find(std::string_view path, Multi& mul
             change = earlier->second;
         } else {
             MR_TRY(change.stat, stored_.read(path));
-            // What is not there needs no place among the changes.
+            // A missing node needs no entry in the pending changes.
             if (!change.stat) return static_cast<Change*>(nullptr);
         }
         found = multi.pending.emplace(std::move(key), std::move(change)).first;

@@ -34,7 +34,7 @@ void WatchTable::tell(EventKind kind, const std::string& path) {
 
 void WatchTable::lose_all() {
     bytes_ = 0;
-    // Who is told may not set watches any more: the session is over.
+    // The watchers cannot set new watches, because the session has ended.
     for (Watchers* watchers : {&node_, &children_}) {
         Watchers lost = std::exchange(*watchers, {});
         for (auto& [path, each] : lost) {

@@ -16,16 +16,16 @@ public:
     enum class Kind : std::uint8_t { kNode, kChildren };
 
     void add(Kind kind, const std::string& path, Watcher watcher);
-    // Forgets everybody whom the event concerns; who took them calls them.
+    // Removes and returns the watchers that the event fires. The caller must call them.
     std::vector<Watcher> take(EventKind kind, const std::string& path);
-    // Calls them. They may set watches meanwhile, which this event does not reach.
+    // Removes and calls those watchers. Any watches that they set do not receive this event.
     void tell(EventKind kind, const std::string& path);
-    // Tells everybody that the session is lost.
+    // Notifies all watchers that the session is lost.
     void lose_all();
 
-    // With a watch, sorted.
+    // The watched paths, sorted.
     std::vector<std::string> paths(Kind kind) const;
-    // Paths with a watch, and their bytes.
+    // The number of watched paths, and their total length.
     std::size_t size() const { return node_.size() + children_.size(); }
     std::size_t bytes() const { return bytes_; }
 

@@ -15,7 +15,7 @@ std::string hexadecimal(std::uint64_t value, int digits) {
 
 std::string slots_root() { return std::string{kReservedRoot} + "/writes"; }
 
-// Sessions are spread, because a node has at most 1,000 children.
+// Spreads sessions over buckets, because a node has at most 1,000 children.
 std::string slots_bucket(SessionId session) {
     return slots_root() + "/" + hexadecimal((session.number() * 0x9e3779b97f4a7c15u) >> 56, 2);
 }

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a write of unknown fate is recognised with plain operations (docs/formats/metadata-store.md): every multi of a
-// session also sets one of the session's slots, ephemeral nodes that nobody else writes, to its nonce. As long as a
-// slot is not used again it tells whether the last multi that was to set it took effect, also one that left no other
-// trace. Who uses it makes the nodes when the session begins, and reads a slot with Freshness::kLatest in the same
-// session. Pure bookkeeping. Thread rule: the session's executor.
+// Write slots reveal whether a write of unknown fate took effect (docs/formats/metadata-store.md). A slot is an
+// ephemeral node that only its session writes. Every multi also stores its nonce in a slot. Until the slot is reused,
+// its value shows whether that multi took effect, even if the multi left no other trace.
+// This class does only the bookkeeping. The caller creates the nodes when the session begins, and reads a slot with
+// Freshness::kLatest in the same session.
+// Thread rule: the session's executor.
 #pragma once
 
 #include <array>
@@ -26,18 +27,18 @@ public:
 
     explicit WriteSlots(SessionId session) : session_{session} {}
 
-    // The nodes above the slots: persistent, made by whoever comes first, each on its own.
+    // The persistent ancestors of the slots. Create each separately, because another session may have created some.
     static std::vector<std::string> parents(SessionId session);
-    // Makes all slots, at once.
+    // The multi that creates all slots.
     static std::vector<Operation> creation(SessionId session);
 
     bool full() const { return in_flight_ == kWritesInFlightMax; }
-    // REQUIRES: not full(). Adds to the multi what will tell of it.
+    // Takes a slot and appends the operation that stores `nonce` in it. REQUIRES: not full().
     void begin(Nonce nonce, std::vector<Operation>& operations);
-    // Known to its caller; or not, and to be asked for.
+    // ended() frees the slot of a multi whose outcome is known. unknown() keeps the slot for a later lookup.
     void ended(Nonce nonce);
     void unknown(Nonce nonce);
-    // Of a multi that ended so, until settled(): where to look.
+    // The path of the multi's slot, between unknown() and settled().
     std::optional<std::string> where(Nonce nonce) const;
     void settled(Nonce nonce);
 

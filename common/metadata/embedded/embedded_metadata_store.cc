@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How reads meet writes. A batch becomes visible to reads a moment before its write returns, and only then are watches
-// told. Every read therefore also reads the position, that is, the id of the last change, at the same point in time. It
-// completes when that position is published: written, and everybody told. And a watch that would be set by a read that
-// shows less than what was published meanwhile would have missed that: the read is made again.
+// How reads and writes are ordered. A batch becomes visible to reads just before its write returns, but the store
+// notifies watchers only afterwards. Each read therefore also fetches the position (the id of the last change)
+// atomically with its data. The read completes once that position is published: written, with all watchers notified. A
+// read that sets a watch starts again if the watch would have missed a change published in the meantime.
 #include "common/metadata/embedded/embedded_metadata_store.h"
 
 #include <algorithm>
@@ -42,12 +42,12 @@ constexpr std::size_t kQueuedMultisMax = 10'000;
 constexpr std::size_t kQueuedBytesMax = 64 * 1024 * 1024;
 constexpr std::size_t kGroupMultisMax = 1'000;
 constexpr std::size_t kGroupBytesMax = 4 * 1024 * 1024;
-// A row of a child's stat has a path and 45 bytes, so that all children are one page.
+// Large enough to return all children in one page. Each child's stat row takes a path plus 45 bytes.
 constexpr keyvalue::PageLimit kAllChildren{kMaxChildren + 1, (kMaxChildren + 1) * (kMaxPathBytes + 1024)};
 
 using Stats = std::map<std::string, std::optional<Stat>, std::less<>>;
 
-// What was read before, on which a group of multis is decided.
+// The prefetched stats against which the store validates a group of multis.
 class ReadStats final : public StatReader {
 public:
     explicit ReadStats(Stats stats) : stats_{std::move(stats)} {}
@@ -78,7 +78,7 @@ std::size_t weight_of(const Operation& operation) {
     return bytes;
 }
 
-// The root is there also without a row.
+// The root exists even without a row.
 Result<std::optional<Stat>> stat_of(std::string_view path, const std::optional<std::string>& row) {
     if (!row) return path == "/" ? std::optional{Stat{}} : std::nullopt;
     MR_TRY(const Stat stat, decode_stat(path, *row));
@@ -125,7 +125,7 @@ public:
 
     Task<void> close() override {
         co_await calls_.close();
-        // Ends the wait for its failure.
+        // This also ends the background wait on rows_->failed().
         co_await rows_->close();
         co_await background_.close();
         expire();
@@ -145,7 +145,7 @@ public:
         while (nonce == Nonce{}) nonce = Nonce{runtime_.random.next()};
         return nonce;
     }
-    // Writes of unknown fate end the session.
+    // No write is ever unsettled here, because a write of unknown fate ends the session.
     Task<Result<std::optional<ChangeId>>> fate_of(Nonce) override {
         MR_CO_TRY(const Gate::Pass pass, enter());
         co_return Error{ErrorCode::kNotFound, "no write of unknown fate has this nonce"};
@@ -168,7 +168,7 @@ private:
     };
     using Group = std::vector<std::shared_ptr<QueuedMulti>>;
 
-    // A read that is to set a watch, from before it looks until the watch is set.
+    // Tracks changes to a path between the start of a read and the moment when the read sets its watch.
     class Onlooker {
     public:
         Onlooker(EmbeddedStore& store, WatchTable::Kind kind, std::string path)
@@ -251,7 +251,7 @@ private:
     Gate background_;
 };
 
-// ---- Begin and end ----
+// ---- Opening and closing ----
 
 Task<Result<std::vector<std::string>>> EmbeddedStore::left_ephemerals() {
     std::vector<std::string> paths;
@@ -270,7 +270,7 @@ Task<Result<std::vector<std::string>>> EmbeddedStore::left_ephemerals() {
     co_return paths;
 }
 
-// The ephemeral nodes of the sessions before go now.
+// Also removes the ephemeral nodes of earlier sessions.
 Task<Result<void>> EmbeddedStore::begin() {
     std::vector<std::string> keys{std::string{kFormatKey}, std::string{kPositionKey}};
     MR_CO_TRY(const std::vector<std::optional<std::string>> found, co_await rows_->multi_get(std::move(keys)));
@@ -303,7 +303,7 @@ Task<Result<void>> EmbeddedStore::begin() {
             published_ = id;
         }
     }
-    // A start takes no new things, also on a full disk.
+    // Reopening a store adds no data, so it may proceed on a full disk.
     const Purpose purpose = found[0] ? Purpose::kMakesRoom : Purpose::kOrdinary;
     if (!batch.empty()) MR_CO_TRY_VOID(co_await rows_->write(std::move(batch), keyvalue::Durability::kSynced, purpose));
     background_.spawn(runtime_.executor, [this]() -> Task<void> {
@@ -316,7 +316,7 @@ Task<Result<void>> EmbeddedStore::begin() {
 void EmbeddedStore::stop(Error error) {
     if (failed_) return;
     failed_ = std::move(error);
-    // Of a process that is over nobody needs to be told.
+    // kClosed means that the process is ending, which needs no log line.
     if (!failed_->is(ErrorCode::kClosed)) {
         MR_LOG_ERROR("metadata store stopped", {"directory", options_.directory}, {"reason", *failed_});
     }
@@ -349,7 +349,7 @@ Task<Result<EmbeddedStore::Found>> EmbeddedStore::find(std::string path, bool wi
     co_return found;
 }
 
-// `onlooker`: null, or of the same path; it then missed nothing.
+// If `onlooker` is set, it must track the same path. The read then repeats until it has missed no change.
 Task<Result<EmbeddedStore::Found>> EmbeddedStore::find_published(std::string path, bool with_value,
                                                                  Onlooker* onlooker) {
     for (;;) {
@@ -436,19 +436,19 @@ Task<Result<ChangeId>> EmbeddedStore::do_multi(std::vector<Operation> operations
     queue_.push_back(queued);
     if (!writing_) {
         writing_ = true;
-        // It leaves the gate when the queue is empty.
+        // The coroutine ends when the queue is empty.
         background_.spawn(runtime_.executor, [this]() -> Task<void> { return write_groups(); });
     }
     co_return co_await queued->done.wait();
 }
 
-// One group after the other until none waits. What is queued while a group is written makes up the next one.
+// Writes groups until the queue is empty. Multis that arrive during one write form the next group.
 Task<void> EmbeddedStore::write_groups() {
     while (!queue_.empty()) {
         Group group;
         std::size_t bytes = 0;
         const Purpose purpose = queue_.front()->purpose;
-        // Apart, so that a full disk refuses none of them for what is in the other.
+        // Do not mix purposes: a full disk must not reject writes that free space along with ordinary ones.
         while (!queue_.empty() && queue_.front()->purpose == purpose && group.size() < kGroupMultisMax &&
                bytes < kGroupBytesMax) {
             bytes += queue_.front()->bytes;
@@ -478,7 +478,7 @@ Task<Result<Stats>> EmbeddedStore::read_stats(std::set<std::string> paths) {
     co_return stats;
 }
 
-// Decides in order, writes once. Nobody else writes, so what is read stays true until then.
+// Validates the multis in order, then writes them in one batch. This is the only writer, so its reads stay valid.
 Task<void> EmbeddedStore::write_group(Group group) {
     const auto answer_all = [&group](const Error& error) {
         for (const auto& queued : group) queued->done.set(error);
@@ -509,12 +509,12 @@ Task<void> EmbeddedStore::write_group(Group group) {
 
     if (position != published_) {
         keyvalue::WriteBatch batch;
-        MR_CHECK(put_changes(stored, changes, batch).ok());  // was read before
+        MR_CHECK(put_changes(stored, changes, batch).ok());  // cannot fail: the stats are prefetched
         batch.put(kPositionKey, encode_position(position));
         const Result<void> written =
             co_await rows_->write(std::move(batch), keyvalue::Durability::kSynced, group.front()->purpose);
         if (!written) {
-            // Refusals too were decided on changes that are not, or may not be, there.
+            // Rejected multis get this error too, because their rejection may depend on changes that were not written.
             if (written.error().fate() == Fate::kNotApplied) co_return answer_all(written.error());
             stop(written.error());
             for (std::size_t i = 0; i < group.size(); ++i) {

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The metadata store of a single process, in a key-value store of its own (docs/formats/metadata-store.md). It has one
-// session, which lasts from open() to close() or until the store stops, and is never suspended.
-// Multis that wait while others are being written go into one synced batch together, in the order in which they came.
-// While the disk has little free space, ordinary changes are refused with kNoSpace, certainly not applied; reading goes
-// on, and so do changes that make room, in the end from a reserve. A write that fails all the same stops the store: its
-// fate is unknown and the session expired, because only the next open() can tell what is on disk. Thread rule: the
-// executor of the runtime.
+// A metadata store for a single process, kept in a private key-value store (docs/formats/metadata-store.md). Its one
+// session is never suspended, and lasts from open() until close() or a failure. Multis that arrive during a write go
+// into the next synced batch, in arrival order.
+//
+// On a nearly full disk, ordinary changes fail with kNoSpace and have no effect. Reads still work, and so do changes
+// that free space, which may use a reserve. If a write fails anyway, the store stops and the session expires: only the
+// next open() can tell whether that write reached the disk.
+// Thread rule: the runtime's executor.
 #pragma once
 
 #include <cstdint>
@@ -20,21 +21,24 @@
 namespace millrace::metadata {
 
 struct EmbeddedOptions {
-    // Made if need be. Nobody else puts files there.
+    // Created if missing. Only the store may put files there.
     std::string directory;
-    // It was used before, so that a directory without anything in it is not a new one.
+    // The store has existed before, so an empty directory means that its data is missing.
     bool was_used = false;
-    // Free bytes of the file system below which ordinary changes are refused.
+    // The store rejects ordinary changes when the file system has fewer free bytes than this.
     std::uint64_t keep_free_bytes = 16 * 1024 * 1024;
-    // Held on disk for changes that make room, see keyvalue::StoreOptions.
+    // Disk space reserved for changes that free space; see keyvalue::StoreOptions.
     std::uint64_t reserve_bytes = 16 * 1024 * 1024;
 };
 
 class EmbeddedMetadataStore : public MetadataStore {
 public:
-    // kInUse: another process has the directory; kNotFound: it was used and is gone; kUnsupported: another version, or
-    // something else, wrote it; kCorrupt; kIo; kNoSpace: it is new and the disk is full, or there
-    // is nothing left of the reserve either. The runtime outlives the store.
+    // The runtime must outlive the store. Errors:
+    // - kInUse: another process holds the directory.
+    // - kNotFound: `was_used` is set, but the data is missing.
+    // - kUnsupported: another version or another program wrote the data.
+    // - kNoSpace: the disk is full, and the store is new or has used up its reserve.
+    // - kCorrupt, kIo.
     static Task<Result<std::unique_ptr<EmbeddedMetadataStore>>> open(Runtime runtime,
                                                                      std::shared_ptr<keyvalue::Engine> engine,
                                                                      EmbeddedOptions options);
@@ -43,11 +47,11 @@ public:
     // before destruction. May be called again.
     virtual Task<void> close() = 0;
 
-    // As those of keyvalue::Store.
+    // See the methods of the same name in keyvalue::Store.
     virtual std::string lack_of_space() const = 0;
     virtual Task<Result<void>> look_at_space() = 0;
 
-    // Whether a failure has stopped the store, and completes when one does (never by close()).
+    // stopped() says whether a failure has stopped the store. failed() waits for a failure; close() does not count.
     virtual bool stopped() const = 0;
     virtual Task<Error> failed() = 0;
 };

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The embedded store on the engine of simulations, whose process can crash at any moment and whose disk can fail, and
-// on the real one.
+// Tests the embedded store on the simulated engine, with crashes and disk failures, and on the real engine.
 #include "common/metadata/embedded/embedded_metadata_store.h"
 
 #include <gtest/gtest.h>
@@ -132,7 +131,7 @@ INSTANTIATE_TEST_SUITE_P(Embedded, MetadataHistories, testing::Values(kOnFake, k
 
 // ---- Crashes and failing disks ----
 
-// What several writers at once had completed, and whether a later process finds it.
+// Records the outcomes of concurrent writers, to check them after a restart.
 struct Ledger {
     static constexpr int kWriters = 4;
     std::map<int, ChangeId> acknowledged;  // by number
@@ -227,7 +226,7 @@ TEST_P(EmbeddedCrash, LosesNothingAcknowledgedAndTearsNothing) {
     }
 }
 
-// Goal: a disk that fails ends the session, and what was said of each change stays true.
+// Goal: a disk failure ends the session, and every reported outcome stays true.
 TEST_P(EmbeddedCrash, AFailedWriteEndsTheSession) {
     expect_error_lines("metadata store stopped");
     Machine machine{seed(), keyvalue::make_fake_engine(), "/metadata"};
@@ -339,7 +338,7 @@ TEST(EmbeddedMetadataStore, RefusesTheFilesOfFirstVersions) {
 TEST(EmbeddedMetadataStore, IsNotMadeAnewWhereItWasUsed) {
     Machine machine{1, keyvalue::make_fake_engine(), "/m"};
     machine.options().was_used = true;
-    // Nothing, and the root of another disk than the one that was there.
+    // First a missing directory, then the empty root of a replacement disk.
     for (const char* directory : {"/", "/m/lost+found"}) {
         machine.world().run([&]() -> Task<void> {
             EXPECT_TRUE((co_await machine.node().runtime().disk.create_directories(directory)).ok());
@@ -354,7 +353,7 @@ TEST(EmbeddedMetadataStore, IsNotMadeAnewWhereItWasUsed) {
     machine.start();
 }
 
-// Rows that something else wrote.
+// Opens a store on foreign rows and returns the error.
 Error open_after(const std::vector<keyvalue::Row>& rows) {
     Machine machine{1, keyvalue::make_fake_engine(), "/m"};
     machine.world().run([&machine, &rows]() -> Task<void> {
@@ -381,7 +380,7 @@ TEST(EmbeddedMetadataStore, RefusesRowsThatItDoesNotKnow) {
     EXPECT_TRUE(open_after({{"f", "1"}, {"c", "\x01"}}).is(ErrorCode::kCorrupt));
     EXPECT_TRUE(open_after({{"f", "1"}, {"c", position}, {"e/a/", ""}}).is(ErrorCode::kCorrupt));
     EXPECT_TRUE(open_after({{"f", "1"}, {"c", position}, {"e/gone", ""}}).is(ErrorCode::kCorrupt));
-    // A child of nobody, and one that its parent does not count.
+    // An orphan, and a child that its parent does not count.
     const std::string child =
         embedded::encode_stat({Version{0}, 0, SessionId{5}, ChangeId{4}, ChangeId{4}, ChangeId{4}});
     const std::string childless =

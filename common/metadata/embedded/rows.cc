@@ -30,7 +30,7 @@ std::string children_prefix(std::string_view parent) {
 }
 
 std::string stat_key(std::string_view path) {
-    // The root is nobody's child.
+    // The root has no parent.
     if (path == "/") return children_prefix("");
     return children_prefix(parent_of(path)).append(name_of(path));
 }

@@ -16,12 +16,12 @@ inline constexpr std::string_view kFormatValue = "1";
 inline constexpr std::string_view kPositionKey = "c";
 inline constexpr std::string_view kEphemeralPrefix = "e";
 
-// A node's stat; those of a node's children are one range, in the order of their names.
+// The key of a node's stat. The keys of a node's children form one range, sorted by name.
 std::string stat_key(std::string_view path);
 std::string children_prefix(std::string_view parent);
-// Its value.
+// The key of a node's value.
 std::string value_key(std::string_view path);
-// There is a row, an empty one, as long as the node is there and ephemeral.
+// The key of the empty row that marks a node as ephemeral.
 std::string ephemeral_key(std::string_view path);
 
 std::string encode_stat(const Stat& stat);

@@ -62,7 +62,7 @@ protected:
         return *result;
     }
 
-    // What the watches that were set here were told, as "kind path" each, in order.
+    // Returns and clears the events that the watchers received, in order, each as "kind path".
     std::vector<std::string> told() { return std::exchange(*told_, {}); }
     Watcher watcher() {
         return [told = told_](const WatchEvent& event) {
@@ -208,7 +208,7 @@ TEST_P(MetadataConformance, LaterOperationsOfAMultiSeeTheEarlierOnes) {
 TEST_P(MetadataConformance, ConcurrentMultisTakeEffectOneAfterTheOther) {
     ASSERT_TRUE(create("/n", "").ok());
     constexpr int kWriters = 32;
-    // Everybody sets the same version: exactly one can be right.
+    // All writers expect the same version, so exactly one can succeed.
     auto successes = std::make_shared<int>(0);
     auto mismatches = std::make_shared<int>(0);
     auto ended = std::make_shared<int>(0);
@@ -591,7 +591,7 @@ TEST_P(MetadataHistories, KeepEveryPromise) {
     for (std::uint64_t seed = first; seed < first + count && !HasFailure(); ++seed) {
         const std::unique_ptr<ConformanceHarness> harness = GetParam().make(seed);
         WorkloadOptions options;
-        // Where there is but one session its calls meet each other all the more.
+        // With only one session, run more concurrent calls in it.
         if (!harness->has_sessions()) options.fibers *= options.sessions;
         Workload workload{*harness, seed, options};
         harness->run([&workload]() -> Task<void> { co_await workload.run(); });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The fakes of this room as the conformance suite sees them. Thread rule: see harness.h.
+// Conformance harnesses for the fake metadata stores. Thread rule: see harness.h.
 #pragma once
 
 #include <list>
@@ -83,7 +83,7 @@ public:
         ensemble_.options().defect = defect;
     }
     void calm() override {
-        // Others still need their trouble; the last one calms everybody.
+        // Keep the faults on until the last session has finished.
         if (++calm_ == 3) ensemble_.calm();
     }
     std::optional<ChangeId> applied(Nonce nonce) const override { return ensemble_.applied(nonce); }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the conformance suite needs of an implementation: a new ensemble each, with at least one session.
-// Thread rule: the harness' executor, but for run() and reopen().
+// Adapts an implementation to the conformance suite. Each harness has a new ensemble with at least one session.
+// Thread rule: the harness's executor, except for run() and reopen().
 #pragma once
 
 #include <functional>
@@ -26,22 +26,24 @@ public:
     virtual Clock& clock() = 0;
     // Runs a coroutine to its end.
     virtual void run(UniqueFunction<Task<void>()> body) = 0;
-    // Closes the first session and opens another as a restarted process would. False: nothing outlives its process.
+    // Closes the first session and opens another, like a restarted process. Returns false if the store is not
+    // persistent.
     virtual bool reopen() = 0;
 
-    // Another session of the same ensemble, which the harness owns. Null: there can be but one, or none was to be had.
+    // Opens another session, which the harness owns. Returns null if that fails or the store supports only one.
     virtual Task<MetadataStore*> open_session() { co_return nullptr; }
     virtual bool has_sessions() const { return false; }
-    // Ends a session that open_session() made: orderly, or so that its owner does not notice at once.
+    // Ends a session from open_session(), either cleanly or by an expiry that its owner notices late.
     virtual Task<void> end_session(MetadataStore&, bool orderly) {
         (void)orderly;
         co_return;
     }
-    // From now on everything happens that may, and no more.
+    // trouble() turns on all faults that the contract allows; calm() turns them off.
     virtual void trouble() {}
     virtual void calm() {}
 
-    // The truth, for what its session was never told. Empty: it did not take effect, has not ended.
+    // The true outcome, even if the session never learned it. Empty if the write was not applied, or the session is
+    // alive.
     virtual std::optional<ChangeId> applied(Nonce) const { return std::nullopt; }
     virtual std::optional<ChangeId> ended(SessionId) const { return std::nullopt; }
 };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The writes that took effect are put in the order of their ids and carried out on a model; everything else must fit
-// some moment between two of them. The model is deliberately not the code of tree_rules.
+// The checker replays the applied writes on a model, in id order. Every other event must match some state between two
+// writes. The model deliberately shares no code with tree_rules.
 #include "common/metadata/testing/history.h"
 
 #include <algorithm>
@@ -126,7 +126,7 @@ public:
 private:
     struct Step {
         ChangeId id;
-        std::uint64_t began = 0;  // before which it cannot have happened
+        std::uint64_t began = 0;  // the earliest time at which it can have happened
         const History::Write* write = nullptr;
         const History::End* end = nullptr;
         std::vector<Trigger> triggers;
@@ -198,7 +198,7 @@ private:
         }
     }
 
-    // The states that something which began and ended then can have met.
+    // The range of states that a call with these start and end times may have observed.
     std::size_t first_state(std::uint64_t began) const {
         std::size_t first = 0;
         for (const Step& step : steps_) {
@@ -270,7 +270,8 @@ private:
         const bool children = read.kind == History::ReadKind::kChildren;
         return trigger.kind == EventKind::kDeleted || (trigger.kind == EventKind::kChildrenChanged) == children;
     }
-    // The state after the first step from `state` on that the watch of `read` tells of, and how.
+    // Finds the first step from `state` on that fires the watch of `read`. Returns the resulting state and the event
+    // kind.
     std::optional<std::pair<std::size_t, EventKind>> first_trigger(const History::Read& read, std::size_t state) const {
         for (std::size_t i = state; i < steps_.size(); ++i) {
             for (const Trigger& trigger : steps_[i].triggers) {
@@ -300,7 +301,7 @@ private:
 
         const auto trigger = first_trigger(read, place.highest);
         if (!trigger) return;
-        // A node that came and went while nobody was connected is not missed.
+        // A watch may miss a node that was created and removed while its session was disconnected.
         const auto may_be_missed = [&](std::size_t state) {
             return !read.found && history_.suspended.contains(read.session) &&
                    !states_[state].nodes.contains(read.path);
@@ -335,7 +336,7 @@ private:
         for (std::size_t state = place.lowest; state <= place.highest; ++state) {
             const auto trigger = first_trigger(read, state);
             if (!trigger || trigger->first > last) continue;
-            // What is told after a connection was lost is a difference.
+            // After a reconnect, a watch reports the net change, which may be of another kind.
             if (trigger->second == *watch.told || history_.suspended.contains(read.session)) any = true;
         }
         if (!any)
@@ -346,7 +347,7 @@ private:
     const History& history_;
     std::vector<Step> steps_;
     std::vector<Model> states_;
-    std::map<ChangeId, std::size_t> index_;  // of the state after it
+    std::map<ChangeId, std::size_t> index_;  // maps a change to the state after it
     std::vector<Place> places_;
     std::vector<std::string> violations_;
 };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What several sessions did to one tree, and whether the seam's promises allow it. A history is recorded by whoever
-// makes the calls; `at` counts everything that is recorded, so that it tells what came before what. Pure; any thread.
+// Records the calls of several sessions on one tree, and checks them against the contract of MetadataStore. `at` is a
+// logical clock that orders the recorded events. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ struct History {
         std::vector<Operation> operations;
         Nonce nonce;
         std::uint64_t began = 0;
-        std::uint64_t ended = kNever;  // never: what became of it was not found out by its caller
+        std::uint64_t ended = kNever;  // kNever: the caller never learned the outcome
         std::optional<ChangeId> id;    // it took effect
         std::optional<ErrorCode> refused;
     };
@@ -35,9 +35,9 @@ struct History {
         std::uint64_t began = 0;
         std::uint64_t ended = 0;
         bool found = false;
-        std::string value;               // of kGet
-        Stat stat;                       // of kGet, kStat
-        std::vector<std::string> names;  // of kChildren
+        std::string value;               // kGet only
+        Stat stat;                       // kGet and kStat only
+        std::vector<std::string> names;  // kChildren only
         std::optional<std::size_t> watch;
     };
     struct Watch {
@@ -54,13 +54,13 @@ struct History {
     std::vector<Read> reads;
     std::vector<Watch> watches;
     std::vector<End> ends;
-    std::set<SessionId> suspended;  // at any time
-    // Sessions that were well and had read with Freshness::kLatest at the end.
+    std::set<SessionId> suspended;  // sessions that were ever suspended
+    // Sessions that were healthy at the end, and made a final read with Freshness::kLatest.
     std::set<SessionId> alive;
     std::uint64_t at = 0;
 };
 
-// One sentence for each promise that was broken; of many, the first.
+// Describes each violation in a sentence. If there are many, returns only the first ones.
 std::vector<std::string> check_history(const History& history);
 
 std::string to_string(const Operation& operation);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A metadata store in memory, for tests: well-behaved, forgets nothing until it is destroyed, and can be told to
-// misbehave at a chosen call. (simulated_ensemble.h misbehaves by chance.) Stores that share a tree are sessions of one
-// ensemble. Thread rule: one executor.
+// An in-memory metadata store for tests. It fails only at the calls that a test chooses; simulated_ensemble.h injects
+// random faults instead. Stores that share a tree are sessions of one ensemble.
+// Thread rule: one executor.
 #pragma once
 
 #include <functional>
@@ -18,7 +18,7 @@
 
 namespace millrace::metadata {
 
-// What the sessions of one ensemble have in common. They outlive each call of theirs, not each other.
+// State shared by the sessions of one ensemble. Each session must outlive its own calls, but not the other sessions.
 struct MemoryEnsemble {
     MemoryTree tree;
     ChangeId last_change;
@@ -33,8 +33,8 @@ public:
     // What happens to a multi.
     enum class Outcome : std::uint8_t {
         kNormal,
-        kLost,            // not applied; the caller hears kUnavailable with unknown fate
-        kAppliedUnheard,  // applied; the caller hears the same
+        kLost,            // not applied; the caller gets kUnavailable with unknown fate
+        kAppliedUnheard,  // applied; the caller gets the same error
         kRefused,         // not applied; kUnavailable, certainly not applied
     };
 
@@ -46,14 +46,14 @@ public:
     void set_fate(std::function<Outcome(std::uint64_t)> fate) { fate_ = std::move(fate); }
     // From now on every call fails like a lost connection, as after a crash of the caller's process.
     void cut_off(bool value);
-    // The session ends; for good.
+    // Ends the session permanently.
     void expire();
 
     std::uint64_t multis() const { return multis_; }
     std::size_t nodes() const { return ensemble_->tree.paths().size(); }
     // Every path, in order; for messages and invariants.
     std::vector<std::string> paths() const { return ensemble_->tree.paths(); }
-    // Null: no such node. Past every misbehaviour.
+    // Bypasses all injected faults. Returns null if the node does not exist.
     const Node* peek(const std::string& path) const { return ensemble_->tree.find(path); }
 
     Nonce new_nonce() override;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A tree in memory, for the fakes. Thread rule: a value, of whoever holds it.
+// An in-memory tree for the fakes. Thread rule: like any value.
 #pragma once
 
 #include <map>
@@ -11,7 +11,7 @@
 
 namespace millrace::metadata {
 
-// A write that took effect: what to do to a tree that is in the state before it.
+// A committed write, as the changes to apply to the preceding state of the tree.
 struct TreeTransaction {
     ChangeId id;
     std::map<std::string, TreeChanges::Change> changes;
@@ -41,7 +41,7 @@ public:
     Result<TreeTransaction> decide(const std::vector<Operation>& operations, SessionId session, ChangeId id);
     void apply(const TreeTransaction& transaction);
 
-    // What users see of a node's stat: the reserved child of the root is not counted.
+    // The stat as callers see it, without the root's reserved child.
     Stat shown(std::string_view path, const Node& node) const {
         Stat stat = node.stat;
         if (path == "/" && find(kReservedRoot) != nullptr) --stat.children;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sessions of a test that makes its stores itself. Thread rule: one executor.
+// Implements Sessions for a test that creates its own stores. Thread rule: one executor.
 #pragma once
 
 #include <memory>

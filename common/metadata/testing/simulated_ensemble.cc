@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The clients' messages, and the ensemble's face.
+// The client side of the simulated ensemble, and its public methods.
 #include "common/metadata/testing/simulated_ensemble.h"
 
 #include <utility>
@@ -16,7 +16,7 @@ using RequestKind = SimulatedRequest::Kind;
 
 constexpr std::chrono::minutes kOpenPatience{1};
 
-// What messages reach, as long as its store lives.
+// Receives the servers' messages for as long as its store lives.
 class SimulatedSession final : public SimulatedClient,
                                public EnsembleSession,
                                public std::enable_shared_from_this<SimulatedSession> {
@@ -42,7 +42,7 @@ public:
         }
         die();
     }
-    // Nothing leaves or reaches it any more.
+    // Stops all messages in both directions.
     void die() {
         if (connection_) servers_->hang_up(connection_);
         connection_.reset();

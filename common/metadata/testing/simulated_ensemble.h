@@ -1,21 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A metadata store that behaves like a ZooKeeper ensemble at its worst, for simulations: one leader that orders the
-// writes, followers that apply them later and answer reads, one connection of each session to a follower. By seed:
-// - messages take time; those of one connection stay in order, those of different ones do not;
-// - followers lag behind, so that reads are stale; a session never goes back in time, also not at another follower;
-// - connections break before a request arrives, before its write takes effect, or before the reply is heard (unknown
-//   fate);
-// - events of watches, and the replies behind them, are late; what a watch missed while its session had no connection
-//   is told from the difference, as ZooKeeper tells it;
-// - sessions expire while their owner thinks they live, and for a while goes on to read.
-// A correct user survives all of it. The client's half is that of the
-// ZooKeeper client (ensemble_session.h), with other messages.
+// Simulates a ZooKeeper ensemble at its worst. A leader orders the writes; followers apply them later and answer reads.
+// Each session connects to one follower. The seed decides these faults, all of which correct code survives:
+// - Messages are delayed, and stay in order only within a connection.
+// - Followers lag, so reads are stale. A session never goes back in time, even at another follower.
+// - Connections break before a request arrives, before its write takes effect, or before its reply arrives.
+// - Watch events, and the replies after them, are late. After a reconnect, a watch reports only the net change.
+// - Sessions expire while their owner is unaware and continues to read.
+// The client side shares its code with the real ZooKeeper store (ensemble_session.h).
 //
 //     metadata::SimulatedEnsemble ensemble{world.executor(), world.clock(), world.fork_seed(), {...}};
 //     auto session = world.run([&] { return ensemble.open(node.runtime()); });
 //
-// Thread rule: one thread; the ensemble's executor and those of the sessions' runtimes. Lifetime: sessions first.
+// Thread rule: all executors run on one thread. Lifetime: destroy the sessions first.
 #pragma once
 
 #include <chrono>
@@ -34,13 +31,13 @@ namespace millrace::metadata {
 // Planted, to see whether tests would notice.
 enum class Defect : std::uint8_t {
     kNone,
-    kDropsWatch,          // now and then an event is not told
-    kForgetsWatches,      // those of a session that connects again are not compared with what happened
-    kAnswersBeforeEvent,  // events overtake nothing, replies overtake events
+    kDropsWatch,          // occasionally drops an event
+    kForgetsWatches,      // does not report changes that a session missed while disconnected
+    kAnswersBeforeEvent,  // replies overtake events
     kIgnoresExpectedVersion,
-    kTearsMulti,           // its last operation is left out
-    kResurrectsEphemeral,  // of a session that ended, some time later
-    kLeavesEphemeral,      // of a session that ended
+    kTearsMulti,           // omits a multi's last operation
+    kResurrectsEphemeral,  // an ended session's ephemeral node reappears later
+    kLeavesEphemeral,      // an ended session's ephemeral node stays
     kSkipsSync,            // Freshness::kLatest shows what the follower happens to have
     kGoesBackInTime,       // a session connects to a follower that lags behind what it has seen
     kLosesSlot,            // the nonce of a write is not stored with it
@@ -49,38 +46,38 @@ enum class Defect : std::uint8_t {
 inline constexpr std::size_t kDefectCount = 12;
 std::string_view to_string(Defect defect);
 
-// Chances are "one in so many", 0: never.
+// A *_one_in value of N means a probability of 1/N; 0 means never.
 struct SimulatedOptions {
     std::size_t followers = 3;
-    // One message, one way.
+    // The one-way latency of a message.
     std::chrono::microseconds latency_min{20};
     std::chrono::microseconds latency_max{300};
-    // A follower takes so much longer to apply a write; those after it wait.
+    // A follower applies a write up to lag_max late. Later writes wait for it.
     std::uint32_t lag_one_in = 0;
     std::chrono::milliseconds lag_max{100};
-    // An event or reply to a client takes so much longer; those after it wait.
+    // An event or reply is up to delay_max late. Later messages wait for it.
     std::uint32_t delay_one_in = 0;
     std::chrono::milliseconds delay_max{100};
-    // A request's connection breaks about when it is served.
+    // The connection breaks around the time that a request is served.
     std::uint32_t break_one_in = 0;
-    // How long the client then tries in vain.
+    // The longest time until the client can reconnect.
     std::chrono::milliseconds reconnect_max{200};
-    // About when a request is served its session is given up, which the client hears so much later.
+    // The session expires around the time that a request is served. The client finds out up to unaware_max later.
     std::uint32_t expire_one_in = 0;
     std::chrono::milliseconds unaware_max{200};
-    // After which a session without a connection ends; with heartbeats also one whose process stands still.
+    // A disconnected session expires after this time. With `heartbeats`, so does the session of a paused process.
     std::chrono::milliseconds session_timeout{6000};
     bool heartbeats = false;
     Defect defect = Defect::kNone;
 
-    // Some kinds of trouble, some of it often; none expires sessions unless asked for.
+    // Draws a random mix of faults. Expires sessions only if `expiry` is set.
     static SimulatedOptions hostile(Random& random, bool expiry = false);
 };
 
 class SimulatedMetadataStore final : public EnsembleStore {
 public:
     using EnsembleStore::EnsembleStore;
-    // The process is dead: nothing leaves it any more, every call ends. close() is still due.
+    // Simulates a crash: the store sends nothing more, and all calls end. The test must still call close().
     void die();
 };
 
@@ -88,30 +85,30 @@ class SimulatedEnsemble {
 public:
     class Servers;
 
-    // `clock` and what else is given outlive the ensemble.
+    // `clock` and the executor must outlive the ensemble.
     SimulatedEnsemble(Executor executor, Clock& clock, std::uint64_t seed, SimulatedOptions options = {});
     ~SimulatedEnsemble();
 
-    // kUnavailable: it was not to be had within a minute, or expired at once.
+    // kUnavailable: no session opened within a minute, or it expired at once.
     Task<Result<std::unique_ptr<SimulatedMetadataStore>>> open(Runtime runtime);
 
     // May be changed at any time.
     SimulatedOptions& options();
-    // No more trouble by chance.
+    // Turns off random faults.
     void calm();
-    // Breaks the session's connection now; it comes back by itself, but not before so long.
+    // Breaks the session's connection now. The client reconnects after `at_least` or later.
     void disconnect(SessionId session, std::chrono::nanoseconds at_least = {});
-    // Gives the session up now; its owner hears of it so much later.
+    // Expires the session now. Its owner finds out after `unaware`.
     void expire(SessionId session, std::chrono::nanoseconds unaware = {});
 
-    // The truth, past every delay.
+    // These show the leader's state, without any lag.
     const Node* peek(const std::string& path) const;
     std::vector<std::string> paths() const;
     std::optional<ChangeId> applied(Nonce nonce) const;
-    // Empty while it lives.
+    // Empty while the session lives.
     std::optional<ChangeId> ended(SessionId session) const;
     ChangeId last_change() const;
-    // How often trouble struck, for tests that want some.
+    // Fault counts, so that a test can check that faults occurred.
     std::uint64_t breaks() const;
     std::uint64_t unheard() const;  // writes that took effect, and whose reply was lost
 

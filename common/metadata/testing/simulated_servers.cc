@@ -43,13 +43,13 @@ void SimulatedEnsemble::Servers::connect(std::shared_ptr<SimulatedClient> client
     });
 }
 
-// A session goes nowhere where it would see less than it has seen, and nowhere while it is kept out.
+// A session cannot connect during its outage, or to a follower that is behind what it has already seen.
 void SimulatedEnsemble::Servers::arrive_at_follower(std::shared_ptr<SimulatedClient> client, Executor client_executor,
                                                     SessionId session, ChangeId seen, std::size_t follower) {
     const auto found = sessions.find(session);
     const bool kept_out = found != sessions.end() && clock_.now() < found->second.not_before;
     const bool behind = followers_[follower].applied < seen && options.defect != Defect::kGoesBackInTime;
-    // A long outage must not cost a message for each round trip of it.
+    // Back off during a long outage, to save simulated messages.
     if (constexpr std::chrono::milliseconds kPause{100}; kept_out && found->second.not_before - clock_.now() > kPause) {
         after(kPause, [=, this] { connect(client, client_executor, session, seen); });
         return;
@@ -63,7 +63,7 @@ void SimulatedEnsemble::Servers::arrive_at_follower(std::shared_ptr<SimulatedCli
            follower]() mutable { accept(std::move(client), std::move(client_executor), session, follower); });
 }
 
-// At the leader, which from here on takes nothing from the session's earlier connection.
+// Runs at the leader, which from now on ignores the session's earlier connection.
 void SimulatedEnsemble::Servers::accept(std::shared_ptr<SimulatedClient> client, Executor client_executor, SessionId id,
                                         std::size_t follower) {
     if (id == SessionId{}) {
@@ -130,7 +130,7 @@ void SimulatedEnsemble::Servers::watch_heartbeats(SessionId id) {
 void SimulatedEnsemble::Servers::down(const Connection& connection, UniqueFunction<void(SimulatedClient&)> message) {
     std::chrono::nanoseconds way = latency();
     if (strikes(options.delay_one_in)) way += a_while(options.delay_max);
-    // Never at one instant, so that a client has dealt with each before the next comes.
+    // Give each message its own instant, so that the client handles one before the next arrives.
     connection->down = std::max(connection->down + std::chrono::nanoseconds{1}, clock_.now() + way);
     clock_.schedule(connection->down, connection->client_executor,
                     [connection, message = std::move(message)]() mutable {
@@ -142,7 +142,7 @@ void SimulatedEnsemble::Servers::down(const Connection& connection, UniqueFuncti
 // ---- Requests ----
 
 void SimulatedEnsemble::Servers::send(const Connection& connection, SimulatedRequest request) {
-    // Somewhere between here and a little after the reply.
+    // Faults strike at a random time between now and shortly after the reply.
     if (request.kind != Kind::kPing) {
         const std::chrono::nanoseconds about = options.latency_max * 6;
         if (strikes(options.break_one_in)) after(a_while(about), [this, connection] { break_connection(connection); });
@@ -160,7 +160,7 @@ void SimulatedEnsemble::Servers::send(const Connection& connection, SimulatedReq
     });
 }
 
-// One after the other: what follows a write waits for it.
+// Serves requests in order. Requests after a write wait for it.
 void SimulatedEnsemble::Servers::serve(const Connection& connection) {
     while (connection->open && !connection->waiting && !connection->requests.empty()) {
         SimulatedRequest request = std::move(connection->requests.front());
@@ -192,7 +192,7 @@ void SimulatedEnsemble::Servers::to_leader(const Connection& connection, Simulat
 
 void SimulatedEnsemble::Servers::lead(const Connection& connection, SimulatedRequest request) {
     Session& session = sessions.at(connection->session);
-    // Once the session is over, or has moved on, its client has no way to hear an answer.
+    // Drop the request if its session has ended or reconnected, because no answer could reach the client.
     if (session.ended) return;
     if (session.connection != connection && options.defect != Defect::kAppliesLate) return;
     SimulatedReply answer;
@@ -209,7 +209,7 @@ void SimulatedEnsemble::Servers::lead(const Connection& connection, SimulatedReq
     } else if (request.kind == Kind::kClose) {
         end_session(connection->session);
     }
-    // The follower answers when it has applied everything that the answer rests on, refusals too.
+    // The follower answers only after it has applied all writes that the answer depends on, even for a rejection.
     UniqueFunction<void()> answered = [this, connection, number = request.number, answer]() mutable {
         connection->waiting = false;
         reply(connection, number, std::move(answer));
@@ -249,7 +249,7 @@ SimulatedReply SimulatedEnsemble::Servers::read(SimulatedConnection& connection,
     return answer;
 }
 
-// What happened between what the client has seen and what this follower has.
+// Restores the client's watches, and fires those whose nodes have changed since the client last saw them.
 void SimulatedEnsemble::Servers::set_watches(const Connection& connection, const SimulatedRequest& request) {
     const MemoryTree& seen = followers_[connection->follower].tree;
     const bool compare = options.defect != Defect::kForgetsWatches;
@@ -332,7 +332,7 @@ void SimulatedEnsemble::Servers::commit(TreeTransaction transaction) {
 void SimulatedEnsemble::Servers::apply(Follower& follower, const TreeTransaction& transaction) {
     follower.tree.apply(transaction);
     follower.applied = transaction.id;
-    // Events before the answers that follow from the same write.
+    // Send events before any replies that depend on the same write.
     for (const auto& [id, connection] : follower.connections) {
         for (const TreeEvent& event : transaction.events) {
             const bool node =

@@ -19,16 +19,16 @@ namespace millrace::metadata {
 struct SimulatedRequest {
     enum class Kind : std::uint8_t { kGet, kStat, kChildren, kMulti, kSync, kClose, kPing, kSetWatches };
     Kind kind = Kind::kPing;
-    std::uint64_t number = 0;  // 0: no reply is waited for
+    std::uint64_t number = 0;  // 0: the client expects no reply
     std::string path;
     bool watch = false;
     std::vector<Operation> operations;
     Nonce nonce;
-    // Of kSetWatches: what the client had seen, and what it watches.
+    // For kSetWatches: the last change that the client saw, and its watched paths.
     ChangeId seen;
-    std::vector<std::string> nodes;    // that existed
-    std::vector<std::string> missing;  // that did not
-    std::vector<std::string> parents;  // whose children
+    std::vector<std::string> nodes;    // existed when last read
+    std::vector<std::string> missing;  // did not exist when last read
+    std::vector<std::string> parents;  // watched for changes to their children
 };
 
 struct SimulatedReply {
@@ -59,7 +59,7 @@ struct SimulatedConnection {
     std::weak_ptr<SimulatedClient> client;
     Executor client_executor;
     bool open = true;
-    // When the last message of each direction arrives: later ones come later.
+    // The arrival time of the last message in each direction, which keeps messages in order.
     MonotonicTime up;
     MonotonicTime down;
     std::deque<SimulatedRequest> requests;
@@ -72,17 +72,17 @@ class SimulatedEnsemble::Servers : public std::enable_shared_from_this<Servers> 
 public:
     Servers(Executor executor, Clock& clock, std::uint64_t seed, SimulatedOptions options);
 
-    // `session` none: a new one. Not before the connection may be tried again.
+    // Opens a new session if `session` is 0. Waits until the session may reconnect.
     void connect(std::shared_ptr<SimulatedClient> client, Executor client_executor, SessionId session, ChangeId seen);
     void send(const std::shared_ptr<SimulatedConnection>& connection, SimulatedRequest request);
-    // From the client's side: nothing of it arrives any more.
+    // Closes the connection from the client's side. No more of its messages arrive.
     void hang_up(const std::shared_ptr<SimulatedConnection>& connection);
 
     void disconnect(SessionId session, std::chrono::nanoseconds at_least);
     void expire(SessionId session, std::chrono::nanoseconds unaware);
 
     Clock& clock() { return clock_; }
-    // From the given moment on, at most a while later.
+    // A random duration up to `most`.
     std::chrono::nanoseconds a_while(std::chrono::nanoseconds most);
 
     SimulatedOptions options;
@@ -96,7 +96,7 @@ public:
         std::shared_ptr<SimulatedConnection> connection;
         std::optional<ChangeId> ended;
         MonotonicTime heard;
-        MonotonicTime not_before;  // may it connect again
+        MonotonicTime not_before;  // the earliest time to reconnect
     };
     std::map<SessionId, Session> sessions;
 
@@ -126,10 +126,10 @@ private:
     void set_watches(const std::shared_ptr<SimulatedConnection>& connection, const SimulatedRequest& request);
     void tell(const std::shared_ptr<SimulatedConnection>& connection, EventKind kind, const std::string& path);
     void reply(const std::shared_ptr<SimulatedConnection>& connection, std::uint64_t number, SimulatedReply reply);
-    // Over the connection, in order.
+    // Sends a message to the client, in order.
     void down(const std::shared_ptr<SimulatedConnection>& connection, UniqueFunction<void(SimulatedClient&)> message);
 
-    void spoil(std::vector<Operation>& operations);  // as the planted defect has it
+    void spoil(std::vector<Operation>& operations);  // applies the planted defect
     Result<ChangeId> write(std::vector<Operation> operations, SessionId session);
     void commit(TreeTransaction transaction);
     void apply(Follower& follower, const TreeTransaction& transaction);

@@ -83,7 +83,7 @@ Task<void> Workload::note_suspensions(MetadataStore& store, std::shared_ptr<bool
     }
 }
 
-// Whoever reads the latest state in a session has been told of everything before it.
+// A read of the latest state guarantees that the session has received all earlier events.
 Task<void> Workload::hear_everything(MetadataStore& store) {
     const std::uint64_t before = history_->at;
     for (const std::string& path : kWorkloadPaths) {
@@ -228,7 +228,7 @@ Task<void> Workload::write(MetadataStore& store, std::vector<Operation> operatio
     if (error && !error->is(ErrorCode::kUnavailable) && !error->is(ErrorCode::kClosed)) write.refused = error->code();
 }
 
-// What nobody was told.
+// Fills in the outcomes that the sessions never learned.
 void Workload::resolve() {
     std::set<SessionId> sessions;
     for (History::Write& write : history_->writes) {
@@ -239,7 +239,7 @@ void Workload::resolve() {
         const auto id = harness_.ended(session);
         if (!id) continue;
         history_->ends.push_back({session, *id});
-        // Given up after it had heard everything, perhaps without its knowledge.
+        // The session expired after its final read, possibly without noticing.
         history_->alive.erase(session);
     }
 }

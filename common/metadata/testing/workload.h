@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sessions that do anything to a small tree at once, and keep a history of it.
+// Runs random concurrent operations from several sessions on a small tree, and records their history.
 // Thread rule: the harness' executor. Lifetime: the harness outlives run().
 #pragma once
 
@@ -15,10 +15,10 @@
 namespace millrace::metadata {
 
 struct WorkloadOptions {
-    std::size_t sessions = 3;  // where the harness has them
-    std::size_t rounds = 2;    // of each: a session that ends is followed by another
-    std::size_t fibers = 2;    // that call at once in one session
-    std::size_t calls = 20;    // of each
+    std::size_t sessions = 3;  // if the harness supports several
+    std::size_t rounds = 2;    // per session: a new session replaces one that ends
+    std::size_t fibers = 2;    // concurrent callers per session
+    std::size_t calls = 20;    // per fiber
 };
 
 class Workload {
@@ -26,7 +26,7 @@ public:
     Workload(ConformanceHarness& harness, std::uint64_t seed, WorkloadOptions options = {})
         : harness_{harness}, random_{seed}, options_{options} {}
 
-    // Ends when all calls have, and every session that lives has heard what it must.
+    // Completes when all calls have ended and every live session has received its events.
     Task<void> run();
     const History& history() const { return *history_; }
 
@@ -46,7 +46,7 @@ private:
     SeededRandom random_;
     WorkloadOptions options_;
     std::shared_ptr<History> history_ = std::make_shared<History>();
-    std::map<std::string, Version> versions_;  // as last read by anybody
+    std::map<std::string, Version> versions_;  // as last read by any session
     std::uint64_t values_ = 0;
 };
 

@@ -18,7 +18,7 @@ struct Reason {
 };
 using Reasons = std::array<Reason, LibraryLog::kLogs>;
 
-// Live as long as the process: the client's threads may log late.
+// Never destroyed, because the client's threads may log during exit.
 Reasons& reasons() {
     static auto* const all = new Reasons;
     return *all;
@@ -69,7 +69,7 @@ std::string reason_in(std::string_view line) {
             return std::string{text};
         }
     }
-    // Behind time, process, level, function and line.
+    // The message follows the time, process, level, function and line.
     const std::size_t level = line.find(":ZOO_");
     const std::size_t begin = level == std::string_view::npos ? level : line.find(": ", level);
     std::string_view text = begin == std::string_view::npos ? line : line.substr(begin + 2);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Why ZooKeeper cannot be reached. The C client says so in its log lines only, and calls a function without context for
-// each. So there are a few such functions, and every session takes the next one: reasons of different sessions stay
-// apart until a process has more than kLogs of them.
+// Captures why ZooKeeper is unreachable. The C client reports this only through its log callback, which has no context
+// argument. Each session therefore takes the next of kLogs distinct callbacks. This keeps the reasons of different
+// sessions apart unless a process has more than kLogs sessions.
 #pragma once
 
 #include <cstddef>
@@ -18,16 +18,16 @@ public:
 
     LibraryLog();
 
-    // Keeps the reason, and writes the line at level debug. Any thread; also after this object is gone.
+    // The callback records the reason and logs the line at debug level. Any thread; it may outlive this object.
     Callback callback() const;
-    // The last one; empty: nothing went wrong yet. Any thread.
+    // The latest reason, or empty if nothing has failed yet. Any thread.
     std::string reason() const;
 
 private:
     std::size_t number_;
 };
 
-// "Connection refused" of "...:ZOO_ERROR@...: Socket ... errno=111(Connection refused): server refused ...". Pure.
+// Extracts "Connection refused" from "...:ZOO_ERROR@...: Socket ... errno=111(Connection refused): ...". Pure.
 std::string reason_in(std::string_view line);
 
 }  // namespace millrace::metadata

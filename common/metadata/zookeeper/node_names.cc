@@ -7,7 +7,7 @@ namespace millrace::metadata {
 
 namespace {
 
-// The character at `at`, which moves behind it. 0: not UTF-8, or above U+FFFF.
+// Decodes the character at `at` and advances past it. Returns 0 for invalid UTF-8 or a character above U+FFFF.
 std::uint32_t next_character(std::string_view text, std::size_t& at) {
     const auto byte = [&](std::size_t i) { return static_cast<std::uint32_t>(static_cast<unsigned char>(text[i])); };
     const std::uint32_t first = byte(at);
@@ -22,7 +22,7 @@ std::uint32_t next_character(std::string_view text, std::size_t& at) {
         if ((byte(at + i) & 0xC0) != 0x80) return 0;
         character = (character << 6) | (byte(at + i) & 0x3F);
     }
-    if (character < (more == 1 ? 0x80u : 0x800u)) return 0;  // too many bytes for it
+    if (character < (more == 1 ? 0x80u : 0x800u)) return 0;  // overlong encoding
     at += more + 1;
     return character;
 }

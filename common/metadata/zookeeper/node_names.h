@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where the nodes of a metadata store lie in ZooKeeper: "/" is the cluster's path, and "/bookkeeper" the root of
-// BookKeeper's ledgers, so that one multi can change both (docs/formats/zookeeper.md). Pure; any thread.
+// Maps the paths of a metadata store to paths in ZooKeeper. "/" is the cluster's path and "/bookkeeper" is the root of
+// BookKeeper's ledgers, so one multi can change both (docs/formats/zookeeper.md). Pure; any thread.
 #pragma once
 
 #include <optional>
@@ -16,13 +16,13 @@ class NodeNames {
 public:
     static constexpr std::string_view kLedgers = "/bookkeeper";
 
-    // ZooKeeper's own names.
+    // Maps every path to itself.
     NodeNames() = default;
-    // REQUIRES: legal paths, none "/" or below the other.
+    // REQUIRES: both paths are legal, neither is "/", and neither lies below the other.
     NodeNames(std::string cluster, std::string ledgers) : cluster_{std::move(cluster)}, ledgers_{std::move(ledgers)} {}
 
     std::string in_zookeeper(std::string_view path) const;
-    // None: it belongs to somebody else.
+    // Empty if the path lies outside both trees.
     std::optional<std::string> in_store(std::string_view path) const;
 
 private:
@@ -33,7 +33,7 @@ private:
 // "/a" is below "/a" and "/", "/ab" is not below "/a".
 bool is_below(std::string_view path, std::string_view above);
 
-// ZooKeeper keeps paths as text: UTF-8 without control characters, private ones, and those above U+FFFF.
+// ZooKeeper paths must be UTF-8 without control characters, private-use characters or characters above U+FFFF.
 Result<void> check_text(std::string_view path);
 
 }  // namespace millrace::metadata

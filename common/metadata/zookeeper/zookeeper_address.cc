@@ -10,7 +10,7 @@ namespace millrace::metadata {
 
 namespace {
 
-// A whole address may be long; the beginning tells which one is meant.
+// Quotes only the start of a long address, which is enough to identify it.
 Error refuse(std::string_view text, const std::string& why) {
     constexpr std::size_t kShown = 200;
     std::string detail = "ZooKeeper address '" + std::string{text.substr(0, kShown)} +

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How the threads meet. ZooKeeper's client has one thread for its connection and one for callbacks. It calls back in
-// the order in which the server spoke: replies, events of watches and the state of the connection. Each callback copies
-// what it was given and posts it to the executor, so that order stays.
+// Threads. ZooKeeper's client has one thread for its connection and one for callbacks. It delivers replies, watch
+// events and connection state in the order that the server sent them. Each callback copies its arguments and posts them
+// to the executor, which preserves that order.
 //
-// The client answers each call with the server's reply, or when the connection is lost. But a request that was made
-// while the connection broke waits for the next one, however long that takes. Such a call ends here after a moment. If
-// it is a write, its fate is unknown, and fate_of() sends a write of its own behind it before it looks.
+// The client completes a call when the server replies or the connection is lost. However, a request made just as the
+// connection breaks waits indefinitely for the next connection. We fail such a call after kStragglerPatience. If it is
+// a write, its fate is unknown, so fate_of() sends a barrier write before it reads the slot.
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 
 #include <zookeeper/zookeeper.h>
@@ -28,43 +28,43 @@ namespace millrace::metadata {
 
 namespace {
 
-// Of everything that the store keeps for itself (docs/formats/zookeeper.md).
+// The format version of the store's private nodes (docs/formats/zookeeper.md).
 constexpr std::string_view kFormat = "1";
-// Before open() says that it waits, and between such lines.
+// When open() first logs that it is waiting, and how often it repeats that.
 constexpr std::chrono::seconds kFirstNotice{5};
 constexpr std::chrono::seconds kLaterNotices{60};
-// Between attempts to resolve the servers' names.
+// The pause between attempts to resolve the servers' names.
 constexpr std::chrono::seconds kResolvePause{1};
-// What close() waits for the replies of running calls.
+// How long close() waits for replies to running calls.
 constexpr std::chrono::seconds kLastReplies{1};
-// The client sets all watches again in one request. One that is too large ends each new connection.
+// After a reconnect, the client restores all watches in one request. An oversized request would break every connection.
 constexpr std::size_t kWatchesMax = 4'000;
 constexpr std::size_t kWatchBytesMax = 256 * 1024;
-// Names are resolved when a connection was lost, and not while one lasts: a name server that is away would end it.
+// Resolve names only after losing a connection. Otherwise a DNS outage would end a healthy connection.
 constexpr int kResolveNever = -1;
-// How long a call waits that was made while the connection broke.
+// Timeout for a call made just as the connection broke.
 constexpr std::chrono::seconds kStragglerPatience{1};
 
 class ZooKeeperSession;
 
-// Where the client's callbacks go. Lives as long as the client's handle.
+// The context of the client's callbacks. It lives as long as the client's handle.
 struct Home {
     std::weak_ptr<ZooKeeperSession> session;
     Executor executor;
 };
 
-// One request, from send() until its reply was posted. The client's threads read it, and write what is marked.
+// One request, from send() until its reply is posted. The client's threads write only the fields marked "output".
 struct LibraryCall {
     const Home& home;
     std::uint64_t number;
     SessionRequest request;
-    std::vector<zoo_op_result_t> results = {};  // written, of a multi
-    ::Stat slot{};                              // written, of a multi's last operation
+    std::vector<zoo_op_result_t> results = {};  // output of a multi
+    ::Stat slot{};                              // output of a multi's last operation
     bool synced = false;                        // a sync goes before the read
-    int sync_code = ZOK;                        // written
+    int sync_code = ZOK;                        // output
 };
 
-// As ZooKeeper's own log has it.
+// Formats the id as ZooKeeper's own log does.
 std::string hexadecimal(SessionId id) {
     std::array<char, 17> text{};
     std::snprintf(text.data(), text.size(), "%llx", static_cast<unsigned long long>(id.number()));
@@ -81,12 +81,12 @@ Stat stat_of(const ::Stat& stat) {
 }
 
 int version_of(Version expected) {
-    // No node gets there, so that the server refuses it.
+    // No node reaches the clamped versions, so the server rejects an out-of-range one.
     constexpr std::int64_t kHighest = std::numeric_limits<int>::max();
     return static_cast<int>(std::clamp<std::int64_t>(expected.number(), -2, kHighest));
 }
 
-// Of the whole request, rather than of one operation; what became of it is open.
+// Whether this is a connection error. It concerns the whole request and leaves the outcome unknown.
 bool is_connections(int code) {
     return code == ZCONNECTIONLOSS || code == ZOPERATIONTIMEOUT || code == ZRUNTIMEINCONSISTENCY ||
            code == ZSESSIONMOVED || code == ZMARSHALLINGERROR;
@@ -95,7 +95,7 @@ bool is_sessions_end(int code) {
     return code == ZSESSIONEXPIRED || code == ZINVALIDSTATE || code == ZCLOSING || code == ZAUTHFAILED;
 }
 
-// What the server refuses. `operation` is empty for reads.
+// Converts the server's rejection to an Error. `operation` is null for reads.
 Error refused(int code, const std::string& path, const Operation* operation) {
     const bool creates = operation != nullptr && std::holds_alternative<Create>(*operation);
     switch (code) {
@@ -120,7 +120,7 @@ Error refused(int code, const std::string& path, const Operation* operation) {
         default:
             break;
     }
-    // The server's own trouble may have come after the write.
+    // A system error in the server may have occurred after the write took effect.
     const Fate fate = operation != nullptr && code > ZAPIERROR ? Fate::kUnknown : Fate::kNotApplied;
     return {ErrorCode::kInternal,
             "ZooKeeper answers '" + std::string{zerror(code)} + "' (" + std::to_string(code) + ") for " + path, fate};
@@ -143,7 +143,7 @@ public:
 private:
     void send(std::uint64_t number, SessionRequest request) override;
     Task<Result<void>> admit(const std::vector<Operation>& operations) override;
-    // A sync alone does not do: a leader that was replaced without knowing it would answer.
+    // A sync is not enough, because a deposed leader could still answer it.
     Task<Result<void>> catch_up() override { return write_nothing(); }
     Error no_connection(Fate fate = Fate::kNotApplied) const override;
 
@@ -164,7 +164,7 @@ private:
     std::unique_ptr<Home> home_;
     zhandle_t* handle_ = nullptr;
     std::map<std::uint64_t, std::unique_ptr<LibraryCall>> calls_;
-    // ZooKeeper's own until the cluster's path exists.
+    // Maps every path to itself until the cluster's path exists.
     NodeNames names_;
     MonotonicTime suspended_since_ = runtime_.clock.now();
     Signal answered_;
@@ -182,7 +182,7 @@ void deliver(const void* data, int code, SessionReply reply) {
 }
 
 void on_sync(int code, const char*, const void* data) {
-    // Its read comes next, on the same thread. It counts only behind a sync that succeeded.
+    // The read's callback runs next on this thread. Its result is valid only if the sync succeeded.
     const_cast<LibraryCall*>(static_cast<const LibraryCall*>(data))->sync_code = code;
 }
 void on_value(int code, const char* value, int bytes, const ::Stat* stat, const void* data) {
@@ -206,8 +206,7 @@ void on_names(int code, const ::String_vector* names, const void* data) {
 }
 void on_multi(int code, const void* data) { deliver(data, code, {}); }
 
-// Of the connection, with our context, and of every watch, with the same one: the client then calls once for each
-// event.
+// Receives connection events and all watch events. They share one context, so the client calls once per event.
 void on_event(zhandle_t* handle, int type, int state, const char* path, void* context) {
     const auto& home = *static_cast<const Home*>(context);
     if (type == ZOO_SESSION_EVENT) {
@@ -231,14 +230,14 @@ void on_event(zhandle_t* handle, int type, int state, const char* path, void* co
     });
 }
 
-// ---- Begin and end ----
+// ---- Opening and closing ----
 
 // Resolves the servers' names and starts the client, which goes on to try them by itself.
 Task<void> ZooKeeperSession::connect(Deadline deadline) {
     std::string hosts;
     for (const Endpoint& server : options_.address.servers) {
         if (!hosts.empty()) hosts += ',';
-        // The client takes the last colon for the port's, and no brackets.
+        // The client splits at the last colon and does not accept brackets.
         hosts += server.host + ":" + std::to_string(server.port);
     }
     home_ = std::make_unique<Home>(Home{weak_from_this(), runtime_.executor});
@@ -276,7 +275,7 @@ Task<Result<void>> ZooKeeperSession::open(MonotonicTime began, MonotonicTime& no
     const std::string& path = options_.address.path;
     for (std::size_t end = 0; end != std::string::npos;) {
         end = path.find('/', end + 1);
-        // Who may not create the first nodes may still use those that are there.
+        // Check first: we may be allowed to use an existing ancestor, but not to create it.
         const SessionReply found = co_await ask(Kind::kStat, path.substr(0, end), deadline);
         if (found.error) co_return *found.error;
         if (found.node) continue;
@@ -289,7 +288,7 @@ Task<Result<void>> ZooKeeperSession::open(MonotonicTime began, MonotonicTime& no
     co_return co_await make_slots(deadline);
 }
 
-// A read that a broken connection does not end.
+// Reads, and retries if the connection breaks.
 Task<SessionReply> ZooKeeperSession::ask(Kind kind, std::string path, Deadline deadline) {
     for (;;) {
         SessionRequest request;
@@ -303,7 +302,7 @@ Task<SessionReply> ZooKeeperSession::ask(Kind kind, std::string path, Deadline d
     }
 }
 
-// The store's own node says whose tree this is, and in which format. Whoever comes first makes it before anything else.
+// The reserved node marks the tree as Millrace's and holds its format. The first process creates it before any other.
 Task<Result<void>> ZooKeeperSession::claim(Deadline deadline) {
     const std::string mark{kReservedRoot};
     const std::string tree = "the path " + options_.address.path + " in ZooKeeper at " + servers_;
@@ -316,7 +315,7 @@ Task<Result<void>> ZooKeeperSession::claim(Deadline deadline) {
             one.emplace_back(Create{mark, std::string{kFormat}});
             MR_CO_TRY_VOID(co_await insist(std::move(one), deadline));
         }
-        // There are others also when another process has just made the node.
+        // Read again: the other nodes may come from a process that has just claimed the tree.
         found = co_await ask(Kind::kGet, mark, deadline);
         if (found.error && found.error->is(ErrorCode::kNotFound)) {
             co_return Error{ErrorCode::kUnsupported, tree + " has nodes of another program, such as '" +
@@ -403,7 +402,7 @@ void ZooKeeperSession::send(std::uint64_t number, SessionRequest request) {
     calls_.emplace(number, std::move(owned));
     const int code = start(call);
     if (code == ZOK) return;
-    // The client has not taken it. It may still speak of the sync, so that only close() frees the call then.
+    // The client rejected the request. If a sync preceded it, that callback may still run, so close() frees the call.
     SessionReply reply;
     reply.error = is_sessions_end(code) ? over() : refused(code, call.request.path, nullptr);
     if (!call.synced) calls_.erase(number);
@@ -435,7 +434,7 @@ int ZooKeeperSession::start(LibraryCall& call) {
 }
 
 int ZooKeeperSession::start_multi(LibraryCall& call) {
-    // Otherwise the client forgets to free what it made of the operations.
+    // Without this check, the client would leak its copies of the operations.
     if (is_unrecoverable(handle_) != ZOK) return ZINVALIDSTATE;
     const std::vector<Operation>& operations = call.request.operations;
     call.results.resize(operations.size());
@@ -468,7 +467,7 @@ Error ZooKeeperSession::error_of(int code, const LibraryCall& call) const {
     if (is_sessions_end(code)) return over(open);
     if (is_connections(code)) return no_connection(open);
     if (request.kind != Kind::kMulti) return refused(code, request.path, nullptr);
-    // One operation has the reason; those behind it have a filler.
+    // One operation carries the real error; the later ones carry a placeholder.
     for (std::size_t i = 0; i < call.results.size(); ++i) {
         const int result = call.results[i].err;
         if (result == ZOK || result == ZRUNTIMEINCONSISTENCY) continue;
@@ -487,7 +486,7 @@ void ZooKeeperSession::answered(std::uint64_t number, int code, SessionReply rep
     if (code != ZOK && !no_node) reply.error = error_of(code, *call);
     reply.change = ChangeId{static_cast<std::uint64_t>(call->slot.mzxid)};
     if (request.path == "/") {
-        // Without the store's own node.
+        // Hide the reserved node.
         if (reply.node && reply.node->stat.children > 0) --reply.node->stat.children;
         std::erase(reply.names, name_of(kReservedRoot));
     }
@@ -496,7 +495,7 @@ void ZooKeeperSession::answered(std::uint64_t number, int code, SessionReply rep
     answered_.notify_all();
 }
 
-// The server bounds neither names nor children. Sessions that create at the same time can get past the bound by a few.
+// Checks names and the number of children on the client side. Concurrent sessions can exceed the limit by a few.
 Task<Result<void>> ZooKeeperSession::admit(const std::vector<Operation>& operations) {
     std::map<std::string, std::shared_ptr<Pending>, std::less<>> parents;
     for (const Operation& operation : operations) {
@@ -560,7 +559,7 @@ Task<Result<std::unique_ptr<ZooKeeperMetadataStore>>> ZooKeeperMetadataStore::op
         if (opening) opening->waits_for(nullptr);
         if (opened) co_return std::make_unique<ZooKeeperMetadataStore>(std::move(session));
         co_await session->close();
-        // A session can expire before it is of any use.
+        // Retry if the session expired during setup.
         const bool again = opened.error().is(ErrorCode::kClosed) || opened.error().is(ErrorCode::kUnavailable);
         if (!again || deadline.passed(runtime.clock)) co_return std::move(opened).error();
     }

@@ -30,7 +30,7 @@ using Opened = Result<std::unique_ptr<ZooKeeperMetadataStore>>;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-// For all tests of the program, from the first that needs them: one server, or three.
+// Ensembles of one or three servers, started on first use and shared by all tests.
 class Ensembles : public testing::Environment {
 public:
     struct Ensemble {
@@ -106,7 +106,7 @@ public:
         for (Session& session : sessions_) session.proxy->trouble() = trouble_;
     }
     void calm() override {
-        // Others still need their trouble; the last one calms everybody.
+        // Keep the faults on until the last session has finished.
         if (++calm_ < 3) return;
         trouble_ = {};
         for (Session& session : sessions_) session.proxy->trouble() = trouble_;
@@ -189,7 +189,7 @@ protected:
     ConnectionProxy& proxy() { return harness_->proxy(store()); }
     RealServers& servers() { return Ensembles::get(1).servers; }
     void run(UniqueFunction<Task<void>()> body) { harness_->run(std::move(body)); }
-    // For what happens at once on an idle machine.
+    // A generous deadline for events that are immediate on an idle machine.
     Deadline soon() { return Deadline::after(harness_->clock(), seconds{60}); }
 
     Task<void> reach(MetadataStore& store, SessionState state) {
@@ -215,7 +215,7 @@ TEST_F(ZooKeeperStore, TellsTheFateOfWritesWhoseReplyWasLost) {
                 proxy().lose_requests(true);
             const Nonce nonce = store().new_nonce();
             auto result = std::make_shared<OneShot<Result<ChangeId>>>();
-            // Without a create, whose parent the store would look at first.
+            // Create the node in advance: a create under test would first read its parent.
             EXPECT_TRUE((co_await other->create(path, "")).ok());
             auto changed = std::make_shared<OneShot<bool>>();
             EXPECT_TRUE(
@@ -278,7 +278,7 @@ TEST_F(ZooKeeperStore, WatchesTellOfWhatHappenedWhileThereWasNoConnection) {
         EXPECT_TRUE((co_await store().get("/a", {Freshness::kLatest, {}})).ok());
         std::sort(told->begin(), told->end());
         EXPECT_EQ(*told, (Names{"children children-changed /", "get changed /a", "get deleted /b", "stat created /d"}));
-        // The one that had nothing to tell is still set.
+        // The watch that did not fire is still set.
         EXPECT_TRUE((co_await other->set("/c", "1", kAnyVersion)).ok());
         EXPECT_TRUE((co_await store().get("/c", {Freshness::kLatest, {}})).ok());
         EXPECT_EQ(told->back(), "get changed /c");
@@ -308,7 +308,7 @@ TEST_F(ZooKeeperStore, ASessionThatTheServerDoesNotHearExpires) {
     });
 }
 
-// By the kernel's word, which comes before that of any event loop.
+// Asks the kernel, which knows before any event loop does.
 bool is_connected_to(const Endpoint& server) {
     std::array<char, 16> port{};
     std::snprintf(port.data(), port.size(), ":%04X 01", static_cast<unsigned>(server.port));
@@ -326,7 +326,7 @@ TEST_F(ZooKeeperStore, ACallThatMeetsABreakingConnectionEndsBeforeTheNextOne) {
         ConnectionProxy& proxy = harness().proxy(*patient);
         proxy.lose_replies(true);
         proxy.cut();
-        // This thread stands still, so that the store has not heard of the loss when it makes its call.
+        // Block this thread, so that the store makes its call before it learns of the disconnect.
         const Deadline deadline = soon();
         while (!is_connected_to(proxy.local()) && !deadline.passed(harness().clock())) std::this_thread::yield();
         EXPECT_EQ(patient->state(), SessionState::kConnected);
@@ -575,8 +575,8 @@ TEST(ZooKeeperAddress, ErrorsSayWhatIsWrong) {
     }
 }
 
-// Goal: any text is an address that is written as it was read, or an error that can be shown.
-// Method: pieces of addresses in any order, and bytes of one changed.
+// Goal: any text either parses and prints back unchanged, or gives a printable error.
+// Method: shuffle pieces of addresses, and mutate bytes.
 class AnyZooKeeperAddress : public sim::SeededTest {};
 
 TEST_P(AnyZooKeeperAddress, IsReadOrRefused) {

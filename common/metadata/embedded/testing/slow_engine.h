@@ -12,7 +12,7 @@
 
 namespace millrace::keyvalue {
 
-// After the answer is known.
+// Delays an answer that is already determined.
 inline Task<void> late(Runtime runtime) {
     if (!runtime.random.one_in(3))
         co_await sleep_for(runtime.clock, std::chrono::microseconds{runtime.random.between(0, 3000)});
@@ -61,7 +61,7 @@ public:
         co_await late(runtime_);
         co_return found;
     }
-    // Visible before it returns.
+    // The write becomes visible before the call returns.
     Task<Result<void>> write(WriteBatch batch, Durability durability, Purpose purpose) override {
         auto written = co_await inner_->write(std::move(batch), durability, purpose);
         co_await late(runtime_);

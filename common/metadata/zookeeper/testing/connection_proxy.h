@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Stands between one ZooKeeper client and its servers, passes bytes on, and does to the connection what networks do.
+// A proxy that injects network faults between one ZooKeeper client and its servers.
 // Thread rule: the executor of the runtime. close() must have completed before destruction.
 #pragma once
 
@@ -23,14 +23,14 @@ namespace millrace::metadata {
 
 class ConnectionProxy {
 public:
-    // Chances are "one in so many" for each piece that passes, 0: never.
+    // A *_one_in value of N means a probability of 1/N for each forwarded piece; 0 means never.
     struct Trouble {
         std::uint32_t cut_one_in = 0;
         std::uint32_t delay_one_in = 0;
         std::chrono::microseconds delay_max{3'000};
     };
 
-    // Each connection goes to one of the servers, by chance.
+    // Each connection goes to a random server.
     ConnectionProxy(Runtime runtime, std::vector<Endpoint> servers) : runtime_{runtime}, servers_{std::move(servers)} {}
 
     Task<void> open() {
@@ -53,7 +53,7 @@ public:
     }
     // New connections end at once.
     void refuse(bool refuse) { refuse_ = refuse; }
-    // What the client, or the server, says from now on is lost; the connection stays.
+    // These drop all bytes in one direction, but keep the connection open.
     void lose_requests(bool lose) { lose_requests_ = lose; }
     void lose_replies(bool lose) { lose_replies_ = lose; }
     Trouble& trouble() { return trouble_; }
@@ -122,7 +122,7 @@ private:
             if (!got || *got == 0) break;
             if (std::exchange(first, false) && !up) note_session({buffer.data(), *got});
             if (strikes(trouble_.delay_one_in)) co_await sleep_for(runtime_.clock, a_while());
-            // Before the bytes arrive, or a little later: then the reply may be lost.
+            // Cut either before forwarding the bytes, or just after, which may lose the reply.
             const bool cuts = strikes(trouble_.cut_one_in);
             if (cuts && runtime_.random.one_in(2)) break;
             if (up ? lose_requests_ : lose_replies_) continue;

@@ -35,7 +35,7 @@ namespace millrace::metadata {
 
 class RealServers {
 public:
-    // By scripts/install-tests.sh.
+    // scripts/install-tests.sh installs them.
     static bool are_installed() {
         return std::filesystem::exists("/usr/share/java/zookeeper.jar") && std::filesystem::exists("/usr/bin/java");
     }
@@ -76,7 +76,7 @@ public:
         std::filesystem::remove_all(directory_, ignored);
     }
 
-    // They serve a second or so later.
+    // The servers are ready about a second later.
     void start() {
         for (Server& server : servers_) start(server);
     }
@@ -121,7 +121,7 @@ private:
         const std::string output = (server.directory / "output").string();
         const char* const main = servers_.size() == 1 ? "org.apache.zookeeper.server.ZooKeeperServerMain"
                                                       : "org.apache.zookeeper.server.quorum.QuorumPeerMain";
-        // Small and quick to start. What is not synced survives a kill of the process all the same.
+        // Tuned for low memory and a quick start. Syncs are unnecessary, because the page cache survives a kill.
         const char* const arguments[] = {"java",
                                          "-Xmx256m",
                                          "-XX:+UseSerialGC",
@@ -144,7 +144,7 @@ private:
         ::_exit(127);
     }
 
-    // Of this process alone, so that nobody takes a port before the server does.
+    // A loopback address unique to this process, so that no other test takes a port before the server binds it.
     static std::string own_address() {
         const auto process = static_cast<std::uint32_t>(::getpid());
         return "127." + std::to_string(1 + (process >> 16) % 250) + "." + std::to_string((process >> 8) & 0xFF) + "." +
@@ -167,7 +167,7 @@ private:
     std::vector<Server> servers_;
 };
 
-// What the servers have carried out, by their transaction logs: the truth, also for whoever was never told.
+// Reads the servers' transaction logs to find the true outcome of writes whose replies were lost.
 // A file is a header of 16 bytes, then for each transaction: u64 checksum, u32 length, the transaction, 'B'.
 // Big-endian.
 class TransactionLog {
@@ -199,10 +199,10 @@ private:
         std::string_view bytes_;
     };
 
-    // By number: transactions, in their order, and the servers that have logged each.
+    // For each nonce or session: its transactions in order, and the servers that logged each.
     using Logged = std::map<std::uint64_t, std::map<ChangeId, std::set<std::size_t>>>;
 
-    // What a majority has logged is committed. The rest may have come from a leader that was replaced.
+    // A transaction is committed if a majority has logged it. Others may come from a deposed leader.
     std::optional<ChangeId> committed(const Logged& logged, std::uint64_t number) {
         for (std::size_t server = 0; server < directories_.size(); ++server) read(server);
         const auto found = logged.find(number);
@@ -251,7 +251,7 @@ private:
     }
 
     const std::vector<std::filesystem::path> directories_;
-    std::map<std::string, std::size_t> read_;  // up to where, by file
+    std::map<std::string, std::size_t> read_;  // bytes already read, by file
     Logged applied_;
     Logged ended_;
 };
