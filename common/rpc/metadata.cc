@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The library ends the process when it is given a header that HTTP/2 does not allow, so none gets there.
+// Validates headers first, because gRPC aborts the process on a header that HTTP/2 does not allow.
 #include "common/rpc/rpc.h"
 
 namespace millrace::rpc {

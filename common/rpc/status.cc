@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Our error codes as gRPC's and back. What clients retry depends on it (docs/protocol/controller.md,
-// "Status codes"): codes that can never succeed must not become one that is retried.
+// Converts between our error codes and gRPC's. Clients decide by the status whether to retry, so a permanent error must
+// not map to a retryable status (docs/protocol/controller.md, "Status codes").
 #include "common/rpc/rpc.h"
 
 namespace millrace::rpc {
@@ -63,7 +63,7 @@ StatusCode to_status(ErrorCode code) {
 ErrorCode from_status(StatusCode code) {
     switch (code) {
         case StatusCode::kOk:
-            return ErrorCode::kInternal;  // not an error: asking is one
+            return ErrorCode::kInternal;  // converting kOk to an error is a bug
         case StatusCode::kCancelled:
             return ErrorCode::kCancelled;
         case StatusCode::kUnknown:
@@ -123,11 +123,11 @@ StatusCode status_of(const Error& error) {
 
 std::string status_text(const Error& error) {
     const std::string& text = error.detail();
-    std::size_t character = 0;  // where the last one begins
+    std::size_t character = 0;  // offset of the current character
     std::size_t travels = 0;
     for (std::size_t i = 0; i < text.size(); ++i) {
         const auto byte = static_cast<unsigned char>(text[i]);
-        if ((byte & 0xc0) != 0x80) character = i;  // no continuation of UTF-8
+        if ((byte & 0xc0) != 0x80) character = i;  // not a UTF-8 continuation byte
         travels += byte < 0x20 || byte > 0x7e || byte == '%' ? 3 : 1;
         if (travels > kMaxStatusTextBytes) return text.substr(0, i - character < 4 ? character : i);
     }

@@ -4,6 +4,6 @@
 millrace_library(rpc_grpc NO_PCH
   SOURCES connect_failure.cc grpc_channel.cc grpc_rpc.cc grpc_server.cc library.cc poller.cc route.cc
   USES rpc runtime telemetry base)
-# Private, because its flags do not fit the precompiled header of who uses us.
+# Private, because gRPC's flags conflict with the precompiled headers of dependent targets.
 target_link_libraries(millrace_rpc_grpc PRIVATE gRPC::grpc++)
 millrace_test(rpc_grpc SOURCES connect_failure_test.cc grpc_rpc_test.cc route_test.cc USES rpc_grpc runtime_asio RUNS tsan)

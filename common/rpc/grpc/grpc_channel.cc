@@ -23,12 +23,12 @@ namespace {
 
 constexpr std::string_view kDeadlinePassed = "Deadline Exceeded";
 
-// What one call needs until the library is done with it; shared with the library's tag.
+// The state of one call. The completion tag shares it until gRPC has finished.
 struct OutgoingCall {
     grpc::ClientContext context;
     grpc::ByteBuffer request;
     grpc::ByteBuffer reply;
-    grpc::Status status;  // written by the library before its tag comes out
+    grpc::Status status;  // gRPC sets it before it completes the tag
     std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader;
     OneShot<bool> done;  // on the executor
 };
@@ -44,13 +44,13 @@ Result<std::string> channel_body(const grpc::ByteBuffer& buffer) {
     return body;
 }
 
-// The library says of a call that never had a connection that it could not connect.
+// gRPC uses this message for a call that never had a connection.
 bool certainly_never_left(const grpc::Status& status) {
     return status.error_code() == grpc::StatusCode::UNAVAILABLE &&
            status.error_message().find("failed to connect to all addresses") != std::string::npos;
 }
 
-// Whether the server itself says so, and not the library about the connection.
+// Whether the status came from the server rather than from the local gRPC library.
 bool from_the_server(const grpc::Status& status) {
     switch (status.error_code()) {
         case grpc::StatusCode::UNAVAILABLE:
@@ -62,8 +62,8 @@ bool from_the_server(const grpc::Status& status) {
     }
 }
 
-// The libraries at both ends say RESOURCE_EXHAUSTED as well, of a call that a server short of memory ended while it
-// ran, and of a reply that is too large: only our server's own refusal says that nothing was done.
+// gRPC itself also returns RESOURCE_EXHAUSTED, for an oversized reply or when a server runs short of memory during a
+// call. Only our server's own refusal (kRefusedKey) proves that the call had no effect.
 Fate fate_of_call(const OutgoingCall& call) {
     if (certainly_never_left(call.status)) return Fate::kNotApplied;
     const bool refused = call.context.GetServerTrailingMetadata().contains(kRefusedKey);
@@ -142,7 +142,7 @@ private:
                                          post(executor, [held = std::move(held)] { held->done.set(true); });
                                      }));
         });
-        MR_CHECK(begun);  // it outlives the channel
+        MR_CHECK(begun);  // the poller outlives the channel
         co_await outgoing->done.wait();
         running_.erase(outgoing);
         co_return outgoing;
@@ -158,7 +158,7 @@ private:
             case ErrorCode::kUnavailable:
                 return Error{code, connect_failure(name_, status.error_message()), fate_of_call(call)};
             case ErrorCode::kTimedOut:
-                // The library's words for our own deadline say nothing; a server's are its reason.
+                // Replace gRPC's generic text for our own deadline, but keep a server's explanation.
                 if (status.error_message() != kDeadlinePassed) break;
                 return Error{code, name_ + " did not answer in time", fate_of_call(call)};
             default:

@@ -12,7 +12,7 @@
 
 namespace millrace::rpc {
 
-// `poller`: of a client's queue; shared by channels.
+// `poller` polls a client completion queue. Channels share it.
 std::unique_ptr<Channel> make_grpc_channel(Runtime runtime, std::shared_ptr<Poller> poller, Endpoint target,
                                            ChannelOptions options);
 

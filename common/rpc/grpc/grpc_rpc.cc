@@ -25,7 +25,7 @@ public:
 private:
     Runtime runtime_;
     const GrpcOptions options_;
-    std::shared_ptr<Poller> poller_;  // of all channels
+    std::shared_ptr<Poller> poller_;  // shared by all channels
 };
 
 }  // namespace

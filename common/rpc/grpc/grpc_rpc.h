@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Rpc over gRPC: one generic server and one generic stub carry every call as bytes. The library's
-// threads do nothing of ours but post to the executor.
+// Implements Rpc over gRPC. One generic server and one generic stub carry every call as bytes. gRPC's threads only post
+// to our executor.
 #pragma once
 
 #include <chrono>
@@ -13,27 +13,27 @@
 
 namespace millrace::rpc {
 
-// When a channel gives a connection up that no longer leads to its server, though nothing says so: the server's machine
-// lost power, or a firewall has forgotten the connection. Calls on it then end with kUnavailable, and the next one
-// connects anew. So does the next one after a call that waited in vain.
+// Timeouts that detect a silently dead connection, as when the server loses power or a firewall drops its state. Calls
+// on that connection fail with kUnavailable, and the next call reconnects. The channel also reconnects after a call
+// times out on a silent connection.
 struct ChannelOptions {
-    // A connection without calls is closed after this time, or up to twice as long: most firewalls remember it longer.
+    // The channel closes an idle connection after one to two times this period, before most firewalls would drop it.
     std::chrono::milliseconds idle_max = std::chrono::minutes{1};
-    // How long the other machine may acknowledge nothing of what was sent: half of what callers wait by default.
+    // How long sent data may stay unacknowledged. This is half of the callers' default timeout.
     std::chrono::milliseconds unanswered_max = std::chrono::seconds{5};
-    // While calls wait and nothing comes for so long, the server is pinged. Servers with default settings end a
-    // connection with more than one ping in five minutes, and any ping while no call waits.
+    // The channel pings the server after this much silence while calls wait. By default, gRPC servers disconnect a
+    // client that pings more than once in five minutes, or without a call in progress.
     std::chrono::milliseconds ping_after = std::chrono::minutes{6};
 };
 
 struct GrpcOptions {
     ChannelOptions channels{};
-    // Connections for which a server has memory beside that for calls (kMaxRunningBytes).
+    // A server budgets memory for this many connections, in addition to kMaxRunningBytes for calls.
     std::size_t connections = 10'000;
 };
 
-// Servers and channels made by it belong to the runtime's executor and must be closed, and their
-// close() awaited, before they are destroyed. They may outlive the Rpc itself.
+// The Rpc's servers and channels belong to the runtime's executor. Await their close() before destroying them. They may
+// outlive the Rpc itself.
 std::unique_ptr<Rpc> make_grpc_rpc(Runtime runtime, GrpcOptions options = {});
 
 }  // namespace millrace::rpc

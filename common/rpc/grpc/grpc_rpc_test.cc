@@ -178,7 +178,7 @@ TEST_F(GrpcRpc, FindsARestartedServer) {
     });
     EXPECT_FALSE(call(to, "/t.T/echo", "2").ok());
     ASSERT_TRUE(serve(at).ok());
-    // The channel looks again within a second; nothing else ends this loop.
+    // The channel reconnects within a second. The loop has no other exit.
     Result<std::string> reply = call(to, "/t.T/echo", "3");
     while (!reply) {
         EXPECT_TRUE(reply.error().is(ErrorCode::kUnavailable)) << reply.error().to_string();
@@ -222,7 +222,7 @@ TEST_F(GrpcRpc, RunsManyCallsAtOnce) {
 TEST_F(GrpcRpc, RefusesCallsBeyondItsNumberUntilOthersEnd) {
     const Endpoint at = *serve({"127.0.0.1", 0});
     constexpr int kMost = static_cast<int>(kMaxRunningCalls);
-    constexpr int kChannels = 5;  // a connection carries 1,000
+    constexpr int kChannels = 5;  // each connection carries at most 1,000 calls
     for (int i = 0; i < kChannels; ++i) channel(at);
     int released = 0;
     Result<std::string> refused;
@@ -246,7 +246,7 @@ TEST_F(GrpcRpc, RefusesCallsBeyondItsNumberUntilOthersEnd) {
     EXPECT_EQ(released, kMost);
     ASSERT_FALSE(refused.ok());
     EXPECT_TRUE(refused.error().is(ErrorCode::kNoSpace)) << refused.error().to_string();
-    // What a call held is given back a moment after its reply was sent.
+    // The server releases a call's allowance shortly after it sends the reply.
     Result<std::string> reply = call(*channels_[0], "/t.T/echo", "x");
     while (!reply && reply.error().is(ErrorCode::kNoSpace)) reply = call(*channels_[0], "/t.T/echo", "x");
     EXPECT_TRUE(reply.ok()) << reply.error().to_string();
@@ -277,7 +277,7 @@ TEST_F(GrpcRpc, RefusesBodiesBeyondItsMemoryUntilOthersEnd) {
     for (const auto& reply : replies) EXPECT_TRUE(reply.ok()) << reply.error().to_string();
     ASSERT_FALSE(refused.ok());
     EXPECT_TRUE(refused.error().is(ErrorCode::kNoSpace)) << refused.error().to_string();
-    // What a call held is given back a moment after its reply was sent.
+    // The server releases a call's allowance shortly after it sends the reply.
     Result<std::string> reply = call(to, "/t.T/echo", body);
     while (!reply && reply.error().is(ErrorCode::kNoSpace)) reply = call(to, "/t.T/echo", body);
     EXPECT_TRUE(reply.ok()) << reply.error().to_string();

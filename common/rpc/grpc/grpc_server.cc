@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Connections are accepted here like those of every other port, and handed to the library, which takes 0.0.0.0 for
-// IPv6 as well when it listens itself.
-// A call's life: the poller's thread reads the one request and posts to the executor; the handler
-// runs there as a coroutine inside the server's gate; its result is handed back to the library from
-// there. Cancelled calls are finished at once and the handler's late result is dropped.
+// We accept connections ourselves and hand them to gRPC, because its own listener would treat 0.0.0.0 as including
+// IPv6.
+// For each call, the poller's thread reads the request and posts it to the executor. The handler runs there as a
+// coroutine inside the server's gate, and its result goes back to gRPC. A cancelled call finishes at once, and the
+// server drops the handler's late result.
 #include "common/rpc/grpc/grpc_server.h"
 
 #include <grpcpp/generic/async_generic_service.h>
@@ -25,7 +25,7 @@ namespace millrace::rpc {
 
 namespace {
 
-// What the library holds for a connection without calls: 12 KiB for what it reads next, and its own state.
+// gRPC's memory per idle connection: a 12 KiB read buffer plus its own state.
 constexpr std::size_t kBytesPerConnection = 16 * 1024;
 constexpr std::chrono::milliseconds kAcceptRetry{100};
 
@@ -42,7 +42,7 @@ Result<std::string> server_body(const grpc::ByteBuffer& buffer) {
     return body;
 }
 
-// A bounded amount of something, taken and given back on any thread.
+// A bounded counter that any thread may take from and return to.
 class Allowance {
 public:
     explicit Allowance(std::size_t most) : most_{most} {}
@@ -61,7 +61,7 @@ private:
 
 class GrpcServer;
 
-// Shared by the tags that are with the library and by the coroutine that runs the handler.
+// Shared by the pending completion tags and the handler's coroutine.
 class Call final : public std::enable_shared_from_this<Call> {
 public:
     explicit Call(GrpcServer& server) : server_{server} {}
@@ -69,7 +69,7 @@ public:
 
     // Waits for a client to call. Any thread.
     void accept();
-    // Once; later ones are dropped. Any thread.
+    // Only the first call has an effect. Any thread.
     void finish(Result<std::string> result);
 
 private:
@@ -82,7 +82,7 @@ private:
     grpc::ByteBuffer request_;
     grpc::ByteBuffer reply_;
     void* ended_tag_ = nullptr;
-    // Taken of the server's allowances until the call and its handler are over. Poller's thread.
+    // The call's share of the server's allowances, held until both call and handler end. Poller's thread only.
     bool counted_ = false;
     std::size_t counted_bytes_ = 0;
     std::atomic<bool> finished_{false};
@@ -97,7 +97,7 @@ public:
         redirect_library_log();
         MR_CO_TRY(listener_, co_await runtime_.network.listen(std::move(listen)));
         grpc::ServerBuilder builder;
-        // Clients that ping every few seconds, also when idle, are welcome.
+        // Allow clients to ping every few seconds, even when idle.
         builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 5'000);
         builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);
         builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
@@ -132,7 +132,7 @@ public:
         closing_ = true;
         listener_->close();
         using std::chrono::system_clock;
-        // The library counts in wall time; only the distance matters. A week stands for "never".
+        // gRPC wants a wall-clock deadline, so convert the time left. A week stands for "never".
         const std::chrono::nanoseconds longest = std::chrono::hours{24 * 7};
         const std::chrono::nanoseconds left =
             deadline.is_never() ? longest
@@ -202,7 +202,7 @@ private:
     Allowance bytes_{kMaxRunningBytes};
     grpc::AsyncGenericService service_;
     std::unique_ptr<Poller> poller_;
-    std::unique_ptr<grpc::Server> server_;  // before the poller's queue goes
+    std::unique_ptr<grpc::Server> server_;  // must be destroyed before the poller's queue
     std::unique_ptr<Listener> listener_;
     std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> connections_;
     bool closing_ = false;
@@ -216,8 +216,7 @@ Call::~Call() {
 
 void Call::accept() {
     server_.poller().begin([this, self = shared_from_this()] {
-        // How a call ends, also one that its client gave up; the library tells nothing of a call that
-        // never began.
+        // This tag fires when the call ends, even by cancellation. It never fires for a call that did not start.
         ended_tag_ = Poller::tag([self](bool) { self->finish(Error{ErrorCode::kCancelled, "the caller gave up"}); });
         context_.AsyncNotifyWhenDone(ended_tag_);
         grpc::ServerCompletionQueue* const queue = server_.poller().server_queue();
@@ -248,7 +247,7 @@ void Call::on_read(bool ok) {
         finish(Error{ErrorCode::kInvalidArgument, "the call carried no message"});
         return;
     }
-    // Before the bytes are copied, and while nothing but the library holds them.
+    // Check the limit before copying the request out of gRPC's buffer.
     if (!server_.bytes().take(request_.Length())) {
         request_.Clear();
         finish(Error{ErrorCode::kNoSpace, "the requests that this server works on have " +

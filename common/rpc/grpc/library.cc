@@ -12,8 +12,8 @@ namespace millrace::rpc {
 namespace {
 
 void on_library_log(gpr_log_func_args* args) {
-    // Its errors are mostly about single connections, which our callers see as failed calls; what it
-    // aborts for is among them, too.
+    // Log gRPC's errors as warnings. Most concern one connection, and callers already see the failed call. They must
+    // stay visible, because they include gRPC's reason for an abort.
     if (args->severity == GPR_LOG_SEVERITY_ERROR) {
         MR_LOG_WARN("grpc library", {"message", args->message}, {"file", args->file}, {"line", args->line});
         return;

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What server and channel have in common. Any thread.
+// Helpers shared by the gRPC server and channel. Any thread.
 #pragma once
 
 namespace millrace::rpc {
 
-// In the trailing metadata of a call that ended with RESOURCE_EXHAUSTED: our server refused it and did nothing. The
-// library gives this code as well, and knows less.
+// Our server adds this trailer to RESOURCE_EXHAUSTED when it refused a call without effect. gRPC itself returns the
+// same code without that guarantee.
 inline constexpr const char* kRefusedKey = "millrace-refused";
 
-// What the library says goes to our log lines instead of stderr. Once per process; later calls do nothing.
+// Sends gRPC's messages to our log instead of stderr. Only the first call in a process has an effect.
 void redirect_library_log();
 
 }  // namespace millrace::rpc

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A thread that waits on one of the library's completion queues and runs what comes out of it. Ours
-// rather than the library's own, which sleep up to 100 ms of every idle second and let a call that
-// comes then wait as long.
+// A thread that polls a gRPC completion queue and runs the completed tags. We avoid gRPC's own polling threads: they
+// sleep for up to 100 ms of every idle second, which delays any call that arrives then.
 #pragma once
 
 #include <grpcpp/completion_queue.h>
@@ -18,12 +17,12 @@ namespace millrace::rpc {
 class Poller {
 public:
     explicit Poller(std::unique_ptr<grpc::CompletionQueue> queue);
-    // close(), if that was not done.
+    // Calls close() if necessary.
     ~Poller();
     Poller(const Poller&) = delete;
     Poller& operator=(const Poller&) = delete;
 
-    // REQUIRES: it was made with such a queue.
+    // REQUIRES: the poller was constructed with a ServerCompletionQueue.
     grpc::ServerCompletionQueue* server_queue() { return static_cast<grpc::ServerCompletionQueue*>(queue_.get()); }
     grpc::CompletionQueue* queue() { return queue_.get(); }
 
@@ -32,11 +31,10 @@ public:
     static void* tag(Done done) { return new Done{std::move(done)}; }
     static void drop(void* tag) { delete static_cast<Done*>(tag); }
 
-    // Runs `start`, which hands tags to the library, unless the poller is closed already: then false.
-    // Any thread.
+    // Runs `start`, which hands tags to gRPC. Returns false instead if the poller is closed. Any thread.
     bool begin(UniqueFunction<void()> start);
 
-    // No more is begun; what was is waited for. Blocks; not on the poller's thread.
+    // Rejects new operations and blocks until pending ones complete. Do not call it on the poller's thread.
     void close();
 
 private:

@@ -12,14 +12,14 @@ namespace millrace::rpc {
 
 namespace {
 
-// As long as a system's resolver tries by default, and some more.
+// Somewhat longer than the system resolver's default timeout.
 constexpr std::chrono::seconds kLookUpMax{60};
 
 int to_ms(std::chrono::milliseconds duration) {
     return static_cast<int>(std::clamp<std::int64_t>(duration.count(), 1, std::numeric_limits<int>::max()));
 }
 
-// What a server may compare with its own name: no zone, which means something on this machine only.
+// The name that a server may compare with its own. Omits the IPv6 zone, which has only local meaning.
 std::string authority_of(const Endpoint& server) {
     return Endpoint{server.host.substr(0, server.host.find('%')), server.port}.to_string();
 }
@@ -31,11 +31,11 @@ grpc::ChannelArguments arguments_of(const Endpoint& server, const ChannelOptions
     arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000);
     arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // also the time a connect may take
     arguments.SetInt(GRPC_ARG_CLIENT_IDLE_TIMEOUT_MS, to_ms(options.idle_max));
-    // The second is the kernel's limit as well (TCP_USER_TIMEOUT), which the library sets only where it may ping.
+    // The keep-alive timeout also sets TCP_USER_TIMEOUT, but only if pings are enabled.
     arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, to_ms(options.ping_after));
     arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, to_ms(options.unanswered_max));
     arguments.SetInt(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 0);
-    // Each channel has connections and back-off of its own, and asks no proxy and no directory.
+    // Each channel has its own connections and back-off, and uses neither a proxy nor a service config.
     arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
     arguments.SetInt(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
@@ -47,8 +47,8 @@ grpc::ChannelArguments arguments_of(const Endpoint& server, const ChannelOptions
 
 }  // namespace
 
-// A target has one family, so IPv4 addresses go in IPv6's notation. The library connects to them over IPv4 all the
-// same, also where the machine has no IPv6.
+// A gRPC target has one address family, so write IPv4 addresses as IPv4-mapped IPv6. gRPC still connects to them over
+// IPv4, even on a machine without IPv6.
 std::string target_of(const std::vector<std::string>& addresses, std::uint16_t port) {
     std::string target = "ipv6:";
     for (const std::string& address : addresses) {
@@ -94,7 +94,7 @@ void Routes::close() {
 }
 
 Task<Result<Routes::Addresses>> Routes::look_up(Deadline deadline) {
-    if (!looking_ || looking_->answer) {  // an answer that nobody waited for may be old
+    if (!looking_ || looking_->answer) {  // do not reuse a finished lookup: it may be stale
         looking_ = std::make_shared<LookUp>();
         spawn(runtime_.executor, [runtime = runtime_, host = server_.host, mine = looking_]() -> Task<void> {
             mine->answer = co_await runtime.network.resolve(host, Deadline::after(runtime.clock, kLookUpMax));

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where a channel's server is. The runtime's network looks its name up, as for every other connection, and the library
-// gets addresses: its own look-up asks only name servers, and after a failure not again for minutes.
-// Thread rule: executor-confined. Lifetime: after close() nobody waits here any more.
+// Resolves a channel's server name through the runtime's network, and gives gRPC numeric addresses. gRPC's own resolver
+// uses only DNS, and waits for minutes after a failure.
+// Thread rule: executor-confined. Lifetime: close() ends all waiting calls.
 #pragma once
 
 #include <grpcpp/generic/generic_stub.h>
@@ -18,7 +18,7 @@
 
 namespace millrace::rpc {
 
-// The library's connection to one of the addresses that the name had. It connects when a call needs it.
+// A gRPC connection to one of the resolved addresses. It connects when a call needs it.
 struct Route {
     std::vector<std::string> addresses;
     std::unique_ptr<grpc::GenericStub> stub;
@@ -33,18 +33,18 @@ class Routes {
 public:
     Routes(Runtime runtime, Endpoint server, ChannelOptions options);
 
-    // The present one. kUnavailable: the name has no address.
+    // Returns the current route. kUnavailable: the name has no address.
     Task<Result<RoutePtr>> find(Deadline deadline);
-    // Nothing could be reached on `failed`: whether find() now has another route, because the name has other addresses.
+    // Resolves the name again after `failed` proved unreachable. Returns whether find() now has a different route.
     Task<bool> replace(RoutePtr failed, Deadline deadline);
-    // Nothing was heard on it for as long as a caller waited: later calls get a connection of their own.
+    // Reports that a route stayed silent for a whole call. Later calls get a new connection.
     void distrust(const RoutePtr& silent);
     // Ends find() and replace().
     void close();
 
 private:
     using Addresses = std::vector<std::string>;
-    // A name server may take long and cannot be hurried, so a look-up belongs to nobody, and all callers share it.
+    // A lookup can be slow and cannot be cancelled, so all callers share one, and it may outlive them.
     struct LookUp {
         std::optional<Result<Addresses>> answer;
         Signal ended;

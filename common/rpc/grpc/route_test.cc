@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a channel finds its server, and again when the way there is gone. Real sockets on the loopback interface; the
-// names are the tests' own.
+// Tests how a channel finds its server, and finds it again after the route fails. Uses loopback sockets and fake names.
 #include "common/rpc/grpc/route.h"
 
 #include <gmock/gmock.h>
@@ -170,7 +169,7 @@ protected:
             co_return co_await to.call("/t.T/who", "", Deadline::after(bundle_.clock, timeout));
         });
     }
-    // Who answers once somebody does; what failed until then was the connection.
+    // Retries through connection errors, and returns the name of the server that answers.
     std::string who_at_last(Channel& to) {
         for (;;) {
             const Result<std::string> answer = who(to);
@@ -241,7 +240,7 @@ TEST_F(GrpcRoute, ANameIsFoundOnceItExistsAndFollowedWhenItMoves) {
 
     serve("b", {"127.0.0.2", first.port});
     network_.names["controller.invalid"] = {"127.0.0.2"};
-    EXPECT_EQ(*who(to), "a");  // as long as it is there
+    EXPECT_EQ(*who(to), "a");  // the channel keeps its working connection
     run([this]() -> Task<bool> {
         co_await servers_.front()->close(Deadline{bundle_.clock.now()});
         co_return true;
@@ -267,7 +266,7 @@ TEST_F(GrpcRoute, ReachesIpv6AddressesWithAndWithoutBrackets) {
     EXPECT_EQ(*who(channel({"[::1]", at.port})), "a");
 }
 
-// A server short of memory ends calls that run with RST_STREAM and ENHANCE_YOUR_CALM.
+// A server that is short of memory ends running calls with RST_STREAM and ENHANCE_YOUR_CALM.
 TEST_F(GrpcRoute, NobodyKnowsTheFateOfACallThatTheLibraryEndedForLackOfMemory) {
     constexpr std::string_view kSettings{"\0\0\0\4\0\0\0\0\0", 9};
     constexpr std::string_view kReset{"\0\0\4\3\0\0\0\0\1\0\0\0\xb", 13};
