@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sleeping: the timer owns the coroutine, so that a clock that goes takes its sleepers with it.
+// The timer owns the sleeping coroutine, so destroying a clock also destroys its sleepers.
 #include "common/runtime/clock.h"
 
 #include <utility>

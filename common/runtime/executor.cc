@@ -59,7 +59,7 @@ Task<Executor> this_executor() { co_return co_await boost::asio::this_coro::exec
 
 Task<void> yield() {
     co_await boost::asio::post(boost::asio::use_awaitable);
-    // Whoever else is ready may take more than one turn.
+    // Other ready work may get more than one turn.
     if (MR_RARE("runtime.yields_twice")) co_await boost::asio::post(boost::asio::use_awaitable);
 }
 

@@ -28,7 +28,7 @@ void Gate::spawn(const Executor& executor, UniqueFunction<Task<void>()> start) {
     if (!pass) return;
     millrace::spawn(executor, [start = std::move(start), pass = std::move(pass).value()]() mutable -> Task<void> {
         co_await start();
-        // What the coroutine captured goes before the pass: its destructors may need the gate's owner.
+        // Destroy the captures before releasing the pass, because their destructors may need the gate's owner.
         start = nullptr;
         pass = Pass{};
     });

@@ -13,12 +13,12 @@
 
 namespace millrace {
 
-// One take() that waits. Whoever takes it out of the list owns its wake-up.
+// A waiting take(). The code that removes it from the list must wake it.
 struct MemoryBudget::Waiter {
     // Constant once it is in the list.
     std::shared_ptr<Core> core;
     std::size_t bytes = 0;
-    // Set by whoever took it out of the list, before the wake-up; the coroutine's afterwards.
+    // The code that removes the waiter sets these before the wake-up. Afterwards only the coroutine uses them.
     enum class Outcome { kWaits, kGranted, kTimedOut, kCancelled } outcome = Outcome::kWaits;
     Grant grant;
     UniqueFunction<void()> resume;
@@ -35,7 +35,7 @@ public:
         return take_now(bytes);
     }
 
-    // Grants at once or enters the list. Whether the coroutine may go on at once.
+    // Grants the request and returns true, or queues it and returns false.
     bool enter(const std::shared_ptr<Waiter>& waiter) {
         const MutexLock lock{mutex_};
         if (waiters_.empty() && waiter->bytes <= bytes_max_ - taken_) {
@@ -57,7 +57,7 @@ public:
             waiter->outcome = outcome;
             woken.push_back(waiter);
             waiters_.erase(found);
-            grant_in_order(woken);  // it may have been in the way of smaller wishes
+            grant_in_order(woken);  // it may have blocked smaller requests
         }
         wake(woken);
     }
@@ -92,7 +92,7 @@ public:
     }
 
 private:
-    // Outside the lock. The functions leave their waiters first: the coroutines may go on at once.
+    // Call this outside the lock. It moves each function out first, because the coroutine may resume at once.
     static void wake(const std::vector<std::shared_ptr<Waiter>>& woken) {
         for (const auto& one : woken) std::exchange(one->resume, nullptr)();
     }
@@ -160,8 +160,7 @@ Task<Result<MemoryBudget::Grant>> MemoryBudget::take(std::size_t bytes, Clock& c
             std::exchange(waiter->resume, nullptr)();
             return;
         }
-        // From here on the coroutine may go on on another thread's word, but only on this executor:
-        // not before this call has ended.
+        // Another thread may now wake the coroutine, but it resumes on this executor, after this call returns.
         if (!deadline.is_never()) {
             timer = clock.schedule(deadline.when(), home,
                                    [waiter] { waiter->core->leave(waiter, Waiter::Outcome::kTimedOut); });

@@ -10,7 +10,7 @@ namespace millrace {
 namespace {
 
 constexpr std::uint64_t kPartOfDisk = 16;
-// The last bytes of a disk are not worth their calls.
+// Smaller allocations are not worth the system calls.
 constexpr std::uint64_t kLeastTaken = 64 * 1024;
 
 constexpr std::uint64_t whole_blocks(std::uint64_t bytes) { return bytes / kDirectAlignment * kDirectAlignment; }
@@ -22,8 +22,7 @@ Task<void> ReserveFile::fit(std::uint64_t bytes) {
     bytes_ = space ? std::min(bytes, whole_blocks(space->total / kPartOfDisk)) : bytes;
 }
 
-// What the file had before this process counts as far as it still has its blocks: a copy of the directory may have lost
-// them.
+// An existing file counts only as far as its blocks are allocated: a copy of the directory may have made it sparse.
 Task<std::unique_ptr<File>> ReserveFile::open(OpenMode mode) {
     auto file = co_await disk_.open(path_, {.mode = mode});
     if (!file) {
@@ -47,7 +46,7 @@ Task<void> ReserveFile::fill() {
     const std::unique_ptr<File> file = co_await open(OpenMode::kCreate);
     const Result<DiskSpace> space = co_await disk_.space(directory_);
     if (!file || !space) co_return;
-    // Some of what is free may not be had. What is missing then comes with the next call.
+    // Not all free space may be allocatable. The next call tries again for the remainder.
     std::uint64_t step = std::min(bytes_ - held_, whole_blocks(reserve_share(held_, most_, space->free)));
     while (step > 0 && (step >= kLeastTaken || step == bytes_ - held_)) {
         const Result<void> taken = co_await file->allocate(held_ + step);

@@ -395,7 +395,7 @@ TEST_F(PermitsTest, WhoComesAgainDoesNotGetAheadOfWhoWaits) {
             const Permits::Permit permit = co_await permits.take();
             co_await go.wait();
         }
-        // Before who waits can have run.
+        // Take the permit again before the waiter can run.
         const Permits::Permit again = co_await permits.take();
         events_.push_back("came again");
     });

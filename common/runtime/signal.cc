@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A waiter is a suspended coroutine's handler, kept in the list; whoever takes it out of the list
-// owns the wake-up, so a notify and a timer can never both resume it.
+// The list holds the handlers of suspended coroutines. Only the code that removes a handler may resume it, so a notify
+// and a timer never both do.
 #include "common/runtime/signal.h"
 
 #include <memory>
@@ -57,8 +57,8 @@ Task<bool> Signal::wait_until(Clock& clock, MonotonicTime when) {
     // The lambda's references are into this frame, which lives until the wake-up.
     const bool notified = co_await completed_by([this, &clock, &home, &timer, when](auto handler) {
         const auto place = waiters_.emplace(waiters_.end());
-        // Only the waiter owns the place: once it has left the list (or the Signal is gone), a timer
-        // that fires late finds nothing.
+        // The timer holds only a weak pointer, so it does nothing once the waiter has left the list or the Signal is
+        // gone.
         auto owned_place = std::make_shared<Waiters::iterator>(place);
         std::weak_ptr<Waiters::iterator> timer_place = owned_place;
         *place = [handler = std::move(handler), owned_place = std::move(owned_place)](bool by_notify) mutable {
@@ -78,7 +78,7 @@ Task<bool> Signal::wait_until(Clock& clock, MonotonicTime when) {
 
 void Signal::notify_one() {
     if (waiters_.empty()) return;
-    // Waiters loop over their condition, so one that is woken for nothing waits again.
+    // Spurious wake-ups are legal, because waiters check their condition in a loop.
     if (MR_RARE("runtime.woken_for_nothing")) return notify_all();
     auto waiter = std::move(waiters_.front());
     waiters_.pop_front();

@@ -65,7 +65,7 @@ public:
         std::unordered_map<TimerId, Timer>::node_type dropped;  // destroyed outside the lock
         const MutexLock lock{mutex_};
         dropped = timers_.extract(timer);
-        // Heap entries of cancelled timers are left in place until they are due or the majority.
+        // Cancelled timers stay in the heap until they are due or outnumber the live ones.
         if (heap_.size() <= 2 * timers_.size() + kStaleMin) return;
         std::erase_if(heap_, [this](const Due& due) MR_REQUIRES(mutex_) { return !timers_.contains(due.id); });
         std::make_heap(heap_.begin(), heap_.end());

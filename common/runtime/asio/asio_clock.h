@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The kernel's clocks, and all timers of a shard in one heap behind one Asio timer: most timers are
-// deadlines that are cancelled, and those cost a hash map entry and no system call.
+// The kernel's clocks, plus a heap that multiplexes a shard's timers onto one Asio timer. Most timers are deadlines
+// that get cancelled; each costs a hash map entry and no system call.
 #pragma once
 
 #include <memory>
@@ -18,8 +18,7 @@ class AsioClock : public Clock {
 public:
     static std::unique_ptr<AsioClock> make(boost::asio::io_context& io);
 
-    // Lets go of the io_context, which may then be destroyed; pending timers are destroyed
-    // and none fires any more.
+    // Releases the io_context so that it can be destroyed. Destroys pending timers without firing them.
     virtual void detach() = 0;
 };
 

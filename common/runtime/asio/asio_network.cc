@@ -48,7 +48,7 @@ Endpoint endpoint_of(const tcp::endpoint& endpoint) {
     return Endpoint{plain(endpoint.address()).to_string(), endpoint.port()};
 }
 
-// What is left of a gathered write.
+// The unsent remainder of a gathered write.
 struct Unsent {
     std::span<const ByteView> pieces;
     std::size_t sent_of_first = 0;
@@ -100,15 +100,14 @@ int send_some(int fd, Unsent& unsent) {
     }
 }
 
-// A peer that vanished without a word (a machine that lost power, a path that was cut) would be waited
-// for without limit. A quiet one is asked after a minute, and given up when it answered nothing for
-// two minutes, however many probes or sent bytes it owes an answer for. A kernel without one of these
-// options notices later, which no caller can do anything about.
+// TCP keep-alive detects a peer that vanished silently, as after a power or network failure. The kernel probes after a
+// minute of silence, and drops the connection after two minutes without an answer to probes or data. We ignore errors
+// from these options: a kernel that lacks one only notices later.
 constexpr int kQuietSeconds = 60;
 constexpr int kProbeSeconds = 15;
 constexpr int kProbes = 4;
 constexpr std::chrono::milliseconds kUnanswered = std::chrono::seconds{kQuietSeconds + kProbes * kProbeSeconds};
-// What the owner of a connection needs to see a stall and to end the connection itself.
+// Extra time for a connection's owner to detect a stall and close the connection before the kernel does.
 constexpr std::chrono::milliseconds kStallMargin = std::chrono::seconds{60};
 
 void set_option(int fd, int level, int option, int value) {
@@ -127,7 +126,7 @@ class TcpStream final : public ByteStream {
 public:
     explicit TcpStream(tcp::socket socket) : socket_{std::move(socket)} {
         error_code error;
-        // A connection that broke already says so at its first read.
+        // Ignore errors here: the first read reports a broken connection.
         socket_.set_option(tcp::no_delay{true}, error);
         notice_vanished_peer(socket_.native_handle());
         const tcp::endpoint peer = socket_.remote_endpoint(error);
@@ -163,14 +162,14 @@ public:
     std::size_t try_write(std::span<const ByteView> pieces) override {
         if (closed_) return 0;
         Unsent unsent{pieces};
-        // The rest of a write that was cut short waits for the socket anyhow.
+        // Send only once: after a short write, the socket's buffer is full anyway.
         static_cast<void>(send_some(socket_.native_handle(), unsent));
         return unsent.sent;
     }
 
     void end_writing() override {
         if (closed_) return;
-        error_code broken_already;  // then there is nobody to tell
+        error_code broken_already;  // ignored: the peer is gone
         socket_.shutdown(tcp::socket::shutdown_send, broken_already);
     }
 
@@ -180,7 +179,7 @@ public:
         socket_.close(ignored);
     }
 
-    // The kernel's time also runs while the peer answers and says that it has no room for more bytes.
+    // TCP_USER_TIMEOUT also runs while a live peer advertises a zero window, so extend it.
     void allow_stall(std::chrono::nanoseconds limit) override {
         const auto needed = std::chrono::ceil<std::chrono::milliseconds>(limit) + kStallMargin;
         if (closed_ || needed <= kUnanswered) return;
@@ -292,15 +291,14 @@ public:
         std::string why = "no answer in time";
         for (std::size_t i = 0; i < addresses->size() && !deadline.passed(clock_); ++i) {
             const address& candidate = (*addresses)[i];
-            // An equal share of what is left, so that one address that swallows everything does not
-            // hide the others.
+            // Give each address an equal share of the remaining time, so that a silent one cannot use it all.
             const MonotonicTime share_end =
                 deadline.is_never() ? deadline.when()
                                     : clock_.now() + deadline.left(clock_) / static_cast<int>(addresses->size() - i);
             tcp::socket socket{io_};
             bool timed_out = false;
             Clock::TimerId timer{};
-            // The references are into this frame; the timer is cancelled on its executor before they end.
+            // The captures refer to this frame. That is safe, because we cancel the timer on its executor first.
             if (!deadline.is_never()) {
                 timer = clock_.schedule(share_end, home, [&socket, &timed_out] {
                     timed_out = true;
@@ -327,7 +325,7 @@ public:
         if (!addresses) {
             co_return Error{ErrorCode::kInvalidArgument, what + ": " + addresses.error().detail()};
         }
-        // One socket, one address. Where a name has several, IPv4: what clients of "localhost" try everywhere.
+        // A socket binds one address. Prefer IPv4, which every client of "localhost" tries.
         const auto v4 = std::find_if(addresses->begin(), addresses->end(), [](const address& a) { return a.is_v4(); });
         tcp::endpoint wanted{v4 == addresses->end() ? addresses->front() : *v4, endpoint.port};
         const bool every_address = wanted.address() == boost::asio::ip::address_v6::any();
@@ -335,7 +333,7 @@ public:
         error_code error;
         acceptor.open(wanted.protocol(), error);
         if (every_address && error == boost::asio::error::address_family_not_supported) {
-            wanted.address(boost::asio::ip::address_v4::any());  // the machine has only these
+            wanted.address(boost::asio::ip::address_v4::any());  // the machine has no IPv6
             acceptor.open(wanted.protocol(), error);
         } else if (every_address && !error) {
             acceptor.set_option(boost::asio::ip::v6_only{false}, error);  // whatever the system's default is
@@ -351,7 +349,7 @@ public:
 
 private:
     Task<Result<Addresses>> addresses_of(std::string host, Deadline deadline) {
-        // "[::1]" is what people write, and what some servers name themselves.
+        // Accept "[::1]": users write it, and some servers advertise it.
         if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
         error_code error;
         const address numeric = boost::asio::ip::make_address(host, error);
@@ -361,7 +359,7 @@ private:
         auto answer = std::make_shared<OneShot<Result<Addresses>>>();
         resolver_.submit([asked = std::weak_ptr{answer}, home, host] {
             const auto answer = asked.lock();
-            if (!answer) return;  // given up before its turn: those behind it have waited enough
+            if (!answer) return;  // the caller gave up; do not delay other lookups
             auto found = std::make_shared<Result<Addresses>>(look_up(host));
             post(home, [answer, found] { answer->set(std::move(*found)); });
         });
@@ -370,7 +368,7 @@ private:
         co_return std::move(*found);
     }
 
-    // To a port of our own range that nobody listens on, TCP can connect a socket with itself.
+    // TCP can connect a socket to itself if the target is a local ephemeral port without a listener.
     static bool connected_to_itself(const tcp::socket& socket) {
         error_code local_error;
         error_code remote_error;

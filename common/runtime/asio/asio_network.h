@@ -16,7 +16,7 @@ namespace millrace {
 
 class BlockingPool;
 
-// Host names are resolved on `resolver`; all outlive the network.
+// `resolver` runs the host name lookups. All arguments must outlive the network.
 std::unique_ptr<Network> make_asio_network(boost::asio::io_context& io, Clock& clock, BlockingPool& resolver);
 
 }  // namespace millrace

@@ -98,7 +98,7 @@ TEST_F(AsioNetworkTest, BothEndsNoticeAPeerThatVanished) {
             socklen_t size = sizeof value;
             return ::getsockopt(fd, level, name, &value, &size) == 0 ? value : -1;
         };
-        // Streams do not show their sockets: those with a peer whose either port is the listener's.
+        // Streams hide their sockets, so find the connected sockets that use the listener's port.
         const auto port_of = [](int fd, auto get) {
             sockaddr_in address{};
             socklen_t size = sizeof address;
@@ -119,7 +119,7 @@ TEST_F(AsioNetworkTest, BothEndsNoticeAPeerThatVanished) {
             EXPECT_EQ(option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT), 120'000);
         }
 
-        // The kernel's time also runs for a living peer that takes nothing, so it is longer than the owner's.
+        // The kernel's timeout also runs for a live peer that does not read, so it must exceed the owner's.
         near.value()->allow_stall(50s);
         far.value()->allow_stall(3600s);
         std::multiset<int> limits;
@@ -169,7 +169,7 @@ TEST_F(AsioNetworkTest, WritesBeyondTheSocketsBufferArriveWhole) {
             written = (co_await pair.near->write(pieces)).ok();
             pair.near->close();
         });
-        // A string this long would make an unreadable message.
+        // EXPECT_EQ would print both huge strings.
         EXPECT_TRUE(co_await read_to_end(*pair.far) == expected);
         co_await gate.close();
         EXPECT_TRUE(written);

@@ -26,7 +26,7 @@ namespace millrace {
 
 namespace {
 
-// More names than this are not looked up at once; a broken name server keeps each thread for long.
+// Limit on concurrent lookups. A broken name server blocks each thread for a long time.
 constexpr std::size_t kResolverThreads = 4;
 
 std::uint64_t seed_from_kernel() {
@@ -54,14 +54,14 @@ struct AsioRuntime::Parts {
     ~Parts() {
         io->stop();
         if (thread.joinable()) thread.join();
-        // Blocking calls write into memory of coroutines that wait for them, so they end first.
+        // Finish blocking calls first, because they write into the frames of waiting coroutines.
         blocking_pool.close();
         disk_pool.close();
         remote_disk_pool.close();
         resolver_pool.close();
         clock->detach();
         work.reset();
-        // Destroys the coroutines; their destructors may use all the rest.
+        // Destroys the coroutines, whose destructors may still use the other members.
         io.reset();
     }
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The seams on Boost.Asio and the kernel: one shard (an event loop on one thread), its clock,
-// network and chance, and threads for disk and other blocking calls. A server has one per shard, a
-// client one of its own; several live in one process.
-// Lifetime: what was made from it (streams, files, locks) and what waits on it (Signals, Gates) ends first.
+// Implements Runtime with Boost.Asio and the kernel: one shard (an event loop on one thread) with its clock, network
+// and random numbers, plus threads for disk and other blocking calls. A process may have several: a server has one per
+// shard, and each client has its own.
+// Lifetime: destroy its streams, files and locks, and any Signals and Gates that wait on it, first.
 #pragma once
 
 #include <cstddef>
@@ -17,13 +17,13 @@
 namespace millrace {
 
 struct AsioRuntimeOptions {
-    // Threads start when first needed. The disk's are its own, so that slow calls on the blocking
-    // pool never delay the journal; three let a sync pass a zero_fill and a long read.
+    // Threads start on demand. The disk has its own pool, so other blocking calls never delay the journal. With three
+    // threads, a sync can run beside a zero_fill and a long read.
     std::size_t disk_threads = 3;
     std::size_t blocking_threads = 2;
-    // Of Runtime::remote_disk.
+    // Threads for Runtime::remote_disk.
     std::size_t remote_disk_threads = 4;
-    // Of Runtime::random; from the kernel when absent.
+    // The seed of Runtime::random. By default the kernel supplies one.
     std::optional<std::uint64_t> seed;
 };
 
@@ -35,7 +35,7 @@ public:
     // Stops and joins, lets blocking calls finish, then destroys coroutines that still wait.
     ~AsioRuntime();
 
-    // Any thread; the bundle's parts as their headers say.
+    // Any thread. Each part of the bundle has its own thread rule.
     Runtime bundle();
     Executor executor();
 
@@ -45,10 +45,9 @@ public:
     int run_main(UniqueFunction<Task<int>()> main);
     // Runs the shard on a thread of its own until stop(). `name` has at most 15 characters.
     void start_thread(std::string name);
-    // Nothing runs on the shard once what runs now has ended. Any thread; not reversible. Close what
-    // runs on the shard first: stopping abandons it.
+    // Stops the shard permanently after the current handler. This abandons running work, so close it first. Any thread.
     void stop();
-    // Waits for the end of the thread that start_thread() made. Not on the shard.
+    // Waits for the thread of start_thread() to end. Do not call it on the shard.
     void join();
 
 private:

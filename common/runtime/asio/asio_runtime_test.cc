@@ -97,7 +97,7 @@ TEST(AsioRuntime, BlockingWorkComesBackToTheShard) {
     EXPECT_TRUE(right);
 }
 
-// A directory's lock, say, must not be held by work that has been waited for.
+// Completed work must not keep holding resources such as a directory lock.
 TEST(AsioRuntime, WhatBlockingWorkOwnsIsGoneWhenItReturns) {
     AsioRuntime runtime;
     const Runtime bundle = runtime.bundle();
@@ -129,7 +129,7 @@ TEST(AsioRuntime, WhatHangsOnTheRemoteDiskDoesNotHoldUpTheOther) {
                           [&]() -> Task<void> { (void)co_await runtime.remote_disk.open(fifo, OpenOptions{}); });
         }
         const auto names = co_await runtime.disk.list(::testing::TempDir());
-        // Lets them go: two at a time wait for a writer.
+        // Unblock the opens, which wait for a writer two at a time.
         while (hanging.inside() > 0) {
             const int writer = ::open(fifo.c_str(), O_WRONLY | O_NONBLOCK | O_CLOEXEC);
             co_await run_blocking(runtime.blocking, [] { return 0; });
@@ -153,7 +153,7 @@ TEST(AsioRuntime, SeedsAreReproducibleAndOtherwiseDiffer) {
 
 TEST(AsioRuntime, DestructionDestroysWhatStillWaits) {
     auto owned = std::make_shared<int>(1);
-    // The pool's thread may still be at them when the runtime goes.
+    // The pool's thread may still use these while the runtime is destroyed.
     Latch all_wait;
     Latch release;
     {
@@ -196,7 +196,7 @@ TEST(AsioRuntime, TerminationSignalsAreCaughtAndCancelled) {
         post(runtime.executor(), [&signals] { signals.cancel(); });
         const auto cancelled = co_await signals.wait();
         EXPECT_FALSE(cancelled.has_value());
-        // Who begins to wait only now would wait for ever.
+        // A wait that begins after cancel() must not hang.
         const auto late = co_await signals.wait();
         EXPECT_FALSE(late.has_value());
         co_return first.value_or(0) * 100 + second.value_or(0);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// From a thread without an executor into one and back: for tests and for blocking faces of libraries.
+// Calls a coroutine from a thread that has no executor. Tests and blocking APIs use it.
 #pragma once
 
 #include <optional>
@@ -27,7 +27,7 @@ R block_on(const Executor& executor, F start) {
         start.reset();
         const MutexLock lock{done.mutex};
         done.result.emplace(std::move(result));
-        // Inside the lock: once it is free, `done` may be gone.
+        // Notify under the lock, because the waiter may destroy `done` as soon as the lock is released.
         done.set.notify_one();
     });
     const MutexLock lock{done.mutex};

@@ -42,7 +42,7 @@ Task<R> on_disk_thread(BlockingPool& pool, F work) {
         [&pool](auto handler, F job) {
             pool.submit([handler = std::move(handler), job = std::move(job)]() mutable {
                 auto home = boost::asio::get_associated_executor(handler);
-                // The job and the file that it keeps open are gone before its caller goes on.
+                // Destroy the job, which keeps the file open, before the caller resumes.
                 R result = [&] {
                     F mine = std::move(job);
                     return mine();
@@ -126,7 +126,7 @@ void continue_buffered(OpenFile& file) {
 
 void check_direct_arguments(const OpenFile& file, std::uint64_t offset, const void* memory, std::size_t length) {
     if (!file.direct_asked) return;
-    // Also where direct I/O was not granted: a caller's mistake must not depend on the file system.
+    // Check even without direct I/O, so that a caller's mistake shows on every file system.
     MR_CHECK(offset % kDirectAlignment == 0);
     MR_CHECK(length % kDirectAlignment == 0);
     MR_CHECK(reinterpret_cast<std::uintptr_t>(memory) % kDirectAlignment == 0);
@@ -168,7 +168,7 @@ Result<void> write_fully(OpenFile& file, std::uint64_t offset, ByteView bytes) {
             return disk_error_at(errno, "write", file.path, offset).with_unknown_fate();
         }
         auto advance = static_cast<std::size_t>(count);
-        // The rest of a short direct write starts at a block again.
+        // After a short direct write, resume at a block boundary.
         if (advance < bytes.size() && file.direct.load()) advance = align_down(advance);
         if (advance == 0) return disk_error_at(EIO, "write (nothing was taken)", file.path, offset).with_unknown_fate();
         bytes = bytes.subspan(advance);
@@ -193,7 +193,7 @@ Result<void> set_length(const OpenFile& file, std::uint64_t length) {
 
 Result<void> fill_with_zeros(OpenFile& file, std::uint64_t length) {
     MR_TRY_VOID(set_length(file, length));
-    // Asking for the extents first gets them contiguous and meets a full disk before any write.
+    // Allocating first gives contiguous extents and detects a full disk before any write.
     if (length > 0 && uninterrupted([&] { return ::fallocate(file.fd(), 0, 0, static_cast<off_t>(length)); }) != 0 &&
         errno != EOPNOTSUPP && errno != ENOSYS) {
         return disk_error(errno, "allocate", file.path).with_unknown_fate();
@@ -224,7 +224,7 @@ Result<void> allocate_space(OpenFile& file, std::uint64_t length) {
             offset += count;
         }
     }
-    // What was taken on the way goes back.
+    // Release any space that the failed attempt allocated.
     if (!done && length > before) (void)set_length(file, before);
     return done;
 }
@@ -357,8 +357,8 @@ Result<void> make_directories(const std::string& path) {
         }
         MR_TRY_VOID(sync_names(parent.native()));
     }
-    // Who made it before may have died just before this. A parent that we may pass but not read is
-    // none that such a run could have made it in.
+    // The directory's creator may have crashed before it synced the parent. Ignore an unreadable parent: we cannot have
+    // created the directory there.
     if (last_was_there) {
         if (auto synced = sync_names(last_parent); !synced && !synced.error().is(ErrorCode::kPermissionDenied))
             return synced;
@@ -370,7 +370,7 @@ class LockedDirectory final : public DirectoryLock {
 public:
     explicit LockedDirectory(int fd) : descriptor_{fd} {}
     ~LockedDirectory() override {
-        // An old pid must not be named between the next owner's lock and its own pid.
+        // Clear our pid, or an error could name it before the next owner has written its own.
         if (::ftruncate(descriptor_.fd, 0) != 0) return;
     }
 
@@ -405,7 +405,7 @@ Result<std::unique_ptr<DirectoryLock>> take_lock(const std::string& directory) {
     auto lock = std::make_unique<LockedDirectory>(fd);
     const std::string pid = std::to_string(::getpid()) + "\n";
     if (::ftruncate(fd, 0) != 0) return disk_error(errno, "write", path);
-    // On a full disk the lock holds as well; only the pid is missing from the next process's message.
+    // The lock still works on a full disk. Other processes just cannot name our pid in their error.
     if (uninterrupted([&] { return ::pwrite(fd, pid.data(), pid.size(), 0); }) < 0 && errno != ENOSPC &&
         errno != EDQUOT) {
         return disk_error(errno, "write", path);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Waiting for another thread, for the borders where threads meet.
+// A condition variable for Mutex.
 #pragma once
 
 #include <condition_variable>

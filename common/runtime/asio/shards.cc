@@ -33,7 +33,7 @@ Shards::Shards(std::size_t count, AsioRuntimeOptions each) {
 }
 
 Shards::~Shards() {
-    // All of them first: one that still runs may post to any other.
+    // Stop all shards before destroying any, because a running shard may post to any other.
     for (const auto& shard : shards_) shard->stop();
     for (const auto& shard : shards_) shard->join();
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The shards of a process: each one thread with one event loop and seams of its own. What is born on a shard stays
-// there; crossing is on() (common/runtime/crossing.h), for whole batches, one post each way. A small machine has one
-// shard and never crosses: a hop there and back between idle loops costs more than most of what it would spread.
+// The shards of a process. Each is one thread with its own event loop and Runtime. An object stays on the shard that
+// created it. Use on() (common/runtime/crossing.h) to send a batch of work to another shard, at one post each way. A
+// small machine has only one shard, because a round trip between idle loops costs more than most of the work.
 // Lifetime: as AsioRuntime, for each shard.
 #pragma once
 
@@ -23,7 +23,7 @@ public:
     explicit Shards(std::size_t count = default_shards(), AsioRuntimeOptions each = {});
     Shards(const Shards&) = delete;
     Shards& operator=(const Shards&) = delete;
-    // Stops and joins all. What lives on the shards has ended.
+    // Stops and joins all shards. Their work must already have ended.
     ~Shards();
 
     std::size_t count() const { return shards_.size(); }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Several shards in one process: who runs where, and crossing between them.
+// Tests which shard runs which work, and calls between shards.
 #include "common/runtime/asio/shards.h"
 
 #include <gtest/gtest.h>

@@ -22,7 +22,7 @@ void ThreadPool::submit(UniqueFunction<void()> work) {
             try {
                 threads_.emplace_back([this] { work_until_closed(); });
             } catch (const std::system_error&) {
-                // The machine gives no more threads: fewer will do, but none will not.
+                // The system refuses more threads. Continue with fewer, as long as there is at least one.
                 if (threads_.empty()) throw;
             }
             return;
