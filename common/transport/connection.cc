@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Receiving, sending and ending. How long it is waited for a peer is in connection_watch.cc.
+// Receiving, sending and closing. The timeouts are in connection_watch.cc.
 #include "common/transport/connection.h"
 
 #include <algorithm>
@@ -11,9 +11,9 @@
 namespace millrace::transport {
 namespace {
 
-// Of one gathered write. Enough to keep a socket busy; little enough that a slow peer is seen to move.
+// Limit per gathered write: large enough to keep a socket busy, small enough to show a slow peer's progress.
 constexpr std::size_t kBytesPerWrite = 256 * 1024;
-// For a peer that has been told the end to close its own: enough for a round trip and a busy machine.
+// How long the peer has to close its end after we half-close. It allows for a round trip and a busy machine.
 constexpr std::chrono::seconds kLingerLimit{1};
 
 }  // namespace
@@ -38,7 +38,7 @@ Connection::Connection(Runtime runtime, std::unique_ptr<ByteStream> stream, Conn
 }
 
 Connection::~Connection() {
-    // Without close() only where nothing was begun.
+    // The owner may skip close() only if it never used the connection.
     if (!over_) end(EndReason::kClosedHere, Error{ErrorCode::kClosed, "the connection is gone"});
 }
 
@@ -53,7 +53,7 @@ Task<Result<std::vector<wire::Frame>>> Connection::receive() {
 Task<Result<FrameRun>> Connection::receive_run() {
     const auto pass = gate_.enter();
     if (!pass) co_return reason_it_is_over();
-    // The drain reads already; nothing comes any more.
+    // close_after_drain() is already reading, so no more frames will arrive.
     while (draining_ && receiving_ && !over_) co_await drained_.wait();
     if (over_) co_return reason_it_is_over();
     MR_CHECK(!receiving_);
@@ -66,7 +66,7 @@ Task<Result<FrameRun>> Connection::receive_run() {
     for (;;) {
         FrameRun run;
         const auto cut = draining_ ? ok() : in_.cut_frames(run);
-        // What came before a damaged header is still good; the next receive() reports the damage.
+        // Frames before a damaged header are valid. The next receive() reports the damage.
         if (!run.empty()) {
             count_frames(run.size());
             co_return run;
@@ -104,7 +104,7 @@ Task<Result<FrameRun>> Connection::receive_run() {
     }
 }
 
-// Leaves room to read into. False: the connection is over.
+// Ensures that the buffer has room for a read. Returns false if the connection has ended.
 Task<bool> Connection::ensure_room() {
     const bool had_large_frame = in_.has_large_frame();
     if (const std::size_t needed = in_.make_room(); needed > 0) {
@@ -180,7 +180,7 @@ void Connection::sent(std::size_t queued_before) {
     flush_soon();
 }
 
-// Once everything that this turn of the event loop sends is queued, or before the next read.
+// Defers the flush to the end of this event loop turn, or to the next read, to batch the sends.
 void Connection::flush_soon() {
     if (writing_ || flush_posted_) return;
     auto pass = gate_.enter();
@@ -195,14 +195,14 @@ void Connection::flush_soon() {
     });
 }
 
-// What the stream takes at once needs no coroutine.
+// Writes as much as the stream accepts without waiting, which avoids starting a coroutine.
 void Connection::flush() {
     if (writing_ || over_ || queue_.bytes() == 0) return;
     if (MR_RARE("transport.no_try_write")) return;
     wrote(stream_->try_write(queue_.take(kBytesPerWrite)));
 }
 
-// Ends what queue_.take() began.
+// Completes the write that queue_.take() began.
 void Connection::wrote(std::size_t bytes) {
     const std::size_t before = queue_.bytes();
     queue_.done(bytes);
@@ -212,7 +212,7 @@ void Connection::wrote(std::size_t bytes) {
     if (bytes > 0) drained_.notify_all();
 }
 
-// After each change of the queue.
+// Updates the shard's counters. Call it after each change to the queue.
 void Connection::count_queued(std::size_t before) {
     if (options_.resources == nullptr) return;
     ConnectionCounters& counters = options_.resources->counters;
@@ -233,7 +233,7 @@ Task<void> Connection::write_loop() {
     while (!over_ && queue_.bytes() > 0) {
         const std::size_t at_most = MR_RARE("transport.small_write") ? 1 : kBytesPerWrite;
         auto written = co_await stream_->write(queue_.take(at_most));
-        // What was taken out may be let go only now, also when the connection is over.
+        // The write used the pieces until now, so release them only here, even if the connection has ended.
         const bool good = written && !over_;
         wrote(good ? queue_.taken_bytes() : 0);
         if (good) continue;

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A connection that carries frames over a ByteStream, for both ends. Receives in runs: all whole
-// frames that one read brought. Sends from a queue that is bounded in bytes and written with
-// gathered writes. Memory and patience are bounded (ConnectionOptions): whatever a peer does, or does
-// not do, the connection costs what its options say and ends with a stated reason, which is counted.
+// Carries frames over a ByteStream, for both clients and servers. It receives frames in runs: all complete frames from
+// one read. It sends from a bounded queue with gathered writes. ConnectionOptions limits the memory and time that any
+// peer can cost. Every connection ends with an EndReason, which the metrics count.
 // Thread rule: the stream's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -35,24 +34,26 @@ public:
     Connection& operator=(const Connection&) = delete;
     ~Connection();
 
-    // At least one whole frame, in order. One receive at a time. Frames share memory that counts
-    // against the budget of received bytes: what is kept for long is better copied.
-    // Errors: kClosed (closed here), kUnavailable (peer went away, "between frames" or "inside a
-    // frame" in the detail; or silent), kBadRequest (oversized or negative length), kTimedOut and
-    // kTooLarge (a limit of the options). After an error the connection is over.
+    // Returns at least one complete frame, in order. Only one receive may run at a time. The frames share memory that
+    // counts against the receive budget, so copy any data that you keep for long.
+    // Every error ends the connection:
+    // - kClosed: this side closed it.
+    // - kUnavailable: the peer is silent or disconnected; the detail says "between frames" or "inside a frame".
+    // - kBadRequest: a frame's length is negative or too large.
+    // - kTimedOut, kTooLarge: a limit in the options was exceeded.
     Task<Result<std::vector<wire::Frame>>> receive();
-    // The same, as they lie in memory: cheaper for many small frames of which little is kept. Let go of the run before
-    // the next receive, or its memory cannot be used again.
+    // Like receive(), but returns the frames in place, which is cheaper for many small frames. Release the run before
+    // the next receive, so that the connection can reuse its memory.
     Task<Result<FrameRun>> receive_run();
 
     // Queues bytes to send: whole frames, or consecutive parts of one frame. Never waits.
     // Dropped silently once the connection is over or the stream ended by close_after_drain().
     void send(ByteBuffer frames);
     void send(Bytes part);
-    // A whole frame. A shared payload is sent from where it lies if it is large, a view always copied.
+    // Queues a whole frame. A large Bytes payload is sent without a copy; a ByteView is always copied.
     void send_frame(wire::FrameType type, Bytes payload);
     void send_frame(wire::FrameType type, ByteView payload);
-    // The same for what encode(ByteBuffer&) appends, without a buffer in between. For small frames.
+    // Lets encode(ByteBuffer&) append directly to the send queue. Use it for small frames.
     template <class Encode>
     void send_encoded(Encode&& encode) {
         if (!may_send()) return;
@@ -62,27 +63,26 @@ public:
         sent(before);
     }
 
-    // Waits until at most `at_most` bytes are queued, those being written included, or the connection
-    // is over (then its error).
-    // While all connections of the shard together hold more than ConnectionResources::queued_bytes_max, it waits for
-    // that as well: a peer that is slow then ends within seconds.
+    // Waits until at most `at_most` bytes are queued or being written. Fails if the connection ends. Also waits while
+    // the shard's connections together exceed ConnectionResources::queued_bytes_max; in that state, slow peers are
+    // disconnected within seconds.
     Task<Result<void>> drained(std::size_t at_most);
-    // Waits until what all connections have to send, with what is being put together (SendReservation), is within
-    // ConnectionResources::queued_bytes_max, or the connection is over (then its error).
+    // Waits until the shard's queued and reserved bytes (SendReservation) are within
+    // ConnectionResources::queued_bytes_max. Fails if the connection ends.
     Task<Result<void>> room_to_prepare();
     // Whether drained() would not wait.
     bool has_drained(std::size_t at_most) const { return queue_.bytes() <= at_most && !crowded(); }
     std::size_t queued_bytes() const { return queue_.bytes(); }
 
-    // The owner has begun something that the peer's next frames must complete ("an append block"), or null: it
-    // has not. It must be completed within frame_limit, whatever other frames come; a single frame that brings
-    // frame_bytes_min in that time goes on. Say null in between when one was completed and another begun.
+    // Declares that the peer must complete `what` (such as "an append block") within frame_limit. Other frames do not
+    // extend the limit, but a single frame that delivers frame_bytes_min in that time does. Pass null when the item is
+    // complete, even if another begins at once.
     void expect_more(const char* what);
 
     // `ended` is called once, inside the call that ends the connection: for owners that wait elsewhere.
     void on_end(UniqueFunction<void()> ended) { on_end_ = std::move(ended); }
 
-    // Whether receive() waits for the peer, and whether for the rest of a frame.
+    // receiving(): receive() is waiting for the peer. inside_frame(): part of a frame has arrived.
     bool receiving() const { return receiving_ && !waiting_for_budget_; }
     bool inside_frame() const { return in_.inside_frame(); }
     std::uint64_t received_bytes() const { return received_bytes_; }
@@ -91,23 +91,22 @@ public:
     // Stops both directions now; what is queued may be lost. Waits for the background writer and for
     // receive() and drained() to end.
     Task<void> close();
-    // Lets the queue be written first, tells the peer that no more comes, and goes on reading (into
-    // nothing) until it has closed its end too: a stream closed on unread bytes would be reset, and the
-    // last reply lost. Not longer than until `deadline`, nor than a second after the queue was written.
-    // Meanwhile receive() brings no more frames.
+    // Closes gracefully: writes the queue, half-closes, and discards input until the peer closes too. Closing with
+    // unread bytes would reset the connection and lose the last reply. Gives up at `deadline`, or one second after
+    // writing the queue. Meanwhile receive() returns no more frames.
     Task<void> close_after_drain(Deadline deadline);
     // Ends receive(), drained() and the writer with `reason`, without waiting. The first reason stays.
     void shut(Error reason);
 
     bool over() const { return over_.has_value(); }
-    // Why, once it is over.
+    // Valid once over() is true.
     EndReason end_reason() const { return end_reason_; }
     const std::string& peer() const { return peer_; }
     Clock& clock() const { return runtime_.clock; }
     const Executor& executor() const { return runtime_.executor; }
 
 private:
-    // What the watch saw at its last look.
+    // The progress recorded by the last timeout check.
     struct Watch {
         std::optional<Clock::TimerId> timer;
         bool short_interval = false;
@@ -162,19 +161,19 @@ private:
     ReceiveBuffer in_;
     MemoryBudget::Wait budget_wait_;
     bool waiting_for_budget_ = false;
-    MonotonicTime large_since_;  // of the present large frame
+    MonotonicTime large_since_;  // when the current large frame began
     std::uint64_t large_bytes_seen_ = 0;
-    std::uint64_t received_bytes_ = 0;   // ever
-    std::uint64_t received_frames_ = 0;  // ever
+    std::uint64_t received_bytes_ = 0;   // total
+    std::uint64_t received_frames_ = 0;  // total
     bool receiving_ = false;
     const char* more_expected_ = nullptr;
     MonotonicTime more_expected_since_;
-    std::uint64_t more_bytes_seen_ = 0;  // where the present frame was when that was last set
+    std::uint64_t more_bytes_seen_ = 0;  // the current frame's progress at more_expected_since_
     std::uint64_t more_frames_seen_ = 0;
 
     SendQueue queue_;
-    std::uint64_t written_bytes_ = 0;  // ever
-    bool writing_ = false;             // the loop runs
+    std::uint64_t written_bytes_ = 0;  // total
+    bool writing_ = false;             // write_loop() is running
     bool flush_posted_ = false;
     bool draining_ = false;
     bool writes_ended_ = false;

@@ -189,13 +189,13 @@ TEST(Connection, ReceivesTheLargestFrame) {
         EXPECT_TRUE(first && first->size() == 1 && first->front().payload == payload);
         auto second = co_await ends.connection.receive();
         EXPECT_TRUE(second && second->size() == 1 && as_text(second->front().payload) == "after");
-        // Whoever keeps the small frame does not keep the memory of the large one.
+        // Holding the small frame does not pin the large frame's memory.
         EXPECT_LE(ends.connection.receive_buffer_bytes(), 256u * 1024);
         co_await ends.connection.close();
     });
 }
 
-// What takes long to put together, perhaps for ever, keeps only others from putting together as much.
+// A reservation may last indefinitely, so it must block only other reservations.
 TEST(Connection, ReservationsHoldUpReservationsOnly) {
     run([](Runtime runtime) -> Task<void> {
         ConnectionResources resources{.received = nullptr,
@@ -384,7 +384,7 @@ TEST(Connection, EndsWhenThePeerNeverReadsAndNobodyWaits) {
         ends.connection.send(ByteBuffer(10'000));
         ends.connection.send(ByteBuffer(kMaxQueuedFrameBytes));
         ends.connection.send(ByteBuffer(1));
-        EXPECT_FALSE(ends.connection.over());  // this much a caller has who waits before every frame
+        EXPECT_FALSE(ends.connection.over());  // a caller that waits before every frame can queue this much
         ends.connection.send(ByteBuffer(1));
         EXPECT_TRUE(ends.connection.over());
         EXPECT_EQ(ends.connection.queued_bytes(), 0u);
@@ -539,7 +539,7 @@ TEST(Connection, TellsThePeerTheEndAndReadsOnUntilItHasEndedToo) {
         });
         co_await until([&] { return ends.peer->told_end; });
         EXPECT_EQ(ends.peer->taken.size(), 100u);
-        // What comes now is read, but not by anybody who asks for frames.
+        // The connection now reads and discards its input.
         ends.peer->arrive(from_hex("00000001 00000000"));
         spawn(runtime.executor, [&]() -> Task<void> {
             co_await until([&] { return ends.connection.received_bytes() == 8; });

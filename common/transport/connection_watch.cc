@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How long a connection waits for its peer. One timer, which runs only while something is waited for
-// and looks once a second what has moved: the data path pays for it with a test of a flag. A limit is
-// therefore kept to the second.
+// The timeouts of a connection. One timer checks progress once a second, and runs only while the connection waits for
+// something. The data path therefore pays only for testing a flag, and limits are accurate to a second.
 #include <algorithm>
 
 #include "common/runtime/rare.h"
@@ -22,9 +21,9 @@ std::string seconds(std::chrono::nanoseconds duration) {
 }  // namespace
 
 void Connection::watch_soon() {
-    if (over_) return;  // nobody would stop the timer
+    if (over_) return;  // nothing would cancel the timer
     if (watch_.timer && watch_.short_interval) return;
-    // What there was before nobody looked says nothing.
+    // Reset the baseline, which went stale while the checks were paused.
     const MonotonicTime now = runtime_.clock.now();
     watch_.frame_since = now;
     watch_.frame_bytes_seen = received_bytes_;
@@ -38,7 +37,7 @@ void Connection::watch_later() {
     if (const auto interval = idle_interval(); interval.count() > 0) set_watch(interval);
 }
 
-// How often to look where nothing but silence counts; 0: never.
+// The check interval of an idle connection; 0: never.
 std::chrono::nanoseconds Connection::idle_interval() const {
     constexpr std::chrono::nanoseconds kNever{0};
     const auto quarter = options_.silence_limit / 4;
@@ -69,7 +68,7 @@ void Connection::look() {
     }
 }
 
-// Each of these: whether something is still waited for.
+// Each look_at_*() function returns whether the connection is still waiting for something.
 bool Connection::look_at_receiving(MonotonicTime now) {
     bool pending = false;
     if (received_bytes_ < wire::kFrameHeaderBytes && options_.first_frame_limit.count() > 0) {
@@ -82,7 +81,7 @@ bool Connection::look_at_receiving(MonotonicTime now) {
             return false;
         }
     }
-    // While we do not receive, it is us who keep the peer waiting.
+    // Blame the peer for a stall only while we are reading.
     if (receiving() && in_.inside_frame()) {
         pending = true;
         const bool moved = received_frames_ != watch_.frames_seen ||
@@ -126,7 +125,7 @@ bool Connection::look_at_receiving(MonotonicTime now) {
     return pending;
 }
 
-// A peer that holds memory which others wait for must be quick.
+// Enforces a minimum rate on a peer that holds memory for which other connections wait.
 bool Connection::look_at_memory(MonotonicTime now) {
     const bool large = in_.has_large_frame() && in_.inside_frame();
     if (options_.resources == nullptr || !options_.resources->received || !receiving()) return large;
@@ -149,7 +148,7 @@ bool Connection::look_at_memory(MonotonicTime now) {
 }
 
 bool Connection::look_at_sending(MonotonicTime now) {
-    // A peer that holds unsent bytes while there are too many of them must be quick, as one that holds memory.
+    // While the shard has too many unsent bytes, a peer with a backlog must read at a minimum rate.
     if (!crowded() || queue_.bytes() <= kPressureQueuedBytes) {
         watch_.crowded_since.reset();
     } else if (!watch_.crowded_since) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Whole frames as they lie one after the other in the memory they were received into. Going through
-// them costs no reference count; what is to be kept is shared explicitly.
-// Thread rule: as any value. Views are good as long as the run or something shared from it lives.
+// A sequence of complete frames, in place in the receive buffer. Iterating touches no reference count; call share() to
+// keep a part.
+// Thread rule: like any value. Views stay valid while the run or any slice shared from it lives.
 #pragma once
 
 #include <cstddef>
@@ -46,11 +46,11 @@ public:
     Iterator begin() const { return Iterator{bytes_.data()}; }
     Iterator end() const { return Iterator{bytes_.data() + bytes_.size()}; }
     std::size_t size() const { return count_; }
-    // What the frames lie in.
+    // The memory that holds the frames.
     const Bytes& bytes() const { return bytes_; }
     bool empty() const { return count_ == 0; }
 
-    // A part of this run's bytes, kept for longer. REQUIRES: it lies in this run.
+    // Returns a slice that may outlive the run. REQUIRES: `part` lies in this run.
     Bytes share(ByteView part) const {
         if (part.empty()) return {};
         return bytes_.slice(static_cast<std::size_t>(part.data() - bytes_.data()), part.size());

@@ -9,7 +9,7 @@
 namespace millrace::transport {
 namespace {
 
-// Ends the connection when the deadline passes; not once this object is gone.
+// Ends the connection at the deadline, unless this object is destroyed first.
 class DeadlineWatch {
 public:
     DeadlineWatch(Connection& connection, Deadline deadline) : clock_{connection.clock()} {

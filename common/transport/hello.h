@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The handshake of the data port: the client speaks first, the server answers, and both look
-// whether they have a version in common (docs/protocol/wire.md, "Hello").
+// The handshake of the data port. The client sends Hello, the server answers, and both check that they have a version
+// in common (docs/protocol/wire.md, "Hello").
 // Thread rule: the connection's executor.
 #pragma once
 
@@ -14,10 +14,10 @@
 
 namespace millrace::transport {
 
-// What both our ends announce: layouts up to wire version 16 are written, those since 5 understood.
+// Our clients and servers write wire version 16 and understand versions from 5 on.
 inline constexpr wire::Hello kOurHello{.high_version = 16, .low_version = 5};
 
-// kUnsupported says which versions met which.
+// kUnsupported names the versions of both sides.
 Result<void> check_compatible(const wire::Hello& peer);
 
 // The client's part: sends our Hello and waits for a compatible answer. Returns the frames that came
@@ -25,8 +25,7 @@ Result<void> check_compatible(const wire::Hello& peer);
 // Errors: kTimedOut; kBadRequest (another frame came first); kUnsupported; as Connection::receive.
 Task<Result<std::vector<wire::Frame>>> client_hello(Connection& connection, Deadline deadline);
 
-// The server's part, whenever a Hello arrives: answers it. After an error the server closes the
-// connection, having let the answer out (close_after_drain).
+// The server's part: answers a Hello. After an error, call close_after_drain() so that the peer gets the answer.
 Result<void> answer_hello(Connection& connection, const wire::Hello& peer);
 
 }  // namespace millrace::transport

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: whatever a peer does or leaves undone costs its server bounded memory and ends with a stated reason, and
-// peers that behave are served meanwhile. Method: an echo server in a simulated network, peers that write raw
-// bytes; memory is read off counters, time is virtual.
+// Goal: any peer costs the server bounded memory, a bad peer is disconnected with a reason, and good peers are still
+// served. Method: peers write raw bytes to an echo server on a simulated network; counters measure the memory.
 #include <gtest/gtest.h>
 
 #include <list>
@@ -38,7 +37,7 @@ ByteBuffer frame_of(std::int32_t type, std::size_t payload_bytes, std::byte fill
     return out;
 }
 
-// Echoes frames, answers Hello, keeps what became of its connections.
+// Echoes frames, answers Hello, and records why its connections ended.
 class EchoServer {
 public:
     struct Ended {
@@ -63,7 +62,7 @@ public:
         co_await gate_.close();
     }
 
-    // Nothing is held for nobody.
+    // Checks that no memory has leaked.
     void expect_nothing_left() const {
         EXPECT_EQ(resources_.received->taken(), 0u);
         EXPECT_EQ(resources_.received->waiting(), 0u);
@@ -221,7 +220,7 @@ TEST_P(HostilePeers, AByteNowAndThenIsCutOff) {
     EXPECT_LE(server.most_pool_bytes(), kBaseReceiveBytes);
 }
 
-// As many bytes a minute as are asked for are no stall, however large the frame.
+// A frame of any size that keeps the minimum rate does not count as stalled.
 TEST_P(HostilePeers, ASlowButSteadyFrameIsServed) {
     EchoServer& server = serve();
     ByteStream& slow = connect();
@@ -281,7 +280,7 @@ TEST_P(HostilePeers, APeerThatNeverReadsCostsItsQueueAndIsCutOff) {
     EXPECT_LE(server.budget().most_taken(), 8 * kMiB);
 }
 
-// Each alone is within its bound; together they are within that of all, and go before others starve.
+// Peers within their own limits must also respect the shared one, and are disconnected before others starve.
 TEST_P(HostilePeers, ManyPeersThatNeverReadShareOneBound) {
     constexpr std::size_t kReplyBytes = 500 * kKiB;
     options_.send_queue_bytes = 4 * kMiB;
@@ -360,7 +359,7 @@ TEST_P(HostilePeers, WhoSaysNothingIsCutOff) {
     EXPECT_TRUE(server.ended.empty());
     ASSERT_TRUE(ended_within(2, 10s));
     EXPECT_EQ(server.counters().ended_by(EndReason::kNothingCame), 2u);
-    // Who has said Hello may be quiet for ever.
+    // After Hello, a peer may stay idle indefinitely.
     world_.run_for(1h);
     EXPECT_EQ(server.ended.size(), 2u);
 }
@@ -372,7 +371,7 @@ TEST_P(HostilePeers, EveryHelloIsAnsweredAndAWrongOneEndsTheConnectionAfterItsAn
         ByteBuffer bytes;
         for (int i = 0; i < 3; ++i) wire::encode(kOurHello, bytes);
         wire::encode(wire::Hello{99, 50}, bytes);
-        // Nobody reads this any more; the answers arrive all the same.
+        // The server ignores these bytes, but its answers must still arrive.
         bytes.append(ByteBuffer(200 * kKiB, std::byte{0}));
         client.send(std::move(bytes));
         std::size_t hellos = 0;
@@ -579,7 +578,7 @@ TEST_P(HostilePeers, TheLastReplyIsNotLostWhenTheServerCloses) {
     EXPECT_TRUE(ended_within(10, 1min));
 }
 
-// The same seed does the same.
+// The same seed gives the same run.
 TEST_P(HostilePeers, ARunCanBeReplayed) {
     const auto digest = [this] {
         sim::World world{seed()};

@@ -26,9 +26,8 @@ ReceiveBuffer::ReceiveBuffer(const ConnectionOptions& options)
     MR_CHECK(resources_ == nullptr || max_payload_bytes_ + wire::kFrameHeaderBytes <= BufferPool::kLargestClass);
 }
 
-// Whether somebody else holds a slice, on whatever thread. The copy and its release are
-// read-modify-writes of the count, so everything that former holders did with the memory happened
-// before we write to it again; reading the count alone would not order that.
+// Whether any thread still holds a slice. Copying and releasing the pointer are read-modify-writes of the count, which
+// order the former holders' accesses before our next write. Just reading the count would not.
 bool ReceiveBuffer::shared() const {
     const auto touch = memory_;
     return touch.use_count() > 2;
@@ -72,9 +71,8 @@ std::size_t ReceiveBuffer::make_room() {
     const bool fits = begin_ + frame_bytes_ <= memory_->capacity;
     const bool alone_and_room_left = begin_ == 0 && end_ < memory_->capacity;
     if (fits || alone_and_room_left) return 0;
-    // Below its usual size a buffer is made for whatever comes. What does not fit even there gets
-    // memory for the whole frame, once a usual buffer full of it has come: an announced length alone
-    // costs nothing.
+    // Fill an ordinary buffer first. A larger frame gets memory for its whole size only after that much of it has
+    // arrived, so a peer cannot claim memory just by announcing a length.
     if (here() < buffer_bytes_) {
         if (usual && memory_->capacity >= buffer_bytes_ && !shared()) {
             move_to_front();
@@ -112,7 +110,7 @@ MemoryBudget::Grant ReceiveBuffer::grant_for_usual(std::size_t bytes) const {
     return budget.try_take(memory_bytes(bytes), budget.bytes_max() / 2);
 }
 
-// False: what is here does not fit into the memory that can be had without waiting.
+// Returns false if the buffered bytes do not fit into the memory that is available without waiting.
 bool ReceiveBuffer::move_to_usual() {
     MemoryBudget::Grant grant;
     if (buffer_bytes_ > base_bytes_ && resources_ != nullptr && resources_->received) {

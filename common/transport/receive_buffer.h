@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where received bytes land and frames are cut out of, without a copy: frames share the memory they
-// arrived in, which is written again only when nobody holds a slice of it any more.
+// Buffers received bytes and splits them into frames without copying. Frames share the buffer's memory, which is reused
+// only after the last slice is released.
 // Thread rule: the connection's executor; slices on any thread.
 #pragma once
 
@@ -18,28 +18,26 @@ namespace millrace::transport {
 
 class ReceiveBuffer {
 public:
-    // A frame without payload is five times larger in a vector of frames than on the wire.
+    // Bounds memory: an empty frame takes five times as much space in a vector as on the wire.
     static constexpr std::size_t kFramesPerRun = 1024;
 
     explicit ReceiveBuffer(const ConnectionOptions& options);
 
-    // Takes whole frames out of what is there, up to kFramesPerRun, and learns how large the next one is when none
-    // is left.
-    // kBadRequest, without the peer's name: its length is negative or too large.
+    // Extracts up to kFramesPerRun complete frames, and notes the size of an incomplete one that follows.
+    // kBadRequest: a length is negative or too large. The detail does not name the peer.
     Result<void> cut_frames(FrameRun& run);
 
-    // Makes room() for at least one byte behind what is there, and answers 0; or answers how many bytes
-    // of budget give_room() needs for that.
+    // Makes room() non-empty and returns 0, or returns the size of the grant that the caller must pass to give_room().
     std::size_t make_room();
     void give_room(MemoryBudget::Grant grant);
-    // Memory made for one frame takes that frame only: what comes after it would keep it.
+    // A large frame's buffer takes only that frame, because later frames would keep the buffer alive.
     MutableByteView room() {
         const std::size_t end = memory_->large ? begin_ + frame_bytes_ : memory_->capacity;
         return {memory_->data + end_, end - end_};
     }
-    // So many bytes have come into a room of `offered`.
+    // Records that `count` bytes arrived in a room() of size `offered`.
     void received(std::size_t offered, std::size_t count);
-    // Forgets what is there.
+    // Drops the buffered bytes.
     void discard();
 
     bool inside_frame() const { return begin_ != end_; }
@@ -49,11 +47,11 @@ public:
     std::size_t capacity() const { return memory_ ? memory_->capacity : 0; }
 
 private:
-    // Never written where a frame lies.
+    // Bytes that belong to a frame in use are never overwritten.
     struct Memory {
         PooledBuffer pooled;
         std::unique_ptr<std::byte[]> plain;
-        MemoryBudget::Grant grant;  // returns with the last slice
+        MemoryBudget::Grant grant;  // released with the last slice
         std::byte* data = nullptr;
         std::size_t capacity = 0;
         bool large = false;  // made for one frame
@@ -61,7 +59,7 @@ private:
 
     std::size_t here() const { return end_ - begin_; }
     bool shared() const;
-    // Real size of memory for so many bytes.
+    // The size actually allocated for a request of `bytes`.
     std::size_t memory_bytes(std::size_t bytes) const;
     MemoryBudget::Grant grant_for_usual(std::size_t bytes) const;
     bool move_to_usual();
@@ -76,8 +74,8 @@ private:
     std::shared_ptr<Memory> memory_;
     std::size_t begin_ = 0;        // first byte not yet handed out
     std::size_t end_ = 0;          // past the last byte received
-    std::size_t buffer_bytes_;     // of the next usual buffer
-    std::size_t frame_bytes_ = 0;  // of the incomplete frame at begin_, as far as it is known
+    std::size_t buffer_bytes_;     // size of the next ordinary buffer
+    std::size_t frame_bytes_ = 0;  // size of the incomplete frame at begin_, as far as it is known
 };
 
 }  // namespace millrace::transport

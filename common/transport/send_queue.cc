@@ -9,12 +9,12 @@
 namespace millrace::transport {
 namespace {
 
-// Sends up to this size are copied together; beyond it a copy costs more than a piece of its own.
+// The queue coalesces sends up to this size. For larger ones, a copy costs more than a separate piece.
 constexpr std::size_t kSmallSendBytes = 2 * 1024;
 constexpr std::size_t kSmallSendsBytes = 64 * 1024;
-// Of one gathered write.
+// Limit per gathered write.
 constexpr std::size_t kPiecesPerWrite = 64;
-// A connection that sends less at a time does not keep memory for more.
+// A connection whose writes are smaller than this keeps no spare buffer.
 constexpr std::size_t kSpareFromBytes = 4 * 1024;
 
 constexpr std::uint32_t big_endian(std::uint32_t v) { return detail::in_order<std::endian::big>(v); }
@@ -24,7 +24,7 @@ constexpr std::uint32_t big_endian(std::uint32_t v) { return detail::in_order<st
 ByteBuffer& SendQueue::begin_append() {
     if (small_.size() >= kSmallSendsBytes) seal();
     if (small_.capacity() == 0) small_ = std::exchange(spare_, {});
-    // Where more than a few come at once, the memory need not grow step by step.
+    // In a burst, reserve the full size at once instead of growing step by step.
     if (small_.size() > kSmallSendBytes && small_.capacity() < kSmallSendsBytes)
         small_.reserve(kSmallSendsBytes + kSmallSendBytes);
     small_before_ = small_.size();
@@ -61,7 +61,7 @@ void SendQueue::add_frame(wire::FrameType type, Bytes payload) {
 
 void SendQueue::add_copy(wire::FrameType type, ByteView payload) { append_frame(type, payload.size(), payload); }
 
-// All in one growth: for the smallest frames each would cost as much as the copy.
+// Resizes only once, because for tiny frames a resize costs as much as the copy.
 void SendQueue::append_frame(wire::FrameType type, std::size_t payload_bytes, ByteView copied) {
     ByteBuffer& out = begin_append();
     out.resize(small_before_ + wire::kFrameHeaderBytes + copied.size());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What waits to be sent: small frames are copied together, large ones stay pieces of their own.
+// The queue of unsent bytes. It coalesces small frames and keeps large ones as separate pieces.
 // Thread rule: the connection's executor.
 #pragma once
 
@@ -16,8 +16,7 @@ namespace millrace::transport {
 
 class SendQueue {
 public:
-    // Bytes that may still grow at the end of the queue; whole frames, or parts of one, are appended.
-    // Then end_append().
+    // Returns the buffer at the end of the queue. Append whole frames or parts of one, then call end_append().
     ByteBuffer& begin_append();
     void end_append();
     void add(ByteBuffer frames);
@@ -25,23 +24,23 @@ public:
     void add_frame(wire::FrameType type, Bytes payload);
     void add_copy(wire::FrameType type, ByteView payload);
 
-    // Bytes not taken by done() yet.
+    // Bytes that done() has not yet reported as written.
     std::size_t bytes() const { return bytes_; }
 
-    // Takes the next pieces, at most so many bytes (one piece may be cut), out for one gathered write.
-    // They stay valid until done() or clear(). REQUIRES: nothing is taken out.
+    // Returns up to `bytes_max` bytes for one gathered write, splitting a piece if necessary. The pieces stay valid
+    // until done() or clear(). REQUIRES: no earlier take() is outstanding.
     std::span<const ByteView> take(std::size_t bytes_max);
     std::size_t taken_bytes() const { return taken_bytes_; }
-    // Ends what take() began: so many of the bytes are written, the rest waits again, in front.
+    // Completes a take(). Bytes beyond `written` return to the front of the queue.
     void done(std::size_t written);
-    // Forgets all but what is taken out, which a write may still be reading.
+    // Drops everything except the taken pieces, which a write may still be reading.
     void clear();
 
 private:
     struct Piece {
-        ByteBuffer own;  // or
+        ByteBuffer own;  // used if `shared` is empty
         Bytes shared;
-        std::size_t begin = 0;  // before it: taken out earlier
+        std::size_t begin = 0;  // earlier bytes were already taken
         ByteView view() const { return (shared.empty() ? own.view() : shared.view()).subspan(begin); }
     };
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Bytes that will be sent once they have been put together. Taken as soon as Connection::room_to_prepare() completes;
-// without it all who waited there would begin together.
+// Reserves send queue space for a reply that is still being prepared. Create it as soon as
+// Connection::room_to_prepare() completes; otherwise all waiters would proceed at once.
 // Thread rule: the shard's executor.
 #pragma once
 

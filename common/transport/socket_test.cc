@@ -176,7 +176,7 @@ TEST(Sockets, BringTheLastReplyAlthoughThePeerStillSends) {
     });
 }
 
-// Hundreds of large frames, each begun and left there, cost the budget and no more; honest ones go on.
+// Hundreds of abandoned large frames stay within the budget, and well-behaved peers are still served.
 TEST(Sockets, HoldHalfReceivedFramesWithinTheBudget) {
     testing::run([](Runtime runtime) -> Task<void> {
         constexpr std::size_t kPeers = 300;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A ByteStream in memory whose other side is the test: it decides what arrives in which portions,
-// how the stream ends, and how much of what is written is taken.
+// An in-memory ByteStream whose peer is the test. The test decides how input is split, how much output is accepted, and
+// how the stream ends.
 // Thread rule: one executor.
 #pragma once
 
@@ -33,7 +33,7 @@ public:
         broken_ = true;
         changed_.notify_all();
     }
-    // Writes go on until this many bytes are taken in all. Unlimited at first.
+    // Writes block once the peer has accepted `bytes` in total. Unlimited by default.
     void take_until(std::size_t bytes) {
         take_until_ = bytes;
         changed_.notify_all();
@@ -41,12 +41,12 @@ public:
 
     ByteBuffer taken;              // everything that was written
     std::size_t writes = 0;        // calls of write()
-    std::size_t most_pieces = 0;   // of one write()
-    std::size_t most_offered = 0;  // room of one read_some()
+    std::size_t most_pieces = 0;   // the most pieces in one write()
+    std::size_t most_offered = 0;  // the largest buffer passed to read_some()
     bool closed = false;
-    bool tries = false;            // whether some is written at once
-    bool told_end = false;         // our end has ended its direction
-    bool closes_when_told = true;  // then the peer ends its own
+    bool tries = false;            // whether try_write() accepts bytes
+    bool told_end = false;         // end_writing() was called
+    bool closes_when_told = true;  // the peer closes its end after end_writing()
 
 private:
     friend class FakeStream;
