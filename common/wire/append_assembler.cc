@@ -10,8 +10,8 @@ Error bad_append(const WriterId& writer, const std::string& what) {
     return Error{ErrorCode::kBadRequest, "writer " + writer.to_string() + ": " + what};
 }
 
-// Adds what of `tail` and `end` belongs to the append. `tail` is what the block holds beyond its
-// whole events: a nested frame that fills the block up.
+// Adds the append's remaining bytes from `tail` and `end`. `tail` is the nested frame that fills the block after its
+// whole events.
 Result<void> add_tail(const Bytes& tail, const AppendBlockEnd& end, AppendData& data) {
     if (tail.size() < kFrameHeaderBytes) {
         return bad_append(end.writer_id, "AppendBlock ends in " + std::to_string(tail.size()) +

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// From the append frames of one connection to whole appends (docs/protocol/wire.md, "Append
-// blocks"). Knows the writers that SetupAppend announced on this connection, and the one block that
-// may be open. Every error is kBadRequest and means: close the connection.
-// Thread rule: whoever owns the connection.
+// Assembles the append frames of one connection into whole appends (docs/protocol/wire.md, "Append blocks"). It tracks
+// the writers that SetupAppend announced, and at most one open block. Every error is kBadRequest, and the caller must
+// then close the connection.
+// Thread rule: the same as the connection's.
 #pragma once
 
 #include <array>
@@ -20,8 +20,8 @@
 
 namespace millrace::wire {
 
-// A writer as set up once on one connection. Setting it up again makes a new one, so that a pointer
-// tells whether an append belongs to the present set-up or to an earlier one.
+// One set-up of a writer on one connection. Each SetupAppend creates a new object, so comparing pointers shows whether
+// an append belongs to the current set-up.
 struct AppendWriter {
     WriterId id;
     std::string segment;
@@ -51,13 +51,13 @@ private:
 // One atomic unit: stored contiguously and acknowledged once. Its data may be empty.
 struct Append {
     std::shared_ptr<const AppendWriter> writer;
-    std::int64_t event_number = 0;  // of its last event; >= 0, never falling within one set-up
+    std::int64_t event_number = 0;  // the last event's number; >= 0, never decreasing within one set-up
     std::int32_t event_count = 0;   // >= 1
     AppendData data;
     RequestId request_id = -1;
-    // Of a conditional append: stored only if the segment then ends there.
+    // Set for a conditional append, which succeeds only if the segment ends at this offset.
     std::optional<std::int64_t> expected_offset;
-    // A ConditionalBlockEnd: some clients send several writes in one, with the number of the last.
+    // Set for ConditionalBlockEnd: some clients combine several writes in it, under the last one's event number.
     bool may_be_several = false;
 };
 
@@ -77,10 +77,10 @@ public:
     Result<void> append_block(AppendBlock message);
     // Completes the open block, or is an append by itself when there is none.
     Result<Append> append_block_end(AppendBlockEnd message);
-    // Appends by themselves, of one event and of any bytes; refused while a block is open.
+    // Self-contained appends of one event and of raw bytes, respectively. Both fail while a block is open.
     Result<Append> conditional_append(ConditionalAppend message);
     Result<Append> conditional_block_end(ConditionalBlockEnd message);
-    // Means nothing by itself; refused while a block is open.
+    // Padding has no effect, but fails while a block is open.
     Result<void> padding() const;
 
     // The present set-up of a writer, or nothing.
@@ -104,8 +104,8 @@ private:
     template <class Message>
     Result<Append> conditional(const Message& message, Bytes data);
 
-    std::unordered_map<WriterId, State> writers_;  // they stay where they are
-    State* recent_ = nullptr;                      // of the last frame: a writer's frames mostly follow each other
+    std::unordered_map<WriterId, State> writers_;  // elements have stable addresses
+    State* recent_ = nullptr;  // caches the last frame's writer, which usually sends the next frame too
     std::optional<AppendBlock> block_;
 };
 

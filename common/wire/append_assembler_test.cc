@@ -35,7 +35,7 @@ AppendAssembler set_up() {
     return assembler;
 }
 
-// What the assembler makes of a frame: appends, in order, or the error that ends the connection.
+// Feeds one frame to the assembler and collects the resulting appends.
 Result<void> take(AppendAssembler& assembler, std::string_view hex, std::vector<Append>& appends) {
     MR_TRY(Message message, decode(frame_of(from_hex(hex))));
     if (auto* block = std::get_if<AppendBlock>(&message)) return assembler.append_block(std::move(*block));
@@ -235,7 +235,7 @@ TEST(AppendAssembler, TakesConditionalAppendsAsTheyAre) {
     EXPECT_EQ(to_hex(two.data.joined()), "010203");
     EXPECT_EQ(two.expected_offset, -1);
     EXPECT_TRUE(assembler.conditional_block_end({writer(), 5, 0, {}, 8}).value().data.empty());
-    // Numbers count together with those of other appends.
+    // Conditional and ordinary appends share one sequence of event numbers.
     EXPECT_FALSE(assembler.conditional_append({writer(), 4, 0, event, 7}));
     EXPECT_FALSE(assembler.append_block_end({writer(), 0, {}, 1, 4, 1}));
     EXPECT_FALSE(assembler.append_block_end({writer(), 0, {}, 1, 5, 1}).value().expected_offset.has_value());
@@ -245,8 +245,7 @@ TEST(AppendAssembler, TakesConditionalAppendsAsTheyAre) {
     EXPECT_FALSE(assembler.conditional_block_end({writer(), 9, 0, {}, 7}));
 }
 
-// A conversation of three appends, received with its end at every byte of it: what was whole by then
-// is assembled, what was cut is a frame that is not there yet.
+// Splits the bytes of three appends at every offset. Complete frames are assembled; a split frame waits for its rest.
 TEST(AppendAssembler, DoesNotDependOnWhereReceivedBytesEnd) {
     ByteBuffer all;
     encode(AppendBlock{writer(), hex_bytes("00000000 00000005 68656c6c6f fffffffe 00000009 00000000 00000006 77")},

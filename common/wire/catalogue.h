@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Every frame of the data port, once: its name, its type code and who sends it. Enumerators, names,
-// the Message variant, the decoder's switch and the tests' lists are made from this table.
-// Codes are wire facts and never change; those between that are missing (6, 13, 14, 22 to 27, 54,
-// 72, 73) belonged to frames of old releases and are not used again.
+// The single list of the data port's frames, with name, type code and sender. The enumerators, names, Message variant,
+// decoder switch and test lists are all generated from it.
+// Codes never change. The gaps (6, 13, 14, 22 to 27, 54, 72, 73) belonged to old releases and must not be reused.
 #pragma once
 
 #include <cstdint>
@@ -96,7 +95,7 @@ enum class FrameType : std::int32_t {
 #undef MR_WIRE_ENUMERATOR
 };
 
-// Of a code that we know; kNested for others.
+// Returns kNested for an unknown code.
 constexpr Sender sender_of(FrameType type) {
     switch (type) {
         case FrameType::kEvent:

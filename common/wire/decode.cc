@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decoding is one walk over a message's fields with a reader that remembers its first failure. Only
-// then a second walk finds out which field that was.
+// Decoding walks a message's fields once, with a reader that remembers its first failure. After a failure, a second
+// walk identifies the field.
 #include <algorithm>
 #include <cstring>
 
@@ -22,13 +22,13 @@ constexpr std::size_t least_bytes_of() {
         return E::kLeastBytes;
 }
 
-// With `kExplains` it notes where a failure was and what was due.
+// With `kExplains`, the reader records where it failed and what it expected.
 template <bool kExplains>
 class FieldReader {
 public:
     FieldReader(ByteView payload, const Bytes& memory) : payload_{payload}, memory_{memory}, reader_{payload} {}
 
-    // A peer that does not know a field sends nothing for it and for all after it.
+    // An older peer omits an unknown field and all fields after it.
     bool since(int) const { return reader_.remaining() > 0; }
 
     void operator()(const char* name, std::int8_t& v) {
@@ -82,7 +82,7 @@ public:
     void list(const char* name, std::vector<E>& items, std::size_t most = SIZE_MAX) {
         begin(name, "a count of 0 or more in 4 bytes and so many elements");
         const std::int32_t count = reader_.i32();
-        // Nothing is allocated for elements that cannot be there.
+        // Check that the payload can hold `count` elements before allocating them.
         const std::size_t fit = reader_.remaining() / least_bytes_of<E>();
         if (count < 0 || static_cast<std::size_t>(count) > std::min(most, fit)) {
             reader_.fail();
@@ -97,7 +97,7 @@ public:
                 (*this)(name, item);
         }
     }
-    // The size in front of keys and values says again what follows; it must not exceed what is there.
+    // The size before a key or value is redundant, but must not exceed the remaining bytes.
     void table_key(Bytes& key, std::int64_t& version) {
         begin("key", "a key: two lengths, its bytes and its version");
         const auto there = static_cast<std::int64_t>(reader_.remaining());
@@ -155,7 +155,7 @@ private:
     }
 
     const ByteView payload_;
-    const Bytes& memory_;  // where it lies
+    const Bytes& memory_;  // owns payload_
     BigEndianReader reader_;
     const char* field_ = "";
     const char* due_ = "";

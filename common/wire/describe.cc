@@ -75,7 +75,7 @@ std::string quoted(std::string_view text) {
     constexpr std::string_view kDigits = "0123456789abcdef";
     std::string out = "\"";
     std::size_t shown = std::min(text.size(), kShownTextBytes);
-    // Not in the middle of a character.
+    // Cut at a character boundary.
     while (shown < text.size() && shown > 0 && (static_cast<unsigned char>(text[shown]) & 0xC0) == 0x80) --shown;
     for (const char c : text.substr(0, shown)) {
         const auto byte = static_cast<unsigned char>(c);

@@ -14,7 +14,7 @@
 namespace millrace::wire {
 namespace {
 
-// What leaves the walk over fields to the visitor and is the same for all that do not read.
+// The common base of the visitors that measure and write messages.
 template <class Self>
 class WritingVisitor {
 public:
@@ -55,7 +55,7 @@ private:
 
 class SizeBound : public WritingVisitor<SizeBound> {
 public:
-    // Payloads of so many bytes and more are not counted.
+    // Does not count payloads of `shared_from` bytes or more.
     explicit SizeBound(std::size_t shared_from = SIZE_MAX) : shared_from_{shared_from} {}
 
     void operator()(const char*, std::int8_t) { bytes_ += 1; }
@@ -117,7 +117,7 @@ public:
         at_ += length;
     }
 
-    // Payloads of so many bytes and more are not written; `shared` gets them with their places.
+    // After share(), the writer skips payloads of `from` bytes or more and records them in `shared`.
     struct Shared {
         std::byte* at;
         const Bytes* data;

@@ -29,7 +29,7 @@ Result<void> EventSplitter::feed(Bytes piece, std::vector<Bytes>& events) {
     if (failed_) return *failed_;
     std::size_t at = 0;
 
-    // What an earlier piece began.
+    // Continue an event that began in an earlier piece.
     if (!header_.empty()) {
         if (header_.size() < kEventHeaderBytes) {
             const std::size_t part = std::min(kEventHeaderBytes - header_.size(), piece.size());
@@ -60,7 +60,7 @@ Result<void> EventSplitter::feed(Bytes piece, std::vector<Bytes>& events) {
         consumed_bytes_ += kEventHeaderBytes + size;
     }
 
-    // Copied, so that the piece is not kept alive by what is left of it.
+    // Copy the remainder, so that it does not keep the whole piece alive.
     const ByteView left = piece.view().subspan(at);
     header_.append(left.first(std::min(kEventHeaderBytes, left.size())));
     if (header_.size() == kEventHeaderBytes) {

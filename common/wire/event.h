@@ -24,19 +24,19 @@ std::array<std::byte, kEventHeaderBytes> event_header(std::size_t payload_bytes)
 // Appends header and payload.
 void encode_event(ByteView payload, ByteBuffer& out);
 
-// Cuts the bytes of a segment, fed in order from the start of an event on, into events. The pieces
-// fed may end anywhere. An event that lies in one piece shares its memory, another is copied
-// together in a buffer that grows only with what has arrived.
+// Splits a segment's bytes into events. Feed the bytes in order, starting at an event boundary; pieces may end
+// anywhere. An event within one piece shares that piece's memory. Other events are copied into a buffer that grows only
+// as their bytes arrive.
 class EventSplitter {
 public:
     explicit EventSplitter(std::size_t max_payload_bytes = kMaxEventPayload) : max_payload_bytes_{max_payload_bytes} {}
 
-    // Appends the payload of every event that is complete now to `events`, also before an error.
-    // Errors (the splitter is over, every later call gives the same): kCorrupt for bytes that are no
-    // event header, kTooLarge for a payload above the bound; both say how far into the bytes fed.
+    // Appends the payload of each completed event to `events`, including those before an error.
+    // Errors: kCorrupt (an invalid event header), kTooLarge (an oversized payload). Both give the offset in the input,
+    // and every later call returns the same error.
     Result<void> feed(Bytes piece, std::vector<Bytes>& events);
 
-    // Bytes of the events handed out, headers included: where in what was fed the next event starts.
+    // The total size of the returned events, with headers. This is the next event's offset in the input.
     std::uint64_t consumed_bytes() const { return consumed_bytes_; }
     // Bytes of the next event that are here already.
     std::size_t pending_bytes() const { return header_.size() + payload_.size(); }
@@ -46,7 +46,7 @@ private:
 
     const std::size_t max_payload_bytes_;
     std::uint64_t consumed_bytes_ = 0;
-    ByteBuffer header_;  // of an event that is not complete; then its payload so far
+    ByteBuffer header_;  // header_ and payload_ buffer an incomplete event
     ByteBuffer payload_;
     std::size_t payload_due_ = 0;  // known once the header is whole
     std::optional<Error> failed_;

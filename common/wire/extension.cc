@@ -13,7 +13,7 @@ constexpr std::uint8_t kEnvelopeVersion = 1;
 constexpr std::uint8_t kReplyFlag = 1;
 constexpr std::size_t kChecksumAt = kExtensionHeaderBytes - 4;
 
-// Of the type code, the header without the checksum itself, and the body.
+// The checksum covers the type code, the header without the checksum field, and the body.
 std::uint32_t checksum_of(FrameType type, ByteView header, ByteView body) {
     ByteBuffer code;
     BigEndianWriter{code}.i32(static_cast<std::int32_t>(type));
@@ -48,7 +48,7 @@ Result<ExtensionFrame> decode_extension(const Frame& frame, std::uint16_t known_
     extension.request_id = in.i64();
     const std::uint32_t body_bytes = in.u32();
     const std::uint32_t checksum = in.u32();
-    // Another envelope may have its checksum elsewhere.
+    // Check the version first, because another version may keep its checksum elsewhere.
     if (envelope != kEnvelopeVersion) {
         return Error{ErrorCode::kUnsupported, "extension frame " +
                                                   std::to_string(static_cast<std::int32_t>(frame.type)) +

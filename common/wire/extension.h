@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The envelope of extension frames: what our own processes say to each other on a data port beyond
-// the protocol of clients (docs/formats/extension-frames.md). Only the envelope; what is in it
-// belongs to whoever gives out the code. decode() knows none of these codes, so a connection takes
-// them only if its owner asks here, which it does for peers that proved to be part of the cluster.
+// The envelope of extension frames, which our own processes exchange on the data port outside the client protocol
+// (docs/formats/extension-frames.md). The module that assigns a code defines its body. decode() rejects these codes. A
+// connection's owner should call decode_extension() only for peers that have proved to be part of the cluster.
 // Pure; any thread.
 #pragma once
 
@@ -30,17 +29,17 @@ inline constexpr std::size_t kMaxExtensionBody = kMaxSentPayload - kExtensionHea
 struct ExtensionFrame {
     FrameType type{};  // is_extension()
     bool is_reply = false;
-    std::uint16_t version = 1;        // of the body's layout, from 1
-    std::uint16_t least_version = 1;  // the oldest that a reader may know and still understand the body
+    std::uint16_t version = 1;        // the body's layout version, from 1
+    std::uint16_t least_version = 1;  // the oldest reader version that understands the body
     RequestId request_id = 0;
     Bytes body;
 
     bool operator==(const ExtensionFrame&) const = default;
 };
 
-// For a reader whose newest layout of this type is `known_version`. The body shares the frame's memory.
-// kUnsupported: no extension frame, or one that this reader is too old for; kCorrupt: a checksum or
-// length that does not fit, or bits that nobody sets. REQUIRES: known_version >= 1.
+// `known_version` is the newest layout of this type that the caller knows. The body shares the frame's memory. Errors:
+// kUnsupported (not an extension frame, or too new), kCorrupt (a wrong checksum or length, or reserved bits set).
+// REQUIRES: known_version >= 1.
 Result<ExtensionFrame> decode_extension(const Frame& frame, std::uint16_t known_version);
 
 // Appends the whole frame. REQUIRES: is_extension(type), 1 <= least_version <= version, a body of at

@@ -84,7 +84,7 @@ TEST(ExtensionFrame, IsRefusedWhenAnyByteIsWrongOrMissing) {
             EXPECT_FALSE(decode_extension(Frame{frame.type, Bytes{std::move(mutated)}}, 9)) << at << " ^ " << flip;
         }
     }
-    // As another type it is another frame.
+    // The checksum also covers the type.
     const auto other = static_cast<FrameType>(kFirstExtensionCode + 1);
     EXPECT_TRUE(decode_extension(Frame{other, frame.payload}, 9).error().is(ErrorCode::kCorrupt));
     ByteBuffer longer;

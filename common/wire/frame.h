@@ -14,14 +14,14 @@
 namespace millrace::wire {
 
 inline constexpr std::size_t kFrameHeaderBytes = 8;
-// What we accept: the largest length a client may announce.
+// The largest payload length that we accept.
 inline constexpr std::size_t kMaxReceivedPayload = 16'777'215;
-// What we send: the oldest servers count the header too.
+// The largest payload that we send. The oldest servers count the header against their limit.
 inline constexpr std::size_t kMaxSentPayload = 16'777'207;
 
 struct FrameHeader {
     FrameType type{};
-    std::int32_t length = 0;  // of the payload, as announced: not checked yet
+    std::int32_t length = 0;  // the announced payload length, not yet checked
 };
 
 // REQUIRES: kFrameHeaderBytes bytes.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The messages of the data port as values (docs/protocol/wire.md, with the meaning of each), and the
-// way between them and frames. Encoders always write the newest layout; decoders take a missing
-// trailing field marked "since N" as its default and ignore extra trailing bytes. Any thread.
+// The messages of the data port as values, and their conversion to and from frames (docs/protocol/wire.md explains
+// each). Encoders always write the newest layout. Decoders use the default for a missing trailing field marked "since
+// N", and ignore extra trailing bytes. Any thread.
 #pragma once
 
 #include <cstddef>
@@ -28,7 +28,7 @@
 namespace millrace::wire {
 
 namespace detail {
-// The table of frames as a list of types, with one in front so that each can bring its own comma.
+// Builds a variant from the frame table. The dummy first parameter lets each entry start with a comma.
 template <class, class... Messages>
 struct VariantOf {
     using Type = std::variant<Messages...>;
@@ -39,7 +39,7 @@ template <class T, class... Alternatives>
 inline constexpr bool is_alternative<T, std::variant<Alternatives...>> = (std::is_same_v<T, Alternatives> || ...);
 }  // namespace detail
 
-// One of all messages; a Hello when made from nothing.
+// Holds any message; a Hello by default.
 #define MR_WIRE_ALTERNATIVE(name, code, sender) , name
 using Message = detail::VariantOf<void MR_WIRE_MESSAGES(MR_WIRE_ALTERNATIVE)>::Type;
 #undef MR_WIRE_ALTERNATIVE
@@ -60,9 +60,9 @@ FrameType type_of(const Message& message);
 // are kBadRequest, half surrogate pairs become U+FFFD.
 // Memory: at most five times the payload's size besides the payload itself.
 Result<Message> decode(const Frame& frame);
-// The same for a payload that lies in `memory`: what the message keeps of it shares that.
+// Decodes a payload that lies in `memory`. The message's byte fields share that memory.
 Result<Message> decode(FrameType type, ByteView payload, const Bytes& memory);
-// The same, where the type is known: without the way through a variant.
+// Decodes a known type directly, without the variant.
 template <class M>
 Result<M> decode_as(ByteView payload, const Bytes& memory);
 
@@ -70,19 +70,18 @@ Result<M> decode_as(ByteView payload, const Bytes& memory);
 // are cut after the last character that fits; invalid UTF-8 is sent as U+FFFD.
 // REQUIRES: a payload of at most kMaxSentPayload.
 void encode(const Message& message, ByteBuffer& out);
-// The same, without the way through a variant.
+// Encodes a known type directly, without the variant.
 template <MessageType T>
 void encode(const T& message, ByteBuffer& out);
 
-// The same frame in pieces to be sent one after the other: payloads of kSharedPieceBytes and more are
-// not copied but share their memory.
+// encode_in_pieces() returns a frame as consecutive pieces. It shares payloads of this size or more instead of copying.
 inline constexpr std::size_t kSharedPieceBytes = 1024;
 std::vector<Bytes> encode_in_pieces(const Message& message);
 template <MessageType T>
 std::vector<Bytes> encode_in_pieces(const T& message);
 
-// For large payloads: everything before and everything after the data, so that its `data_bytes` bytes are sent from
-// where they lie. What the message has as data is not looked at.
+// Encodes the parts of the frame before and after its `data_bytes` of data, so that the caller can send the data
+// without a copy. Ignores `message.data`.
 void encode_segment_read_around(const SegmentRead& message, std::size_t data_bytes, ByteBuffer& before,
                                 ByteBuffer& after);
 // Everything before the data of an AppendBlock; `data_bytes` bytes follow and nothing else.
@@ -91,7 +90,7 @@ void encode_append_block_before(const WriterId& writer, std::size_t data_bytes, 
 // "request_id=7 segment="s/t/0" data=<13 bytes 00000000...>": the fields for people. Payloads, long
 // strings and lists are abbreviated; tokens never appear, only how long they are.
 std::string describe(const Message& message);
-// In quotes and on one line whatever is in it, and not longer than a line should be.
+// Quotes, escapes and shortens any text to fit on one line.
 std::string quoted(std::string_view text);
 
 }  // namespace millrace::wire

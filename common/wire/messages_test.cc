@@ -181,7 +181,7 @@ AbsenceFinder absences_of(const T& message) {
     return finder;
 }
 
-// Cut where an older peer would end, every message says the same as with the defaults spelled out.
+// A message cut where an older peer would end it must decode with defaults for the missing fields.
 TEST(Messages, OfEveryOlderPeerMeanTheSameAsWithDefaults) {
     Dice dice{8};
     std::size_t cuts = 0;
@@ -211,7 +211,7 @@ TEST(Messages, OfEveryOlderPeerMeanTheSameAsWithDefaults) {
     EXPECT_EQ(cuts, 36u);  // as many as docs/protocol/wire.md has +N fields
 }
 
-// Of a decoded message: it says the same after another way over the wire.
+// Checks that a decoded message survives another round trip.
 void expect_stable(const Message& message) {
     const auto again = decode(frame_of(frame_bytes(message)));
     ASSERT_TRUE(again);
@@ -356,7 +356,7 @@ TEST(Messages, SayWhereAFrameIsMalformed) {
                 ::testing::HasSubstr("segment should start at byte 8"));
 }
 
-// The size in front says the same as the length behind it; only what is there matters.
+// The leading size is redundant, so the decoder only checks that it does not exceed the payload.
 TEST(TableKey, NeedsNoTrueSizeInFront) {
     const ReadTable expected{1, "s", "", {{Bytes::copy_of("a"), 5}}};
     for (const std::string_view size : {"0000000d", "00000000", "ffffffff", "00000001"}) {

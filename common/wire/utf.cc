@@ -10,7 +10,7 @@
 namespace millrace::wire {
 namespace {
 
-// 0x01 .. 0x7F: the bytes that mean themselves in both encodings.
+// Bytes 0x01 .. 0x7F are identical in both encodings.
 bool is_plain(char c) { return static_cast<signed char>(c) > 0; }
 
 bool all_plain(std::string_view text) {
@@ -72,8 +72,8 @@ void append_utf8(char32_t c, std::string& text) {
     text += static_cast<char>(0x80 | (c & 0x3F));
 }
 
-// The unit of two or three bytes at `at`, or -1. Overlong spellings are taken for what they mean:
-// NUL is one, and other senders do not check the rest.
+// Decodes the two- or three-byte unit at `at`, or returns -1. Accepts overlong encodings: NUL uses one, and other
+// implementations do not reject the rest.
 std::int32_t unit_at(std::string_view bytes, std::size_t at, std::size_t count) {
     if (count > bytes.size() - at) return -1;
     std::int32_t unit = static_cast<unsigned char>(bytes[at]) & (count == 2 ? 0x1F : 0x0F);

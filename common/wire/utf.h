@@ -15,8 +15,8 @@ namespace millrace::wire {
 
 inline constexpr std::size_t kMaxUtfBytes = 65'535;
 
-// No more than this is written by encode_utf(), its count included. An invalid byte grows the most:
-// to the three of U+FFFD.
+// An upper bound on the output of encode_utf(), including the count. At worst, each byte is invalid and becomes the
+// three bytes of U+FFFD.
 inline std::size_t utf_size_bound(std::string_view text) {
     return 2 + (text.size() < kMaxUtfBytes / 3 ? text.size() * 3 : kMaxUtfBytes);
 }
@@ -25,8 +25,8 @@ inline std::size_t utf_size_bound(std::string_view text) {
 // REQUIRES: utf_size_bound(text) bytes of room.
 std::byte* encode_utf(std::string_view text, std::byte* out);
 
-// `bytes` without the count. False if a byte cannot stand where it does. Takes the four-byte forms
-// of ordinary UTF-8 too, because some clients send them.
+// Decodes `bytes`, which exclude the count. Returns false if they are malformed. Also accepts the four-byte forms of
+// ordinary UTF-8, because some clients send them.
 bool decode_utf(ByteView bytes, std::string& text);
 
 }  // namespace millrace::wire

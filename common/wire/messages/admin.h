@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What only the admin port takes. How a message is laid out: message.h.
+// Messages of the admin port. message.h explains walk().
 #pragma once
 
 #include <cstddef>

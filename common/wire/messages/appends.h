@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Appends and their replies. How a message is laid out: message.h.
+// Appends and their replies. message.h explains walk().
 #pragma once
 
 #include <cstdint>
@@ -104,8 +104,8 @@ struct PartialEvent {
     }
 };
 
-// One event that is stored only if the segment then ends at `expected_offset`. `event` is what is
-// stored: the event with its header of 8 bytes (event.h). REQUIRES when encoded: just that.
+// Appends one event only if the segment ends at `expected_offset`. `event` must hold exactly one event, including its
+// 8-byte header (event.h).
 struct ConditionalAppend {
     WriterId writer_id;
     std::int64_t event_number = 0;
@@ -125,7 +125,7 @@ struct ConditionalAppend {
     }
 };
 
-// The same for bytes that are stored as they are.
+// A conditional append of raw bytes.
 struct ConditionalBlockEnd {
     WriterId writer_id;
     std::int64_t event_number = 0;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Numbers kept beside a segment's bytes. How a message is laid out: message.h.
+// Messages for attributes: numbers stored beside a segment's bytes. message.h explains walk().
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 
 namespace millrace::wire {
 
-// What a segment answers that does not have the attribute.
+// The value returned for a missing attribute.
 inline constexpr std::int64_t kNoAttributeValue = INT64_MIN;
 
 struct GetSegmentAttribute {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The handshake and what keeps a connection alive. How a message is laid out: message.h.
+// Handshake and keep-alive messages. message.h explains walk().
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ struct Hello {
     }
 };
 
-// Answered with one.
+// The server answers with another KeepAlive.
 struct KeepAlive {
     static constexpr FrameType kType = FrameType::kKeepAlive;
     bool operator==(const KeepAlive&) const = default;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Replies that say no. How a message is laid out: message.h.
+// Error replies. message.h explains walk().
 #pragma once
 
 #include <cstdint>

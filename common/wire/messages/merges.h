@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Appending whole segments to another: transactions and large events. How a message is laid out: message.h.
+// Messages that append whole segments to another, for transactions and large events. message.h explains walk().
 #pragma once
 
 #include <cstddef>
@@ -14,10 +14,10 @@
 
 namespace millrace::wire {
 
-// Names in a MergeSegmentsBatch: more are refused, because each takes far more memory than room in a frame.
+// Limit on the names in a MergeSegmentsBatch. A decoded name takes far more memory than its bytes in the frame.
 inline constexpr std::size_t kMaxMergedSegments = 65'536;
 
-// A change that is made together with a merge, or stops it.
+// An attribute change that is applied together with a merge. If its condition fails, so does the merge.
 struct AttributeUpdate {
     AttributeId attribute_id;
     std::int8_t update_type = 0;  // 0 none, 1 replace, 2 if greater, 3 add, 4 if equal to old_value

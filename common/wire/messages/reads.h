@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reading a segment's bytes. How a message is laid out: message.h.
+// Messages that read a segment's bytes. message.h explains walk().
 #pragma once
 
 #include <cstdint>
@@ -51,8 +51,8 @@ struct SegmentRead {
     }
 };
 
-// Where an event starts at or after an offset. Only of peers from wire version 17 on, and only if
-// we announce that.
+// Asks for the first event boundary at or after an offset. Peers send it only if both sides announce wire version 17 or
+// later.
 struct LocateOffset {
     RequestId request_id = 0;
     std::string segment;

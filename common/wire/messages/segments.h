@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The life of a segment. How a message is laid out: message.h.
+// Messages that create, inspect, change and delete segments. message.h explains walk().
 #pragma once
 
 #include <cstdint>

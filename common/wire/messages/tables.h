@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Segments that are tables. How a message is laid out: message.h.
+// Messages for table segments. message.h explains walk().
 #pragma once
 
 #include <cstddef>
@@ -13,11 +13,11 @@
 
 namespace millrace::wire {
 
-// Versions of a key besides those that a table gave, which are >= 0.
+// Special key versions. Versions that a table assigns are >= 0.
 inline constexpr std::int64_t kNoTableKeyVersion = INT64_MIN;  // unconditional
 inline constexpr std::int64_t kTableKeyNotExists = -1;         // must be absent
 
-// An empty key travels without its version and comes with kNoTableKeyVersion.
+// An empty key is encoded without a version, and decodes with kNoTableKeyVersion.
 struct TableKey {
     Bytes key;
     std::int64_t version = kNoTableKeyVersion;
@@ -43,8 +43,8 @@ struct TableEntry {
     }
 };
 
-// Where an iteration goes on (a token that the table gave), or which keys it covers, both ends
-// included: only for tables with keys of one length.
+// Either the table's token for resuming an iteration, or an inclusive key range. Ranges work only for tables with
+// fixed-length keys.
 struct TableIteratorArgs {
     Bytes continuation_token;
     Bytes from_key;  // since 12
@@ -54,7 +54,7 @@ struct TableIteratorArgs {
     template <class V, class M>
     static void walk(V& v, M& m) {
         v("continuation_token", m.continuation_token);
-        if (v.since(10)) v.unused_blob();  // once a prefix of keys
+        if (v.since(10)) v.unused_blob();  // formerly a key prefix
         if (v.since(12)) v("from_key", m.from_key);
         if (v.since(12)) v("to_key", m.to_key);
     }
@@ -155,7 +155,7 @@ struct UpdateTableEntries {
 
 struct TableEntriesUpdated {
     RequestId request_id = 0;
-    std::vector<std::int64_t> versions;  // as the entries came
+    std::vector<std::int64_t> versions;  // in the order of the request's entries
 
     static constexpr FrameType kType = FrameType::kTableEntriesUpdated;
     bool operator==(const TableEntriesUpdated&) const = default;

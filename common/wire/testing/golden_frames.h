@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Messages with the bytes that they are on the wire, at least one of every kind, for tests and for
-// the seeds of the fuzzers. The bytes were not made by this encoder: some are what other programs
-// sent, the others follow docs/protocol/wire.md by hand.
+// At least one message of every kind with its wire bytes, for tests and fuzzer seeds. The bytes are independent of our
+// encoder: some were captured from other programs, the rest written by hand from docs/protocol/wire.md.
 #pragma once
 
 #include <algorithm>

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Messages with every field at random, for tests of whatever carries or takes them. The same
-// generator state gives the same message everywhere.
+// Generates messages with random fields. The same generator state gives the same message on every platform.
 #pragma once
 
 #include <array>
@@ -114,8 +113,7 @@ Message random_message(std::size_t alternative, Dice& dice, std::size_t max_data
     }
 }
 
-// What a connection would have received for one encoded frame. The payload has memory of its own
-// size, so that a sanitizer sees every step beyond it.
+// Turns an encoded frame into a received one. The payload gets an exactly sized buffer, so sanitizers catch overruns.
 inline Frame frame_of(ByteView encoded) {
     const FrameHeader header = read_frame_header(encoded.first(kFrameHeaderBytes));
     MR_CHECK(header.length >= 0 && static_cast<std::size_t>(header.length) == encoded.size() - kFrameHeaderBytes);
