@@ -50,7 +50,7 @@ HttpResponse Health::response() const {
     for (const auto* parts : {&failed_, &degraded_}) {
         for (const auto& [part, reason] : *parts) body["reasons"].push_back(part + ": " + reason);
     }
-    // Reasons name files, whose names may have any encoding; JSON has one.
+    // Replace invalid UTF-8: a reason may name a file in any encoding.
     std::string text = body.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
     const bool takes_requests = now == HealthState::kServing || now == HealthState::kDegraded;
     return {.status = takes_requests ? 200 : 503, .content_type = "application/json", .body = std::move(text)};

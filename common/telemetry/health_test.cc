@@ -72,7 +72,7 @@ TEST(ProbePages, AnswerAsPravegasServersDo) {
         EXPECT_EQ(pages.at("/ping")().status, 200);
         EXPECT_EQ(pages.at("/ping")().body, "");
     };
-    expect("STARTING", false, true, "{}");  // nobody may kill it for replaying its journal
+    expect("STARTING", false, true, "{}");  // a process that replays its journal must count as live
     health.serving();
     expect("UP", true, true, "{}");
     health.degraded("segment store", "no room for \"a\xff\"");

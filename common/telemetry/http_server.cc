@@ -24,10 +24,10 @@ namespace {
 namespace http = boost::beast::http;
 using namespace std::chrono_literals;
 
-// After an accept that failed (too many open files) the next try waits: the cause is still there.
+// Back off after a failed accept, because the cause (such as too many open files) usually persists.
 constexpr auto kAcceptPause = 50ms;
-// A refused request may still be arriving. Closing on unread bytes would reset the connection and
-// could take the reply with it, so they are read for a little while.
+// The server briefly drains a refused request that is still arriving. Closing with unread bytes would reset the
+// connection and could discard the reply.
 constexpr auto kLingerTime = 250ms;
 constexpr std::size_t kLingerBytesMax = 256 * 1024;
 
@@ -114,7 +114,7 @@ private:
                 metrics_.evicted.add();
                 oldest.stream->close();
             }
-            // Its coroutine ends soon, and with it the place.
+            // The closed connection's coroutine soon ends and frees its place.
             co_await changed_.wait();
         }
     }
@@ -157,8 +157,8 @@ private:
         bool head_only = false;
     };
 
-    // The reply to the request that arrives; none when the client left. `whole` becomes true when
-    // nothing of the request can still be on its way.
+    // Reads a request and returns the reply, or nothing if the client disconnected. Sets `whole` if the entire request
+    // has arrived.
     Task<std::optional<Reply>> read_request(ByteStream& stream, bool& whole) {
         http::request_parser<http::empty_body> parser;
         parser.header_limit(static_cast<std::uint32_t>(options_.request_bytes_max));

@@ -238,7 +238,7 @@ TEST_F(HttpServerTest, CloseWhileSomebodyWaitsForAPlace) {
 
 TEST_F(HttpServerTest, SmugglingAndFloodsAreRefusedOrIgnored) {
     start();
-    // Bodies by any announcement; the second request of a connection is not answered.
+    // The server refuses any kind of request body, and ignores a second request on a connection.
     EXPECT_TRUE(ask("GET /health HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n")
                     .starts_with("HTTP/1.1 400 "));
     EXPECT_TRUE(ask("GET /health HTTP/1.1\r\nContent-Length: -1\r\n\r\n").starts_with("HTTP/1.1 400 "));
@@ -249,7 +249,7 @@ TEST_F(HttpServerTest, SmugglingAndFloodsAreRefusedOrIgnored) {
     const std::string answer = ask(pipelined);
     EXPECT_TRUE(answer.starts_with("HTTP/1.1 200 OK\r\n"));
     EXPECT_EQ(answer.find("HTTP/1.1", 1), std::string::npos);
-    // A method that looks like one, and paths that try to get somewhere.
+    // An almost valid method, and paths that must not match a handler.
     EXPECT_TRUE(ask("GETT /health HTTP/1.1\r\nHost: x\r\n\r\n").starts_with("HTTP/1.1 4"));
     for (const std::string path : {"//health", "/../etc/passwd", "/health/", "/%68ealth", "health", "http://", "*"}) {
         const std::string got = ask("GET " + path + " HTTP/1.1\r\nHost: x\r\n\r\n");

@@ -44,7 +44,7 @@ std::unique_ptr<spdlog::logger> make_stderr_logger() {
     return made;
 }
 
-// The process's log, with what counts it.
+// The process's log and its metrics.
 struct Log {
     const std::unique_ptr<spdlog::logger> to_stderr = make_stderr_logger();
     LogQueue queue{{.bytes_max = kQueueBytesMax,
@@ -79,21 +79,21 @@ struct Log {
     }
 };
 
-// Lives as long as the process: destructors of others may log.
+// Never destroyed, because other destructors may log.
 Log& process_log() {
     static auto* const instance = new Log;
     return *instance;
 }
 
-// abort() is how a broken invariant ends the process: the lines before it are those that matter most. Everything here
-// is async-signal-safe. A stderr that is stuck gets a fifth of a second.
+// A failed invariant calls abort(), and the lines just before it matter most. The SIGABRT handler therefore waits up to
+// 200 ms for the queue to drain. It must stay async-signal-safe.
 LogQueue* queue_at_abort = nullptr;
 void wait_for_lines_at_abort(int) {
     for (int i = 0; i < 100 && !queue_at_abort->idle(); ++i) {
         const timespec pause{.tv_sec = 0, .tv_nsec = 2'000'000};
         ::nanosleep(&pause, nullptr);
     }
-    // Sent by somebody else it would not end the process by itself.
+    // Raise the signal again: if it did not come from abort(), the process would otherwise continue.
     std::signal(SIGABRT, SIG_DFL);
     std::raise(SIGABRT);
 }

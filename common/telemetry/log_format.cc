@@ -70,7 +70,7 @@ bool is_secret_key(std::string_view key) {
 }
 
 void append_fields(std::string& line, std::initializer_list<Field> fields) {
-    // One value does not push all others out of the line.
+    // Limit each value, so that it cannot push the others out of the line.
     constexpr std::size_t kValueBytesMax = 4096;
     for (const Field& field : fields) {
         line += ' ';

@@ -69,7 +69,7 @@ private:
     std::condition_variable idle_changed_;
     BlockingPool* pool_ = nullptr;
     std::vector<Line> lines_;
-    std::size_t bytes_ = 0;  // of lines_ and of what is being written
+    std::size_t bytes_ = 0;  // size of lines_ plus the lines being written
     bool draining_ = false;
     std::atomic<bool> idle_{true};  // !draining_
     std::vector<Site*> dropping_;

@@ -157,7 +157,7 @@ TEST(LogQueue, LimitsRepeatsOfAPlaceAndSaysHowMany) {
     EXPECT_EQ(written.lines.size(), Site::kLinesMax + 150) << "debug is not limited";
     queue.add(other, 14 * kSecondNs, "info other");
     EXPECT_EQ(written.lines.back(), "info other") << "one place's noise does not silence another";
-    // The period is over: a line of another place brings the count along.
+    // After the period, a line from another call site triggers the report of dropped lines.
     queue.add(other, 16 * kSecondNs, "info other");
     ASSERT_EQ(written.lines.size(), Site::kLinesMax + 153);
     EXPECT_EQ(written.lines[Site::kLinesMax + 151], "warn repeated lines dropped event=noisy lines_dropped=50");

@@ -17,24 +17,24 @@ namespace millrace::telemetry {
 
 namespace {
 
-// --- numbers of threads
+// --- thread slots
 
 struct Slots {
     std::mutex mutex;
     std::bitset<detail::kOwnedSlots> taken;
 };
 
-// Lives as long as the process, as all of this: threads and destructors of others may count at the very end.
+// Never destroyed, like all state here: other threads and destructors may count during exit.
 Slots& slots() {
     static auto* const instance = new Slots;
     return *instance;
 }
 
-// What gives a thread's number back when the thread ends.
+// Releases a thread's slot when the thread exits.
 struct SlotOwner {
     unsigned slot = detail::kSharedSlot;
     ~SlotOwner() {
-        // Destructors that run later in this thread count among the shared.
+        // Destructors that run later on this thread use the shared slot.
         detail::thread_slot = detail::kSharedSlot;
         if (slot == detail::kSharedSlot) return;
         const std::lock_guard lock{slots().mutex};
@@ -72,9 +72,9 @@ struct Family {
 };
 
 struct Registry {
-    std::mutex mutex;  // of families
+    std::mutex mutex;  // guards families
     std::map<std::string, Family> families;
-    std::mutex hooks_mutex;  // held while they run
+    std::mutex hooks_mutex;  // held while hooks run
     std::vector<const std::function<void()>*> hooks;
 };
 

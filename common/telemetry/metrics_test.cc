@@ -60,7 +60,7 @@ TEST(Metrics, CountsFromManyThreads) {
 TEST(Metrics, ThreadsThatComeAndGoLoseNothing) {
     auto& counted = telemetry::counter("millrace_test_churn_total", "x");
     auto& observed = telemetry::histogram("millrace_test_churn_bytes", "x", {}, telemetry::size_bounds());
-    // More at a time than there are numbers for threads, several times over.
+    // Several rounds with more concurrent threads than there are slots.
     for (int round = 0; round < 3; ++round) {
         std::vector<std::thread> threads;
         std::atomic<int> ready{0};

@@ -14,7 +14,7 @@ using Json = nlohmann::ordered_json;
 
 bool takes_requests(HealthState state) { return state == HealthState::kServing || state == HealthState::kDegraded; }
 
-// A process that replays its journal or finishes its work must not be killed for it.
+// A starting or stopping process counts as live, so that it is not killed during journal replay or shutdown.
 bool lives(HealthState state) { return state != HealthState::kFailed; }
 
 std::string_view pravega_status(HealthState state) {
