@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::int64_t kLastHeatmapMs = std::int64_t{1} << 47;
 
-// False also for what is not a number.
+// Also rejects NaN.
 bool is_rate(double rate) { return rate >= 0 && rate <= 1e30; }
 
 }  // namespace

@@ -19,7 +19,7 @@ inline constexpr std::string_view kHeatmapMethod = "/millrace.Cluster/getHeatmap
 
 struct HeatmapRequest {
     StreamName stream;
-    bool forwarded = false;  // by another controller
+    bool forwarded = false;  // another controller forwarded the request
 };
 
 struct Heatmap {
@@ -30,7 +30,7 @@ struct Heatmap {
     struct Band {
         KeyRange keys;
         std::uint32_t segments = 1;
-        float events_per_second = 0;  // of all its segments together
+        float events_per_second = 0;  // summed over the band's segments
         float bytes_per_second = 0;
         bool operator==(const Band&) const = default;
     };
@@ -42,7 +42,7 @@ struct Heatmap {
         bool operator==(const Column&) const = default;
     };
 
-    // Oldest first, for the last day at most. Empty: nobody has written since the controller took the stream on.
+    // Oldest first, covering at most a day. Empty if the stream has had no writes since this controller took it over.
     std::vector<Column> columns;
     bool operator==(const Heatmap&) const = default;
 };

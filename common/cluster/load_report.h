@@ -22,7 +22,8 @@ inline constexpr std::string_view kReportLoadMethod = "/millrace.Cluster/reportL
 // Controllers divide the streams among themselves by groups of names.
 inline constexpr std::uint32_t kNameGroups = 64;
 std::uint32_t name_group_of(const StreamName& stream);
-// The controller that looks after a group. When one comes or goes, only its own groups move. Null: none runs.
+// Returns the controller responsible for a group, or null if no controller runs. When a controller joins or leaves,
+// only its own groups move.
 const Member* holder_of(const ClusterState& state, std::uint32_t group);
 // The address at which other nodes reach a controller.
 Endpoint controller_inside(const Member& member);
@@ -34,7 +35,7 @@ struct LoadReport {
         std::uint64_t bytes = 0;
         bool operator==(const Segment&) const = default;
     };
-    // One without segments only reminds the controller of a stream that may have to merge.
+    // An entry without segments only reminds the controller that the stream may need a merge.
     struct Stream {
         bool reshaped = false;  // its segments or its policy have changed
         std::vector<Segment> segments;
@@ -42,7 +43,7 @@ struct LoadReport {
     };
 
     std::chrono::milliseconds interval{};
-    // A segment of these groups and containers was idle unless the report names it. Of others it says nothing.
+    // The report covers only these groups and containers. Within them, any segment that it omits was idle.
     std::uint64_t groups = ~std::uint64_t{0};
     std::vector<ContainerId> containers;
     std::map<StreamName, Stream> streams;

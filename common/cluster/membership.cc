@@ -70,7 +70,7 @@ Task<void> Membership::keep() {
         }
         const std::shared_ptr<metadata::MetadataStore> session = view_.session();
         const Result<metadata::ChangeId> written = co_await session->multi(std::move(change));
-        // The next look at the view settles a write of unknown fate as well.
+        // The refresh also shows whether a write of unknown fate took effect.
         (void)co_await view_.refresh(Deadline::after(runtime_.clock, View::kTick));
         if (!written && !gate_.closed()) co_await sleep_for(runtime_.clock, View::kTick);
     }

@@ -21,7 +21,7 @@ public:
     // Removes the registration in the background, for good.
     void withdraw();
     bool is_published() const;
-    // Says so while another process holds this node's id; otherwise empty.
+    // Describes the conflict if another process holds this node's id; otherwise empty.
     std::string conflict() const;
 
     Task<void> close();

@@ -41,11 +41,11 @@ struct ContainerReport {
 
 struct Registration {
     NodeId id = kNoNode;
-    // The same after a restart. It differs for another machine, and for a copy of the data directory.
+    // Identifies the installation. It survives restarts, but differs on another machine or in a copied data directory.
     std::uint64_t place = 0;
     NodeState state = NodeState::kStarting;
-    std::optional<Endpoint> controller;  // empty: the node is no controller
-    std::optional<Endpoint> data;        // for clients; empty: the node is no segment store
+    std::optional<Endpoint> controller;  // empty if the node runs no controller
+    std::optional<Endpoint> data;        // for clients; empty if the node runs no segment store
     Endpoint data_inside;                // the same port, for controllers
     ContainerReport containers;
 
@@ -56,7 +56,7 @@ struct Registration {
 };
 
 struct Member : Registration {
-    metadata::Stat stat;  // of its znode
+    metadata::Stat stat;  // the stat of its znode
 };
 
 struct ContainerMap {
@@ -75,12 +75,11 @@ struct ClusterState {
     const Member* member(NodeId node) const;
     // The node that should serve the container, if it is a registered segment store.
     const Member* assignee(ContainerId container) const;
-    // Whether that node says that it does.
+    // Whether the assignee reports that it serves the container.
     bool is_in_place(ContainerId container) const;
     // A node that says that it serves the container: its assignee, or else the previous owner during a move.
     const Member* server(ContainerId container) const;
-    // The controller with the oldest registration. No older one can appear, so two never take themselves for the
-    // leader.
+    // The controller with the oldest registration. No older one can appear, so two never both believe that they lead.
     NodeId leader() const;
 };
 

@@ -19,7 +19,7 @@ struct Status {
     struct Node {
         NodeId id = kNoNode;
         NodeState state = NodeState::kGone;
-        std::uint32_t containers = 0;  // that it serves now
+        std::uint32_t containers = 0;  // how many it serves now
         Endpoint address;
         bool operator==(const Node&) const = default;
     };

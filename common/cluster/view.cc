@@ -159,7 +159,7 @@ Task<Result<void>> View::read_map() {
         co_return co_await read_map();
     }
     const Result<ContainerMap> map = decode_map(node->value, containers_);
-    // Nothing is lost with a map: the leader makes a new one from the registrations.
+    // An unreadable map loses nothing: the leader rebuilds it from the registrations.
     if (!map) MR_LOG_WARN("ignoring the map of containers", {"reason", map.error().detail()});
     reading_.map = map ? *map : empty_map();
     reading_.map_version = node->stat.version;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A process's copy of the cluster's state. Watches keep it up to date, in one session after the other. While ZooKeeper
-// is away, the view keeps the last state that it read.
+// A process's copy of the cluster's state. Watches keep it up to date across sessions. While ZooKeeper is unreachable,
+// the view keeps the last state that it read.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -63,7 +63,7 @@ private:
     Task<Result<void>> read_names();
     Task<Result<void>> read_member(std::string path);
     Task<Result<void>> read_map();
-    // The first process to miss a znode makes it.
+    // Creates the znode if it is missing.
     Task<Result<void>> ensure(std::string path, std::string value);
     metadata::ReadOptions watch(const std::string& path);
     ContainerMap empty_map() const;
