@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# What knows no stream store in particular: shared by controller, segment store, client and CLI.
+# Code shared by the controller, the segment store, the client and the CLI.
 add_subdirectory(base)
 add_subdirectory(runtime)
 add_subdirectory(model)

@@ -47,7 +47,7 @@ TEST(Error, KeepsItsCauseWhenContextIsAdded) {
     EXPECT_EQ(error.fate(), Fate::kUnknown);
 }
 
-// Numbers leave the process: they may be retired, never moved.
+// The numbers are visible outside the process, so they may be retired but never changed.
 TEST(ErrorCode, KeepsItsNumbers) {
     const std::vector<std::pair<ErrorCode, int>> pinned{{ErrorCode::kInternal, 1},
                                                         {ErrorCode::kInvalidArgument, 2},
@@ -139,11 +139,11 @@ TEST(Binary, ShortReadFailsForGood) {
     EXPECT_EQ(reader.remaining(), 0u);
 }
 
-// At every truncation: what is there is read, the first short read fails, nothing beyond is touched.
+// For every prefix of the input, complete fields are read, the first short read fails, and nothing beyond is touched.
 TEST(Binary, ReadsAtEveryTruncation) {
     const ByteBuffer whole = from_hex("01 0203 04050607 08090a0b0c0d0e0f aabb");
     for (std::size_t size = 0; size <= whole.size(); ++size) {
-        // Memory of its own, so that a read beyond the end is seen.
+        // Use an exactly sized buffer, so that a sanitizer catches overruns.
         const ByteBuffer part{whole.begin(), whole.begin() + static_cast<std::ptrdiff_t>(size)};
         BigEndianReader reader{part};
         EXPECT_EQ(reader.u8(), size >= 1 ? 0x01 : 0);

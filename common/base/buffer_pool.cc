@@ -21,7 +21,7 @@
 namespace millrace {
 namespace {
 
-// At the beginning of an idle buffer. The rest of it is off limits for the address sanitizer.
+// Occupies the start of an idle buffer. The rest of the buffer is poisoned for AddressSanitizer.
 struct IdleBuffer {
     IdleBuffer* next;
 };
@@ -39,7 +39,7 @@ std::size_t size_of_class(std::size_t number) {
 
 }  // namespace
 
-// Shared by the pool and every buffer that is out.
+// State that the pool shares with every buffer in use.
 class PooledBuffer::Core {
 public:
     explicit Core(const BufferPoolOptions& options) : options_{options} {
@@ -52,7 +52,7 @@ public:
         for (std::size_t number = 0; number < BufferPool::kClasses; ++number) free_idle(number);
     }
 
-    // The pool's thread.
+    // Runs on the pool's thread.
     std::byte* take(std::size_t number) {
         const std::size_t size = size_of_class(number);
         if (idle_[number] == nullptr) idle_[number] = returned_[number].exchange(nullptr, std::memory_order_acquire);
@@ -83,14 +83,14 @@ public:
         }
         auto* const idle = ::new (static_cast<void*>(data)) IdleBuffer{nullptr};
         MR_POISON(data + sizeof(IdleBuffer), size - sizeof(IdleBuffer));
-        // Only pushes, and one taker that takes all: a head that looks the same is the same.
+        // This stack has no ABA problem: threads only push, and the single consumer takes the whole list.
         std::atomic<IdleBuffer*>& head = returned_[class_of(size)];
         idle->next = head.load(std::memory_order_relaxed);
         while (!head.compare_exchange_weak(idle->next, idle, std::memory_order_release, std::memory_order_relaxed)) {
         }
     }
 
-    // The pool's thread: no more reuse.
+    // Stops reusing buffers. Runs on the pool's thread.
     void close() {
         closed_.store(true, std::memory_order_relaxed);
         for (std::size_t number = 0; number < BufferPool::kClasses; ++number) free_idle(number);
@@ -107,7 +107,7 @@ private:
             taken_bytes_.load(std::memory_order_relaxed) + idle_bytes_.load(std::memory_order_relaxed);
         return held <= options_.bytes_max && size <= options_.bytes_max - held;
     }
-    // Idle buffers of other sizes make room.
+    // Frees idle buffers of other sizes until the new one fits.
     bool may_allocate(std::size_t size) {
         for (std::size_t number = BufferPool::kClasses; number-- > 0 && !fits(size);) free_idle(number);
         return fits(size);

@@ -105,7 +105,7 @@ TEST(BufferPool, MayEndBeforeItsBuffers) {
     EXPECT_EQ(shared.size(), 100u);
 }
 
-// Slices of one thread's buffers end on another, which writes nothing but frees all.
+// One thread takes the buffers, and another releases their slices.
 TEST(BufferPool, TakesBackFromOtherThreads) {
     constexpr int kRounds = 2000;
     BufferPool pool{BufferPoolOptions{.idle_bytes_max = 64 * 4096}};

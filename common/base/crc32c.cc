@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The processor's instruction has a latency of three cycles and starts one a cycle, so long inputs
-// are cut into three lanes that are computed side by side. Lanes are joined through what the register
-// would be after a lane's length of zero bytes more, which is linear in the register: four look-ups.
+// The CRC instruction takes three cycles, but the processor can start one every cycle. The code therefore splits long
+// inputs into three lanes and computes them in parallel. To join two lanes, it advances the first lane's CRC over a
+// lane of zero bytes. That step is linear, so it needs only four table lookups.
 #include "common/base/crc32c.h"
 
 #include <array>
@@ -46,7 +46,7 @@ constexpr std::uint32_t image_of(const LinearMap& map, std::uint32_t crc) {
     return image;
 }
 
-// What a register becomes over 2^log2_bytes zero bytes.
+// The map that advances a CRC register over 2^log2_bytes zero bytes.
 constexpr LinearMap zeros_map(int log2_bytes) {
     LinearMap map{};
     for (std::size_t bit = 0; bit < 32; ++bit) {
@@ -61,7 +61,7 @@ constexpr LinearMap zeros_map(int log2_bytes) {
     return map;
 }
 
-// The same map, by the register's bytes.
+// The same map as a lookup table for each byte of the register.
 using ShiftTable = std::array<std::array<std::uint32_t, 256>, 4>;
 
 constexpr ShiftTable shift_table(int log2_bytes) {
@@ -82,7 +82,7 @@ std::uint32_t shifted(const ShiftTable& table, std::uint32_t crc) {
     return table[0][crc & 0xFF] ^ table[1][crc >> 8 & 0xFF] ^ table[2][crc >> 16 & 0xFF] ^ table[3][crc >> 24];
 }
 
-// Long enough that joining costs little, and a short form so that entries of a few KiB profit too.
+// Long lanes amortise the cost of joining. Short lanes also speed up entries of a few KiB.
 constexpr int kLongLaneLog2 = 11;
 constexpr int kShortLaneLog2 = 8;
 constexpr ShiftTable kShiftLong = shift_table(kLongLaneLog2);

@@ -107,7 +107,7 @@ inline Result<void> ok() { return Result<void>::success(); }
         leave std::move(temporary).error();              \
     declaration = std::move(temporary).value()
 
-// The same for results without a value.
+// Like MR_TRY and MR_CO_TRY, for results without a value.
 #define MR_TRY_VOID(...)                                             \
     do {                                                             \
         if (auto mr_result = (__VA_ARGS__); !mr_result) [[unlikely]] \

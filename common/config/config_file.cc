@@ -14,7 +14,7 @@ namespace {
 
 bool is_blank(char c) { return c == ' ' || c == '\t'; }
 
-// What is copied from a page often has no-break spaces, which look like others.
+// Also trims no-break spaces, which are common in text pasted from a web page.
 std::string_view trimmed(std::string_view text) {
     constexpr std::string_view kNoBreakSpace = "\xc2\xa0";
     while (!text.empty() && (is_blank(text.front()) || text.starts_with(kNoBreakSpace))) {
@@ -40,13 +40,13 @@ bool is_name(std::string_view text) {
     });
 }
 
-// `text` begins with a quote. Nothing when it does not end with one, or something else follows.
+// `text` must begin with a quote. Fails if the closing quote is missing, or if anything but a comment follows it.
 std::optional<std::string> unquoted(std::string_view text) {
     std::string value;
     for (std::size_t i = 1; i < text.size(); ++i) {
         if (text[i] == '"') {
             if (!trimmed(without_comment(text.substr(i + 1))).empty()) return std::nullopt;
-            // A '#' right after the quote is no comment.
+            // A '#' directly after the quote does not start a comment.
             if (i + 1 < text.size() && !is_blank(text[i + 1])) return std::nullopt;
             return value;
         }

@@ -69,7 +69,7 @@ TEST(ConfigFile, NamesTheLineThatIsWrong) {
 }
 
 TEST(ConfigFile, StandsAnyBytes) {
-    // No crash, whatever it is; an error begins with the place.
+    // No input may crash the parser, and every error must begin with its location.
     std::uint32_t state = 1;
     for (int round = 0; round < 2000; ++round) {
         std::string bytes;

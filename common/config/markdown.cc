@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The page of settings, generated so that it cannot be wrong.
+// Generates the settings page from the declarations, so that the two always agree.
 #include <algorithm>
 
 #include "common/config/settings_set.h"

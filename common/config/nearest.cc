@@ -29,7 +29,7 @@ std::size_t edit_distance(std::string_view a, std::string_view b) {
 }
 
 std::string nearest(std::string_view word, const std::vector<std::string>& known) {
-    // Far longer than any name: not a typing error, and the distance takes the square of it.
+    // A word this long is not a typo of any name, and its edit distance is expensive to compute.
     constexpr std::size_t kWordBytesMax = 256;
     constexpr std::size_t kDistanceMax = 2;
     if (word.size() > kWordBytesMax) return {};

@@ -75,7 +75,7 @@ Result<Choice> read(std::string_view text, const SettingRules<Choice>& rules) {
 }
 
 Result<Endpoint> read(std::string_view text, const SettingRules<Endpoint>& rules) {
-    // Its errors quote it.
+    // Check the text first, because Endpoint::parse() quotes it in errors.
     constexpr std::size_t kEndpointBytesMax = 300;
     if (text.size() > kEndpointBytesMax || has_control_characters(text)) {
         return should_be("HOST:PORT, without control characters and at most 300 bytes long");

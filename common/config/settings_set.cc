@@ -64,7 +64,7 @@ Result<void> SettingsSet::give(SettingBase& setting, Origin origin, const std::s
 }
 
 Result<void> SettingsSet::load(const Sources& sources) {
-    // Weakest first, each over the one before.
+    // Load in order of increasing precedence, so that each source overrides the previous one.
     MR_TRY(const std::string path, config_path(sources));
     if (!path.empty()) MR_TRY_VOID(load_file(sources, path));
     MR_TRY_VOID(load_environment(sources));

@@ -59,7 +59,7 @@ std::string_view take_digits(std::string_view& text) {
     return digits;
 }
 
-// False when it does not fit.
+// Returns false on overflow.
 bool number_of(std::string_view digits, std::uint64_t& number) {
     const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
     return error == std::errc{} && end == digits.data() + digits.size();

@@ -66,7 +66,7 @@ std::optional<std::int32_t> canonical_number(std::string_view text) {
     return number;
 }
 
-// What stands before the last `mark`, if at least kSuffixIdBytes follow it.
+// Returns the text before the last `mark`, if at least kSuffixIdBytes follow the mark.
 std::optional<std::string_view> parent_before(std::string_view name, std::string_view mark) {
     const std::size_t at = name.rfind(mark);
     if (at == std::string_view::npos || name.size() - at - mark.size() < kSuffixIdBytes) return std::nullopt;

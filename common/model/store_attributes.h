@@ -41,7 +41,7 @@ inline AttributeId policy_attribute() {
 
 inline constexpr std::string_view kOffsetAtTag = "mr-time@";
 
-// The store computes this one: the offset behind which all bytes lie that it stored at or after `time_ms`.
+// A computed attribute: all bytes stored at or after `time_ms` lie at or beyond this offset.
 inline AttributeId offset_at_attribute(std::int64_t time_ms) { return tagged_attribute(kOffsetAtTag, time_ms); }
 
 // The inverse; empty for any other attribute.
