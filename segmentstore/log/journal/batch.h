@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One group commit: building it in an aligned buffer that is reused, and taking it apart again.
+// Builds a batch (one group commit) in a reusable aligned buffer, and decodes it again.
 // Layout: batch header, all record headers, all bodies, zeros up to the block's end.
 #pragma once
 
@@ -15,23 +15,23 @@
 
 namespace millrace::log {
 
-// What a batch of `records` records with `body_bytes` in all takes on disk.
+// The size on disk of a batch of `records` records whose bodies total `body_bytes`.
 constexpr std::uint64_t batch_bytes(std::uint64_t records, std::uint64_t body_bytes) {
     return align_up(BatchHeader::kBytes + records * RecordHeader::kBytes + body_bytes);
 }
 
 class BatchBuilder {
 public:
-    // Grows the buffer when it is too small. What was built before is gone.
+    // Discards the previous batch, and grows the buffer if necessary.
     void start(std::size_t record_count, std::size_t body_bytes);
 
     // Copies the body. Returns its offset from the batch's start; `header`'s length and crc are filled in.
     std::uint32_t add(RecordHeader& header, ByteView body);
-    // The same for a body whose checksum is known: nothing but copying is left for when the disk waits.
+    // Takes a precomputed checksum, so that the disk waits only for the copy.
     std::uint32_t add(RecordHeader& header, std::span<const Bytes> pieces, std::uint32_t crc);
 
-    // REQUIRES: as many records and bytes as announced were added. Fills in what follows from them,
-    // header.header_crc included. The view is valid until the next start().
+    // Fills in the header's derived fields, including header_crc. The view is valid until the next start().
+    // REQUIRES: the caller added exactly the records and bytes announced to start().
     ByteView finish(BatchHeader& header, std::uint64_t salt);
 
 private:
@@ -49,12 +49,12 @@ struct DecodedRecord {
     RecordHeader header;
     ByteView body;              // into the batch
     std::uint32_t body_at = 0;  // from the batch's start
-    bool damaged = false;       // the body fails its checksum; only of entries, and with BodyChecks::kTellOfEntries
+    bool damaged = false;       // an entry's body fails its checksum; needs BodyChecks::kTellOfEntries
 };
 
 enum class BodyChecks : std::uint8_t {
     kAll,            // a body that fails its checksum fails the batch
-    kTellOfEntries,  // an entry's does not
+    kTellOfEntries,  // like kAll, but a bad entry is only marked as damaged
     kNone,           // for tests that show what the checksums are for
 };
 

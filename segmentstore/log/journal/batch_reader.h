@@ -18,19 +18,19 @@ struct WholeBatch {
     BatchHeader header;
     std::vector<DecodedRecord> records;  // bodies are valid until the window moves
 
-    // The first whose body fails its checksum, if there is one.
+    // The first entry whose body fails its checksum, or null.
     const DecodedRecord* damaged_entry() const;
 };
 
-// What a batch has to follow.
+// The expected offset, sequence number and predecessor of a batch.
 struct BatchPlace {
     std::uint64_t offset = kBlockBytes;
-    std::optional<std::uint64_t> batch_seq;  // any, without
+    std::optional<std::uint64_t> batch_seq;  // empty: accept any
     std::uint32_t previous_crc = 0;
 };
 
-// The batch at `place` of the file with this header. kCorrupt when there is no whole one, or not the one expected; the
-// detail says what is wrong, not where.
+// Reads the batch at `place`. Returns kCorrupt if it is incomplete or not the expected one; the detail says what is
+// wrong, not where.
 Task<Result<WholeBatch>> read_batch(FileWindow& window, FileHeader file, BatchPlace place,
                                     BodyChecks checks = BodyChecks::kAll);
 

@@ -14,7 +14,7 @@ namespace millrace::log {
 
 struct EntryLocation {
     std::uint32_t file_seq = 0;
-    std::uint32_t offset = 0;  // of the body; files have at most 1 GiB
+    std::uint32_t offset = 0;  // the body's offset; files have at most 1 GiB
     std::uint32_t bytes = 0;
     std::uint32_t crc = 0;  // of the body
 };
@@ -26,7 +26,7 @@ public:
     Index first() const { return first_; }
     Index next() const { return Index{first_.number() + locations_.size()}; }
     void push_back(EntryLocation location) { locations_.push_back(location); }
-    // Forgets what lies below `first`. REQUIRES: first <= next().
+    // Drops the entries below `first`. REQUIRES: first <= next().
     void drop_before(Index first) {
         MR_CHECK(first <= next());
         if (first <= first_) return;
@@ -34,7 +34,7 @@ public:
         locations_.erase(locations_.begin(), locations_.begin() + count);
         first_ = first;
     }
-    // Forgets everything and goes on with `next`.
+    // Drops all entries and continues at `next`.
     void restart_at(Index next) {
         locations_.clear();
         first_ = next;
@@ -47,7 +47,7 @@ public:
 
 private:
     Index first_;
-    std::deque<EntryLocation> locations_;  // grows without moving what is there
+    std::deque<EntryLocation> locations_;  // a deque grows without moving its elements
 };
 
 }  // namespace millrace::log

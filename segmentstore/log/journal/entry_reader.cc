@@ -69,7 +69,7 @@ AlignedBuffer EntryReader::take_buffer(std::size_t bytes) {
 
 void EntryReader::give_back(AlignedBuffer buffer) {
     if (buffers_.size() >= kBuffersMax) {
-        // The larger one serves more reads.
+        // Keep the larger buffer, which can serve more reads.
         const auto least = std::min_element(buffers_.begin(), buffers_.end(),
                                             [](const auto& a, const auto& b) { return a.size() < b.size(); });
         if (least->size() >= buffer.size()) return;

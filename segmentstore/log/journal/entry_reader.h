@@ -29,7 +29,7 @@ public:
     // read and verified. Errors: kCorrupt (names file and offset), kIo.
     Task<Result<Bytes>> read(EntryLocation location, std::size_t offset, std::size_t length);
 
-    // The file has gone, or will have another life.
+    // Closes a file that is being removed or recycled.
     void forget(std::uint32_t file_seq) {
         files_.remove_if([&](const auto& open) { return open.first == file_seq; });
     }

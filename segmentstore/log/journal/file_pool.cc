@@ -10,15 +10,14 @@ namespace millrace::log {
 
 namespace {
 
-// Zero-filling this much is hardly felt at a start; files of full size follow in the background.
+// The first file is small, so zero-filling it barely delays startup. Full-size files follow in the background.
 constexpr std::uint64_t kFirstFileBytes = 8 * 1024 * 1024;
-// A file of the reserve is smaller than others, so that another one can follow before the first is free again. Entries
-// have up to 1 MiB.
+// Files made from the reserve are small, so that a second one fits before the first is freed. An entry can be 1 MiB.
 constexpr std::uint64_t kReserveFileBytes = 8 * 1024 * 1024;
 constexpr std::uint64_t kLeastReserveFileBytes = 1024 * 1024;
 // More ready files than this only take space.
 constexpr std::size_t kReadyMax = 2;
-// How often a full disk is looked at.
+// How often the pool checks a full disk for free space.
 constexpr std::chrono::seconds kFullDiskLook{1};
 
 }  // namespace
@@ -67,8 +66,8 @@ Task<Result<FilePool::NewFile>> FilePool::make_first(std::uint64_t least_bytes, 
             break;
         }
         if (!made.error().is(ErrorCode::kNoSpace)) co_return std::move(made).error();
-        // A full disk: what was made and never used goes, then a part of the reserve. At last a small file will do: the
-        // store comes up, can be read, and takes what frees space.
+        // The disk is full. Remove unused files first, then release part of the reserve, and finally accept a small
+        // file. That is enough to start, serve reads and run operations that free space.
         const bool any_unused = !unused.empty();
         for (const std::string& name : std::exchange(unused, {})) {
             MR_CO_TRY_VOID(co_await runtime_.disk.remove(options_.directory + "/" + name));
@@ -130,7 +129,7 @@ bool FilePool::disk_takes_a_file() const {
     return disk_free_ >= std::min(options_.file_bytes, kFirstFileBytes) + keep_free_bytes_;
 }
 
-// How large one more can be; kNoSpace says what is missing. On a disk that is nearly full small files will do.
+// Returns the size of the next file, which is small on a nearly full disk. kNoSpace explains the shortage.
 Result<std::uint64_t> FilePool::next_file_bytes() const {
     const bool all = disk_free_ >= options_.file_bytes + keep_free_bytes_;
     const std::uint64_t file_bytes = all ? options_.file_bytes : std::min(options_.file_bytes, kFirstFileBytes);
@@ -146,8 +145,8 @@ Result<std::uint64_t> FilePool::next_file_bytes() const {
     return file_bytes;
 }
 
-// Leaves the file in ready_. kNoSpace when there is no room for it. REQUIRES: preparing_, so that numbers and turns
-// agree.
+// Creates a file and adds it to ready_. Returns kNoSpace if it does not fit.
+// REQUIRES: preparing_, which keeps ready_ in the order of the file numbers.
 Task<Result<void>> FilePool::prepare_file() {
     MR_CO_TRY_VOID(co_await look_at_disk());
     const Result<std::uint64_t> file_bytes = next_file_bytes();
@@ -171,7 +170,7 @@ Task<Result<void>> FilePool::prepare_file() {
     co_return ok();
 }
 
-// The same when no file of full size can be made: a small one takes what frees space, until others are free again.
+// The fallback when prepare_file() lacks space: creates a small file from the reserve, for records that free space.
 Task<Result<void>> FilePool::prepare_from_reserve(std::uint64_t first_batch_bytes) {
     const std::uint64_t least = first_batch_bytes + kLeastReserveFileBytes / 2;
     const std::uint64_t part = std::min(kReserveFileBytes, std::max(reserve_.held() / 2, kLeastReserveFileBytes));
@@ -190,7 +189,7 @@ Task<Result<void>> FilePool::prepare_from_reserve(std::uint64_t first_batch_byte
         }
         why = std::move(made).error();
         if (!why.is(ErrorCode::kNoSpace)) break;
-        // Others have taken that space first.
+        // Another writer took the released space first.
         bytes = align_down(bytes / 2);
     }
     co_return why;
@@ -229,7 +228,7 @@ bool FilePool::has_space_again() {
     return true;
 }
 
-// The system gives no notice when there is space again.
+// Polls, because the kernel does not announce free space.
 void FilePool::watch_space() {
     const bool is_short = prepare_failed_ || !reserve_.whole();
     if (!is_short || std::exchange(watching_space_, true)) return;
@@ -246,7 +245,7 @@ Task<void> FilePool::watch_short_space() {
         if (has_space_again())
             events_.on_space_freed();
         else
-            events_.starved();  // some logs may have failed to move their data, or have more since
+            events_.starved();  // ask again: tiering may have failed, or logs have grown
     }
     watching_space_ = false;
 }
@@ -258,10 +257,9 @@ void FilePool::give_back(SealedFile file) {
 Task<void> FilePool::dispose_of(SealedFile file) {
     const Result<void> looked = co_await look_at_disk();
     while (preparing_ && !stopped_) co_await changed_.wait();
-    // Blocks of a file that was here before this process may be shared with a copy of it: to overwrite them takes new
-    // space.
+    // An older process's file may share blocks with a copy-on-write clone, so overwriting it could need new space.
     const bool ours = file.item.file_seq >= first_seq_;
-    // On a disk that is nearly full others need the space more, such as the storage that its entries have moved to.
+    // On a nearly full disk, free the space instead: long-term storage, for example, may need it.
     const bool spare = !looked || disk_free_ >= keep_free_bytes_;
     const bool fits = ours && spare && file.disk_bytes == options_.file_bytes &&
                       (options_.total_bytes_max == 0 || total_bytes_ <= options_.total_bytes_max);
@@ -281,7 +279,7 @@ Task<void> FilePool::dispose_of(SealedFile file) {
         }
         if (!stopped_) MR_LOG_WARN("journal file not recycled", {"reason", recycled.error().to_string()});
     }
-    // What cannot be removed now goes at the next start: nothing lists it.
+    // If this fails, the next start removes the file, because it is no longer listed.
     const Result<void> removed = co_await runtime_.disk.remove(options_.directory + "/" + name);
     if (removed || removed.error().is(ErrorCode::kNotFound)) {
         total_bytes_ -= file.disk_bytes;
@@ -294,9 +292,9 @@ Task<void> FilePool::dispose_of(SealedFile file) {
     }
 }
 
-// Gives the file another number and another salt. Under its old name it keeps its old header until that name is durably
-// gone: a crash in between finds either the whole old file, which nothing lists, or an unfinished new one.
-// `name` is that of the file in the end, whatever happened.
+// Gives the file a new number and salt. The header changes only after the old name is durably gone. A crash therefore
+// leaves either the intact old file, which is unlisted, or an unfinished new one. On return, even after an error,
+// `name` holds the file's current name.
 Task<Result<void>> FilePool::recycle(std::string& name, NewFile& next) {
     const std::string new_name = file_name(next.header.file_seq);
     const std::string path = options_.directory + "/" + new_name;

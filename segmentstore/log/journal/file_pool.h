@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The journal's files before and after their use. The next file is made ahead of time, so that writers find room at
-// once. A file that nothing needs any more gets another life (its blocks are written already, so that costs no
-// metadata) or is removed. The pool also counts what the files take, and what the disk still has. When the disk is
-// full, a reserve gives small files to what frees space. Thread rule: the journal's executor. Lifetime: close() must
-// have completed before destruction.
+// Creates, recycles and removes the journal's files, and tracks their size and the disk's free space. The pool prepares
+// the next file in advance, so that writers need not wait. Recycling a retired file avoids metadata updates, because
+// its blocks are already written. On a full disk, a reserve supplies small files for records that free space.
+// Thread rule: the journal's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +27,7 @@ namespace millrace::log {
 
 class FilePool {
 public:
-    // Has its header, and nothing else yet.
+    // A file that holds only its header.
     struct NewFile {
         std::shared_ptr<File> file;
         FileHeader header;
@@ -46,34 +45,35 @@ public:
     // `options` outlive the pool.
     FilePool(Runtime runtime, const JournalOptions& options, Events events);
 
-    // For a start, in this order. The first file must be able to hold `least_bytes`; `unused` are the names of files
-    // that may go if their space is needed. On a full disk it is small, and from the reserve.
+    // Call these at startup, in this order. The first file holds at least `least_bytes`; on a full disk it is small and
+    // comes from the reserve. `unused` names files that the pool may remove to free space.
     Task<Result<void>> open(const StoreUuid& store, std::uint64_t next_file_seq, std::uint64_t total_bytes);
     Task<Result<NewFile>> make_first(std::uint64_t least_bytes, std::uint64_t previous_seq,
                                      std::vector<std::string> unused);
     Task<void> fill_reserve();
 
-    // The next file, made now unless it is there. `first_batch_bytes`: what it must be able to hold. kNoSpace.
+    // Returns the next file, creating it if none is ready. It must be able to hold `first_batch_bytes`. Errors:
+    // kNoSpace.
     Task<Result<NewFile>> take(std::uint64_t first_batch_bytes);
-    // The file of this number is the present one.
+    // Records which file the journal is writing.
     void set_active(std::uint64_t seq) { active_seq_ = seq; }
     // Makes the next file if it is due.
     void prepare_in_background();
-    // Nothing lists the file any more.
+    // Recycles or removes a retired file.
     void give_back(SealedFile file);
-    // A file that stays takes so many bytes less.
+    // Records that a file was shortened by `bytes`.
     void shrunk(std::uint64_t bytes) { total_bytes_ -= bytes; }
 
     std::size_t ready() const { return ready_.size(); }
-    // In files that wait for their turn.
+    // The capacity of the ready files.
     std::uint64_t ready_bytes(bool of_reserve) const;
-    // Space that the file which is being made has already.
+    // Space already allocated to the file being created.
     std::uint64_t claimed_bytes() const { return claimed_; }
     std::uint64_t reserve_bytes() const { return reserve_.held(); }
-    // In files that can be made until JournalOptions::total_bytes_max is reached. REQUIRES: there is such a limit.
+    // The capacity of the files that JournalOptions::total_bytes_max still allows. REQUIRES: that limit is set.
     std::uint64_t bytes_to_limit() const;
     std::string lack_of_space() const { return lack_of_space_; }
-    // No file waits, and the disk takes no other.
+    // No file is ready, and the disk has no room for another.
     bool is_starved() const { return ready_.empty() && !disk_takes_a_file(); }
     std::uint64_t recycled() const { return recycled_; }
 
@@ -105,18 +105,18 @@ private:
     std::uint64_t keep_free_bytes_ = 0;
     std::uint64_t active_seq_ = 0;
 
-    // Files that wait for their turn, in the order of their numbers, and whether one is being made.
+    // The ready files, ordered by number, and whether another is being created.
     std::deque<NewFile> ready_;
     bool preparing_ = false;
-    bool prepare_failed_ = false;  // not tried again before a file is needed, or there is space
+    bool prepare_failed_ = false;  // retry only when a file is needed or space is freed
     std::uint64_t claimed_ = 0;
     std::string lack_of_space_;
     Signal changed_;  // a file was made, or could not be
     FillPace pace_;
     std::uint64_t next_file_seq_ = 1;
-    std::uint64_t first_seq_ = 0;  // of the files of this process
+    std::uint64_t first_seq_ = 0;  // the first file that this process created
     std::uint64_t total_bytes_ = 0;
-    std::uint64_t disk_free_ = 0;  // bytes, when last looked at, minus what was taken since
+    std::uint64_t disk_free_ = 0;  // free bytes at the last check, minus our allocations since
     std::uint64_t recycled_ = 0;
     ReserveFile reserve_;
     bool watching_space_ = false;

@@ -12,7 +12,7 @@ constexpr std::uint64_t kFileMagic = 0x004c4e524a524d89;  // 89 'M' 'R' 'J' 'R' 
 constexpr std::uint32_t kBatchMagic = 0x4842524d;         // 'M' 'R' 'B' 'H'
 constexpr std::uint16_t kBatchVersion = 1;
 constexpr std::size_t kFileCrcAt = 12;
-// Counting from 1 never comes here: what is above was not counted, and might have no next.
+// No counter ever gets this high. A larger number is damage, and incrementing it could overflow.
 constexpr std::uint64_t kNumberMax = 1ull << 62;
 
 Error corrupt(std::string what) { return Error{ErrorCode::kCorrupt, std::move(what)}; }
@@ -29,7 +29,7 @@ std::uint32_t salted_crc(ByteView bytes, std::uint64_t salt) {
     return crc32c(bytes, crc32c(ByteView{reinterpret_cast<const std::byte*>(&salt), sizeof salt}));
 }
 
-// Of the block with its own checksum field taken as zeros.
+// The checksum of the block, with the checksum field treated as zero.
 std::uint32_t file_header_crc(ByteView block) {
     constexpr std::array<std::byte, 4> kZeros{};
     const std::uint32_t before = crc32c(block.first(kFileCrcAt));
@@ -57,7 +57,7 @@ Result<FileHeader> decode_file_header(ByteView block) {
     if (reader.u64() != kFileMagic) return corrupt("this is not a journal file (wrong magic number)");
     const std::uint32_t version = reader.u32();
     if (reader.u32() != file_header_crc(block)) return corrupt("the file header fails its checksum");
-    // After the checksum: a flipped bit is not a newer version.
+    // Check the version after the checksum, so that a flipped bit is not mistaken for a newer version.
     if (version != kFormatVersion) {
         return Error{ErrorCode::kUnsupported, "the file has format version " + std::to_string(version) +
                                                   ", this program reads version " + std::to_string(kFormatVersion)};

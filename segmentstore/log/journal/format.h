@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The bytes of a journal file: docs/formats/journal.md. Pure encoding and decoding; what a bad
-// block means is recovery's business. Little-endian.
+// Encodes and decodes the parts of a journal file (docs/formats/journal.md). Recovery decides what a bad block means.
+// Little-endian. Pure.
 #pragma once
 
 #include <array>
@@ -25,10 +25,9 @@ using StoreUuid = std::array<std::byte, 16>;
 struct FileHeader {
     StoreUuid store{};
     std::uint64_t file_seq = 0;
-    // Random; seeds the checksums of all batches, so that bytes of another life of the disk never
-    // pass.
+    // A random seed for all batch checksums, so that stale batches in reused blocks fail their check.
     std::uint64_t salt = 0;
-    // The newest file that held something proven durable when this one was made; 0: there was none.
+    // The newest file with data proven durable when this one was created; 0: none.
     std::uint64_t previous_seq = 0;
     std::uint64_t file_bytes = 0;
 };
@@ -103,7 +102,7 @@ struct LogStateItem {
 void encode_log_states(const std::vector<LogStateItem>& items, ByteBuffer& out);
 Result<std::vector<LogStateItem>> decode_log_states(ByteView body);
 
-// One file in a kFileList body: its batches up to `end` count, whatever comes after does not.
+// One file in a kFileList body. Only its batches before `end` are valid.
 struct FileListItem {
     static constexpr std::size_t kBytes = 32;
 

@@ -83,7 +83,7 @@ TEST(JournalFormat, FileHeaderComesBackAsItWas) {
 TEST(JournalFormat, EveryFlippedBitOfAFileHeaderIsNoticed) {
     const ByteBuffer block = example_file_block();
     for (std::size_t i = 0; i < block.size(); ++i) {
-        // Every bit of what means something, one of each zero byte.
+        // Flip every bit of the fields, and one bit of each padding byte.
         for (int bit = 0; bit < (i < 64 ? 8 : 1); ++bit) {
             ByteBuffer bad = block;
             bad[i] ^= std::byte{static_cast<std::uint8_t>(1 << bit)};

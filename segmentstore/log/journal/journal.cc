@@ -17,13 +17,12 @@ namespace {
 
 constexpr std::uint64_t kMinFileBytes = 1024 * 1024;
 constexpr std::uint64_t kMaxFileBytes = 1024ull * 1024 * 1024;
-// When nothing follows the last batch, an empty batch behind it proves that it was synced. It is written after this
-// time.
+// After this much idle time, the journal writes a witness: an empty batch that proves that the last one was synced.
 constexpr std::chrono::milliseconds kWitnessDelay{20};
-// Part of each file that entries leave to promises, truncations and lists of retired files.
+// The part of each file reserved for promises, truncations and lists of retired files.
 constexpr std::uint64_t kReserveMax = 1024 * 1024;
 constexpr std::uint64_t kReserveFraction = 8;
-// Record headers take at most this part more than a batch's entries: two full entries are a batch of twice an entry.
+// Record headers have their own limit, this fraction of batch_bytes_max, so entries can use all of batch_bytes_max.
 constexpr std::uint64_t kHeaderPart = 16;
 
 Result<void> check_options(const JournalOptions& options) {
@@ -46,8 +45,8 @@ Task<Result<std::unique_ptr<Journal>>> Journal::open(Runtime runtime, JournalOpt
     co_return std::move(opened);
 }
 
-// A quarter of a file each for a batch and for what a file starts with: then the two always fit
-// together into a new one, and an unproven batch can be written anew.
+// A batch and a file's initial records each get a quarter of a file. Both therefore always fit into a new file, so
+// recovery can rewrite an unproven batch.
 JournalImpl::JournalImpl(Runtime runtime, JournalOptions options)
     : runtime_{runtime},
       options_{std::move(options)},
@@ -176,7 +175,7 @@ Task<Result<Bytes>> JournalImpl::read(LogSlot& slot, Index index, std::size_t of
     };
     if (!slot.entries.contains(index)) co_return missing();
     Result<Bytes> bytes = co_await reader_.read(slot.entries.at(index), offset, length);
-    // Truncated meanwhile: the file may have a new life already.
+    // The entry was truncated during the read, and its file may already be recycled.
     if (!bytes && !slot.entries.contains(index)) co_return missing();
     co_return bytes;
 }
@@ -204,7 +203,7 @@ Task<void> JournalImpl::commit_loop() {
         if (!queue_.empty()) {
             co_await commit_some();
         } else if (closing_) {
-            // With its witness synced, a clean end leaves nothing that the next start must doubt.
+            // Sync the witness, so that a clean shutdown leaves no unproven batch for the next start.
             if (witness_due_) {
                 co_await write_witness(true);
             } else if (active_.last_batch > synced_through_) {
@@ -229,7 +228,7 @@ Task<void> JournalImpl::commit_some() {
             co_return;
         }
         if (!head_fits()) {
-            // What makes room is still written, from the reserve; entries wait for it.
+            // If an entry does not fit, refuse only entries. Records that free space can still use the reserve.
             refuse_queued(rotated
                               ? Error{ErrorCode::kNoSpace, "journal files of " + std::to_string(options_.file_bytes) +
                                                                " bytes are too small for the number of files there are"}
@@ -321,7 +320,7 @@ std::vector<PendingPtr> JournalImpl::take_batch() {
     return batch;
 }
 
-// One block at least is kept back, for the mark that the file is continued.
+// Always keeps at least one block free for the kContinued mark.
 bool JournalImpl::fits(std::uint64_t batch, std::uint64_t kept_back) const {
     return active_.end + batch + kept_back <= active_.header.file_bytes;
 }
@@ -406,7 +405,7 @@ void JournalImpl::publish_entry(Pending& pending, EntryLocation location) {
 
 Task<void> JournalImpl::write_witness(bool sync) {
     witness_due_ = false;
-    if (!fits(kBlockBytes)) co_return;  // the next file's first batch will do
+    if (!fits(kBlockBytes)) co_return;  // the next file's first batch serves as the witness
     builder_.start(0, 0);
     BatchHeader header = next_batch_header();
     const ByteView bytes = builder_.finish(header, active_.header.salt);
@@ -418,7 +417,7 @@ Task<void> JournalImpl::write_witness(bool sync) {
 void JournalImpl::refuse_queued(const Error& error, bool entries_only) {
     if (!stats_.full) MR_LOG_WARN("journal full", {"reason", error.detail()});
     stats_.full = true;
-    // All entries: what was queued behind the one that does not fit must not overtake it.
+    // Refuse all queued entries, so that none overtakes the one that did not fit.
     std::deque<PendingPtr> kept;
     for (PendingPtr& pending : std::exchange(queue_, {})) {
         if (entries_only && pending->type != RecordType::kEntry) {
@@ -436,7 +435,7 @@ void JournalImpl::refuse_queued(const Error& error, bool entries_only) {
 void JournalImpl::fail(const Error& error) {
     if (failure_) return;
     failure_ = error;
-    // A disk that went away at closing time is no news.
+    // kClosed is expected during shutdown, so do not log it.
     if (!error.is(ErrorCode::kClosed)) {
         MR_LOG_ERROR("journal failed", {"directory", options_.directory}, {"error", error.to_string()});
     }

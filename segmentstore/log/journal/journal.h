@@ -25,8 +25,8 @@ struct JournalMutations {
     bool acknowledge_before_sync = false;
     bool skip_record_checksum = false;
     bool skip_directory_sync = false;
-    bool trust_unproven_tail = false;    // the tail counts as it is, instead of being written again
-    bool retire_before_durable = false;  // files go before the record that takes them off the list
+    bool trust_unproven_tail = false;    // accept the unproven tail without rewriting it
+    bool retire_before_durable = false;  // release files before their kRetired record is durable
 };
 
 struct JournalOptions {
@@ -55,7 +55,7 @@ struct JournalOptions {
     // room for another file, it is called for every log that keeps any file. The log should then be truncated.
     std::uint64_t soft_limit_bytes = 0;
     std::function<void(ContainerId log)> on_over_limit = nullptr;
-    // Called when there is more room() than before. Both are called on the journal's executor.
+    // Called when room() grows. Both callbacks run on the journal's executor.
     std::function<void()> on_space_freed = nullptr;
     JournalMutations mutations = {};
 };
@@ -86,7 +86,7 @@ public:
     virtual std::uint64_t room_in_hand() const = 0;
     // How much of room_in_hand() may stay unused, because an entry does not fit into the rest of a file.
     virtual std::uint64_t waste_in_hand() const = 0;
-    // Bytes that records which free space can use besides, in files that are made from the reserve.
+    // Additional bytes, in files made from the reserve, for records that free space.
     virtual std::uint64_t reserve_in_hand() const = 0;
     // Why the last attempt to make a file failed; empty when it succeeded.
     virtual std::string lack_of_space() const = 0;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The journal on the kernel's disk: what the simulator's fakes stand in for behaves alike.
+// Checks that the journal behaves on a real disk as it does in the simulator.
 #include <gtest/gtest.h>
 
 #include <cstdlib>

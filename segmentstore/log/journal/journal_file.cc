@@ -9,8 +9,8 @@ namespace millrace::log {
 namespace {
 
 constexpr std::size_t kWindowBytes = 1024 * 1024;
-// In the background 512 KiB each 2 ms: 256 MB/s, about what a fast writer needs, while its own
-// batches find the disk free most of the time.
+// Background filling writes 512 KiB every 2 ms. At 256 MB/s it keeps up with a fast writer, yet usually leaves the disk
+// free for that writer's batches.
 constexpr std::size_t kFillBytes = 512 * 1024;
 constexpr std::chrono::milliseconds kFillPause{2};
 
@@ -50,8 +50,7 @@ Task<Result<std::unique_ptr<File>>> make_journal_file(Runtime runtime, std::stri
     const std::string unfinished = path + std::string{kUnfinishedSuffix};
     Result<void> written = co_await write_contents(runtime, unfinished, header, pace);
     if (!written) {
-        // Its space may be what is missing elsewhere. What cannot be removed goes at the next
-        // start.
+        // Free the file's space, which may be scarce. If this fails, the next start removes the file.
         (void)co_await runtime.disk.remove(unfinished);
         co_return std::move(written).error().while_doing("make " + path);
     }

@@ -19,7 +19,7 @@ namespace millrace::log {
 
 inline constexpr std::string_view kUnfinishedSuffix = ".tmp";
 
-// How fast a file is made while appends go on. The journal changes it meanwhile.
+// Controls how fast a file is zero-filled alongside appends. The journal may change it during the fill.
 struct FillPace {
     bool urgent = true;  // appends wait for the file
     bool cancelled = false;
@@ -30,12 +30,12 @@ struct FillPace {
 };
 
 // Makes directory/<file_seq>.wal of header.file_bytes bytes, durably, and opens it for writing.
-// `pace` lives until the call has ended. Errors: kNoSpace, kIo, kClosed (cancelled); then nothing
-// but an unfinished file may be left, and that is removed if the disk lets us.
+// `pace` must outlive the call. Errors: kNoSpace, kIo, kClosed (cancelled). After a failed write, it tries to remove
+// the unfinished file.
 Task<Result<std::unique_ptr<File>>> make_journal_file(Runtime runtime, std::string directory, FileHeader header,
                                                       FillPace& pace, bool sync_directory);
 
-// Looks at a file through an aligned window.
+// Reads a file through an aligned, sliding buffer.
 class FileWindow {
 public:
     // `file` outlives the window.

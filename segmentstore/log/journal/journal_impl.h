@@ -42,7 +42,7 @@ struct Pending {
     std::vector<Bytes> pieces;
     std::size_t bytes = 0;
     std::uint32_t crc = 0;        // of all pieces; computed when they are queued, while the disk is busy
-    Index first_needed;           // of a truncation
+    Index first_needed;           // truncations only
     OneShot<Result<Index>> done;  // the index has a meaning for entries only
 };
 using PendingPtr = std::shared_ptr<Pending>;
@@ -52,7 +52,7 @@ public:
     JournalImpl(Runtime runtime, JournalOptions options);
     ~JournalImpl() override = default;
 
-    // For Journal::open(), in this order; nothing else may be called before.
+    // Journal::open() must call this before any other method.
     Task<Result<void>> recover_and_start();
 
     Task<Result<std::unique_ptr<DurableLog>>> take_over(ContainerId log) override;
@@ -130,11 +130,11 @@ private:
     bool closing_ = false;
     std::optional<Error> failure_;
 
-    // Of the loop.
+    // State of the commit loop.
     BatchBuilder builder_;
     OpenFile active_;
     std::vector<SealedFile> sealed_;  // older files, oldest first
-    bool retiring_ = false;           // a list of dead files is on its way
+    bool retiring_ = false;           // a kRetired record is queued or being written
     std::uint64_t next_batch_ = 1;
     std::uint64_t synced_through_ = 0;
     bool witness_due_ = false;
@@ -143,7 +143,7 @@ private:
     static constexpr std::chrono::microseconds kHereCommitMax{400};
     static constexpr std::chrono::microseconds kHereStep{20};
     static constexpr std::size_t kHereTrialEvery = 64;
-    std::size_t lone_batches_ = 0;  // in a row
+    std::size_t lone_batches_ = 0;  // consecutive batches with a single entry
     // The median time of a commit on this thread, roughly: each commit moves it by one step, so a rare stall of the
     // disk does not distort it.
     std::chrono::nanoseconds typical_here_{kHereCommitMax / 2};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the journal counts.
+// The journal's metrics.
 #pragma once
 
 #include "common/telemetry/metrics.h"

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: what the journal acknowledged is there after any crash, in order, without gaps, with the
-// right bytes; what it did not acknowledge is there as a prefix of what was sent. Method:
-// JournalWorkload by seed. The checker itself is tried on journals with one rule broken.
+// Goal: after any crash, acknowledged entries are intact, in order and without gaps, and only a prefix of the
+// unacknowledged ones survives. Method: JournalWorkload by seed. Journals with one broken rule test the checker itself.
 #include <gtest/gtest.h>
 
 #include "segmentstore/log/journal/journal_workload.h"

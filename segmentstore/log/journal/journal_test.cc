@@ -329,7 +329,7 @@ TEST_F(JournalTest, ATruncationAndItsAnchorSurviveARestart) {
     EXPECT_TRUE(read(2).error().is(ErrorCode::kNotFound));
     expect_entry(3, 100, 'c');
 
-    // All of it, and the numbers go on.
+    // Truncate everything. The indexes must continue.
     ASSERT_TRUE(truncate(4, "").ok());
     restart();
     ASSERT_TRUE(open_log().ok());
@@ -420,8 +420,8 @@ TEST_F(JournalTest, KnowsWhatItHasInHandAndLooksAgainWhileTheDiskIsFull) {
     for (int i = 0; i < 20; ++i) ASSERT_TRUE(append(100'000, 'b').ok());
 }
 
-// Others took all that was free. Truncations in between set files free again, of which more is written than any reserve
-// holds; a start on the full disk is one more.
+// Other programs have filled the disk. Truncations keep freeing files, so the journal can write more in total than its
+// reserve holds, and can also restart.
 TEST_F(JournalTest, OnAFullDiskTheReserveGoesRoundAndRound) {
     options.reserve_bytes = 4 * kMiB;
     node.disk().options().capacity_bytes = 80 * kMiB;
@@ -481,7 +481,7 @@ TEST_F(JournalTest, AsksTheLogsThatHoldOldFilesToBeTruncated) {
     ASSERT_TRUE(open_log().ok());
     auto idle = world.run([&] { return journal->take_over(ContainerId{kLog.number() + 1}); });
     ASSERT_TRUE(idle.ok());
-    // Next to nothing, in the oldest file.
+    // Put one tiny entry into the oldest file.
     ASSERT_TRUE(world.run([&] { return (*idle)->append({Bytes{filled(10, 'i')}}); }).ok());
     for (int i = 0; i < 25; ++i) {
         ASSERT_TRUE(append(100'000, 'a').ok());
@@ -502,7 +502,7 @@ TEST_F(JournalTest, AFailedSyncIsFinal) {
     EXPECT_TRUE(failed.error().is(ErrorCode::kIo));
     EXPECT_EQ(failed.error().fate(), Fate::kUnknown);
     EXPECT_TRUE(journal->stats().failed);
-    // The disk would work again; nobody asks it.
+    // The disk works again, but the journal must not retry.
     const auto later = append(100, 'c');
     EXPECT_TRUE(later.error().is(ErrorCode::kClosed));
     EXPECT_EQ(later.error().fate(), Fate::kNotApplied);
@@ -523,7 +523,7 @@ TEST_F(JournalTest, AFailedWriteIsFinal) {
     EXPECT_TRUE(journal->stats().failed);
 }
 
-// A copy of them may share their blocks, and a cut at the start may have failed: both show when they are written again.
+// Old files may share blocks with a clone, or have failed to shrink at startup. Either would break their reuse.
 TEST_F(JournalTest, FilesOfEarlierProcessesAreNotUsedAgain) {
     ASSERT_TRUE(open_log().ok());
     for (int i = 0; i < 40; ++i) ASSERT_TRUE(append(100'000, 'a').ok());
@@ -565,7 +565,7 @@ TEST_F(JournalTest, AReadNoticesFlippedBits) {
     EXPECT_NE(part.error().detail().find("offset " + std::to_string(at)), std::string::npos) << part.error().detail();
 }
 
-// Three entries of several blocks each, in file 1, proven by what follows; then a restart in peace.
+// File 1 holds three multi-block entries, which later batches prove durable. A clean restart follows.
 class DamagedJournalTest : public JournalTest {
 protected:
     DamagedJournalTest() {
@@ -576,7 +576,7 @@ protected:
         node.crash();
         image = node.disk().image();
     }
-    // The others are there, and the log goes on.
+    // Checks that only this entry is unreadable, and that the log still works.
     void expect_damaged_entry(std::uint64_t index, const std::string& path, std::uint64_t offset) {
         ASSERT_TRUE(open_log().ok());
         const auto damaged = world.run([&] { return log->read(Index{index}, 0, 10'000); });
@@ -650,7 +650,7 @@ TEST_F(DamagedJournalTest, DamageOfOneLogsEntryIsNoOtherLogs) {
     EXPECT_FALSE(world.run([&] { return log->read(Index{2}, 0, 10'000); }).ok());
     other = std::move(*world.run([&] { return journal->take_over(ContainerId{8}); }));
     EXPECT_EQ(*world.run([&] { return other->read(Index{1}, 0, 100); }), Bytes{filled(100, 'o')});
-    // Garbage may be as damaged as it likes.
+    // Damage to truncated entries does not matter.
     ASSERT_TRUE(truncate(3, "").ok());
     world.run([&] { return other->close(); });
     restart();
@@ -666,7 +666,7 @@ TEST_F(DamagedJournalTest, DamageOfABatchWithoutAWitnessIsATornTail) {
     EXPECT_EQ(log->next(), Index{3});
     expect_entry(1, 10'000, 'a');
     expect_entry(2, 10'000, 'b');
-    // What takes its place does so in a new file, and the torn one is not looked at again.
+    // The replacement goes into a new file, and recovery never reads the torn batch again.
     EXPECT_EQ(*append(100, 'd'), Index{3});
     restart();
     ASSERT_TRUE(open_log().ok());
@@ -741,7 +741,7 @@ TEST_F(ManyFilesTest, TheLossOfTheNewestFilesIsNoticed) {
 }
 
 TEST_F(ManyFilesTest, DamageOfTheNewestFilesFirstBatchIsKnownFromTheMarkBeforeIt) {
-    // Without what comes behind it, files 1 and 2 are all that there ever was.
+    // Remove the later files, so that file 2 is the newest.
     const auto names = files();
     for (std::size_t i = 2; i < names.size(); ++i) node.disk().remove("/data/journal/" + names[i]);
     node.disk().overwrite(path(2), 4096, filled(1020 * 1024, 0).view());

@@ -11,7 +11,7 @@ namespace millrace::log {
 
 namespace {
 
-// What recovery vouches for, and after it what a start would write anew, which is in memory.
+// A log's proven entries, followed by the unproven tail that a start would rewrite. The tail is held in memory.
 struct ViewedLog {
     EntryIndex durable;
     std::deque<Bytes> tail;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A journal as it is on disk, for looking at: nothing is taken over, written, cut or removed. A journal that is being
-// written may look damaged to this, because files go and come while they are read; read it again then.
+// A read-only view of a journal on disk, for inspection. A live journal may appear damaged, because its files change
+// during the scan; retry in that case.
 // Thread rule: one executor.
 #pragma once
 
@@ -22,18 +22,17 @@ namespace millrace::log {
 
 class JournalView {
 public:
-    // Reads every batch that counts and checks it, as a start would. `store`: see JournalOptions. Errors: as
-    // Journal::open.
+    // Reads and checks all valid batches, as recovery does. `store`: see JournalOptions. Errors: as Journal::open.
     static Task<Result<std::unique_ptr<JournalView>>> open(Runtime runtime, std::string directory,
                                                            std::optional<StoreUuid> store);
     virtual ~JournalView() = default;
 
-    // Those that were ever taken over, in order.
+    // The logs that have ever had an owner, in order.
     virtual std::vector<ContainerId> logs() const = 0;
-    // Reads only: append(), truncate() and confirm_ownership() answer kFailedPrecondition. The view outlives it.
-    // REQUIRES: one of logs().
+    // Returns a read-only log: append(), truncate() and confirm_ownership() fail with kFailedPrecondition. The view
+    // must outlive it. REQUIRES: `id` is in logs().
     virtual std::unique_ptr<DurableLog> log(ContainerId id) = 0;
-    // Where the last write was cut off; empty: nowhere.
+    // Describes where the last write was torn; empty if it was not.
     virtual const std::string& torn() const = 0;
 };
 
@@ -41,12 +40,12 @@ public:
 struct JournalFileInfo {
     std::string name;
     std::uint64_t bytes = 0;
-    std::optional<FileHeader> header;  // none for one that was not finished, or that is damaged
+    std::optional<FileHeader> header;  // empty if the file is unfinished or damaged
     std::uint64_t batches = 0;
     std::uint64_t records = 0;
     std::uint64_t first_batch = 0;
     std::uint64_t last_batch = 0;
-    std::uint64_t end = 0;  // of the last batch
+    std::uint64_t end = 0;  // the offset after the last batch
     std::uint64_t last_wall_time_ms = 0;
     std::string remark;  // what is wrong with the header
 };
@@ -54,8 +53,8 @@ struct JournalFileInfo {
 // Called with each whole batch, and its offset. The records are valid during the call.
 using BatchVisitor = std::function<void(const JournalFileInfo& file, std::uint64_t offset, const WholeBatch& batch)>;
 
-// Every file, in order, with the batches up to the first that is not whole: the end of what was written, or damage,
-// which only JournalView::open can tell apart.
+// Lists all files in order, and visits each file's batches up to the first incomplete one. Only JournalView::open can
+// tell whether that is the end of the data or damage.
 Task<Result<std::vector<JournalFileInfo>>> list_journal_files(Runtime runtime, std::string directory,
                                                               BatchVisitor visit);
 

@@ -13,7 +13,7 @@ constexpr std::uint64_t kMiB = 1024 * 1024;
 ByteBuffer workload_body(std::uint64_t number, std::size_t size) {
     ByteBuffer body;
     body.resize(size);
-    // Every eight bytes differ from all others, so that bytes in a wrong place show.
+    // Every 8-byte word is unique, so the checks detect misplaced bytes.
     for (std::size_t at = 0; at < size; at += 8) {
         const std::uint64_t word = number * 0x9e3779b97f4a7c15 + at;
         std::memcpy(body.data() + at, &word, std::min<std::size_t>(8, size - at));
@@ -109,7 +109,7 @@ std::string JournalWorkload::run() {
         }
     }
     if (!violation_.empty()) return violation_;
-    // Peace: it must come up, take appends and keep them.
+    // Without faults, the journal must start, accept appends and keep them.
     quiet_ = true;
     node_->disk().faults() = {};
     node_->disk().options().capacity_bytes = 1ull << 40;
@@ -156,7 +156,7 @@ JournalWorkload::LifePtr JournalWorkload::start(bool may_crash) {
         }
         bury(life);
         if (!violation_.empty()) return nullptr;
-        // A start that met a fault or a full disk: the operator does something about it.
+        // The start hit a fault or a full disk. Repair that, as an operator would.
         node_->disk().faults() = {};
         node_->disk().options().capacity_bytes += 2 * kMiB;
         node_->kill();
@@ -229,9 +229,9 @@ Task<void> JournalWorkload::check_log(LifePtr life, LogModel& log) {
     log.acknowledged = 0;
     for (std::size_t i = first - 1; i < count; ++i) {
         const SentEntry entry = log.durable[i];
-        // Old ones are looked at again now and then, and all of them at the end.
+        // Recheck a sample of the old entries, and all of them at the end.
         if (i < old && !quiet_ && !world_.random().one_in(4)) continue;
-        // A part now and then; the whole body is verified all the same.
+        // Sometimes read only a part. The journal still verifies the whole body.
         const bool part = world_.random().one_in(4);
         const std::size_t offset = part ? world_.random().between(0, entry.size) : 0;
         const std::size_t length = part ? world_.random().between(1, entry.size + 1) : entry.size + 1;
@@ -269,7 +269,7 @@ Task<void> JournalWorkload::append(LifePtr life, LogModel& log, SentEntry entry)
         std::erase_if(log.sent, [&](const SentEntry& e) { return e.number == entry.number; });
         co_return;
     }
-    if (life->dead || !index) co_return;  // nobody saw the answer, or its fate is open
+    if (life->dead || !index) co_return;  // the answer was never seen, or the fate is unknown
     ++acknowledged_;
     if (log.sent.size() <= log.acknowledged || log.sent[log.acknowledged].number != entry.number) {
         violation("log " + to_string(log.id) + ": acknowledged out of order");
@@ -281,7 +281,7 @@ Task<void> JournalWorkload::append(LifePtr life, LogModel& log, SentEntry entry)
 void JournalWorkload::begin_truncate(LifePtr life, LogModel& log) {
     const std::uint64_t next = life->logs.at(log.id)->next().number();
     if (log.truncating || log.first >= next) return;
-    // Mostly all of it, as a store does that keeps up.
+    // Usually truncate everything, like a store whose tiering keeps up.
     const std::uint64_t first = world_.random().one_in(3) ? world_.random().between(log.first + 1, next + 1) : next;
     log.truncating = true;
     log.anchors[first] = "anchor " + std::to_string(first) + std::string(world_.random().between(0, 200), '.');
@@ -294,7 +294,7 @@ Task<void> JournalWorkload::truncate(LifePtr life, LogModel& log, std::uint64_t 
     const Result<void> truncated = co_await durable.truncate(Index{first}, Bytes::copy_of(log.anchors.at(first)));
     --life->running;
     if (!truncated && truncated.error().is(ErrorCode::kNoSpace) && !life->dead) log.truncating = false;
-    if (life->dead || !truncated) co_return;  // nobody saw the answer, or its fate is open
+    if (life->dead || !truncated) co_return;  // the answer was never seen, or the fate is unknown
     log.first = first;
     log.truncating = false;
     if (durable.first() != Index{first}) violation("a truncation did not change the beginning");

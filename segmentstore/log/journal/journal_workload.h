@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A journal's life in the simulator, checked against a model: appends of random sizes to several
-// logs, truncations, crashes and kills at any moment (recovery included), faults by swarm. For tests.
+// Runs a journal in the simulator and checks it against a model. The workload has random appends to several logs,
+// truncations, crashes and kills at any moment (including during recovery), and a random subset of faults.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@
 
 namespace millrace::log {
 
-// The bytes of the entry with this number: the same whenever asked, different for each number.
+// Returns a deterministic body that differs for each `number`.
 ByteBuffer workload_body(std::uint64_t number, std::size_t size);
 
 class JournalWorkload {
@@ -23,7 +23,7 @@ public:
     JournalWorkload(std::uint64_t seed, JournalMutations mutations);
     ~JournalWorkload();
 
-    // Some generations of crash and recovery, then one in peace. Empty: all promises were kept.
+    // Runs several rounds of crash and recovery, then one without faults. Returns the violation, or an empty string.
     std::string run();
 
     std::uint64_t digest() const { return world_.digest(); }
@@ -43,9 +43,9 @@ private:
         std::uint64_t epoch = 0;                                // highest that a take-over returned
         std::vector<SentEntry> durable;                         // as of the last recovery
         std::vector<SentEntry> sent;                            // since then, in order, without what was refused
-        std::size_t acknowledged = 0;                           // of `sent`
+        std::size_t acknowledged = 0;                           // a prefix of `sent`
         std::uint64_t first = 1;                                // as of the last recovery, or acknowledged since
-        std::map<std::uint64_t, std::string> anchors{{1, ""}};  // of every truncation asked for
+        std::map<std::uint64_t, std::string> anchors{{1, ""}};  // the anchor of every requested truncation
         bool truncating = false;
     };
     // One process.
@@ -61,7 +61,7 @@ private:
     std::size_t random_size();
     JournalOptions options() const;
     void draw_faults();
-    // Null when it crashed before it was up (or violated something).
+    // Returns null if the process crashed during startup or violated a guarantee.
     LifePtr start(bool may_crash);
     Task<void> bring_up(LifePtr life, std::shared_ptr<bool> done);
     Task<void> take_over(LifePtr life, LogModel& log);

@@ -48,8 +48,8 @@ public:
         MR_CO_TRY_VOID(co_await find_newest());
         if (!files_.empty()) out_.store = files_.begin()->second.header.store;
         if (newest_ == 0) {
-            // Files without content: a start that died before its first batch was durable. Its
-            // store's id is kept, because those files may outlive the next start too.
+            // Any files are empty: a process crashed before its first batch was durable. Keep their store id, because
+            // they may survive this start too.
             for (const auto& [seq, found] : files_) out_.useless.push_back(file_name(seq));
             co_return std::move(out_);
         }
@@ -59,7 +59,7 @@ public:
         MR_CO_TRY_VOID(co_await replay_newest());
         MR_CO_TRY_VOID(forget_garbage());
         for (std::size_t i = 0; i < out_.files.size(); ++i) {
-            // A rotated file's rest is not worth a call; what a start left half empty is.
+            // Shorten only files with much unused space, as after a restart. A rotated file has too little.
             if (out_.files[i].disk_bytes >= out_.files[i].item.end + kWorthCutting) out_.oversized.push_back(i);
         }
         for (const auto& [seq, found] : files_) {
@@ -107,20 +107,19 @@ private:
         if (!files_.empty() && files_.begin()->second.header.store != found.header.store) {
             co_return damaged(path, 0, "it belongs to another store than " + files_.begin()->second.path);
         }
-        found.file.reset();  // reopened when its turn comes: not all at once
+        found.file.reset();  // reopened later, to limit the number of open files
         files_.emplace(seq, std::move(found));
         co_return ok();
     }
 
     // The newest file with a whole first batch. Newer ones must be empty: made, but not yet used.
     Task<Result<void>> find_newest() {
-        std::uint64_t oldest_hint = 0;  // the newest file that an empty one says existed
+        std::uint64_t oldest_hint = 0;  // the highest previous_seq among the empty files
         for (auto at = files_.rbegin(); at != files_.rend(); ++at) {
             FoundFile& found = at->second;
             MR_CO_TRY(auto file, co_await reopen(found));
             FileWindow window{*file, found.size};
-            // Only files that a newer one lists are ever shortened, and that one would be the
-            // newest.
+            // This file must have its full size: the journal shortens only files that a newer one lists.
             if (found.size < found.header.file_bytes) co_return cut_short(found);
             Result<WholeBatch> first = co_await read(window, found, {});
             if (first && first->damaged_entry() != nullptr) first = Error{ErrorCode::kCorrupt, kDamagedEntry};
@@ -175,8 +174,8 @@ private:
         return ok();
     }
 
-    // Takes files out of the list that are gone and that the newest file says were retired. It says so in a
-    // batch that was synced before the first of them went, so any whole batch will do.
+    // Removes missing files from the list if the newest file records them as retired. That record was synced before the
+    // files were released, so any intact batch is proof enough.
     Task<Result<void>> drop_retired() {
         const auto gone = [&](const FileListItem& item) { return !files_.contains(item.file_seq); };
         if (std::none_of(listed_.begin(), listed_.end(), gone)) co_return ok();
@@ -206,11 +205,11 @@ private:
         }
         std::erase_if(listed_, [&](const FileListItem& item) { return gone(item) && retired.contains(item.file_seq); });
         if (std::none_of(listed_.begin(), listed_.end(), gone)) co_return ok();
-        // The batch that says so may be the one that is damaged.
+        // The kRetired record may be in the damaged batch.
         co_return co_await judge_bad_batch(window, found, offset, expected.value_or(0), std::move(why));
     }
 
-    // What the logs' truncations have made garbage goes: entries, and files that hold nothing else.
+    // Drops truncated entries, and files that hold nothing else.
     Result<void> forget_garbage() {
         for (auto& [id, log] : out_.logs) {
             if (log.first < log.entries.first()) {
@@ -229,7 +228,7 @@ private:
         return ok();
     }
 
-    // Every file that the newest one lists is there and is the one that was meant.
+    // Checks that every file in the newest file's list exists and matches its item.
     Result<void> check_list() {
         const std::string by = file_name(newest_) + " lists it";
         for (const FileListItem& item : listed_) {
@@ -254,8 +253,8 @@ private:
                           mutations_.skip_record_checksum ? BodyChecks::kNone : BodyChecks::kTellOfEntries);
     }
 
-    // Offset of some batch header of this file at or after `from` whose number is above `above` and
-    // that was written when all up to `proves` was durable.
+    // Searches from offset `from` for a batch header whose number exceeds `above` and that proves batch `proves`
+    // durable. Returns its offset.
     Task<Result<std::optional<std::uint64_t>>> find_later_batch(FileWindow& window, const FoundFile& found,
                                                                 std::uint64_t from, std::uint64_t above,
                                                                 std::uint64_t proves) {
@@ -269,7 +268,7 @@ private:
         co_return std::optional<std::uint64_t>{};
     }
 
-    // Checks the records that say what was before this batch, and takes over what only a file that is gone knew.
+    // Checks the batch's kLogState and kFileList records, and adopts any state whose original file has been retired.
     Result<void> check_state(const FoundFile& found, std::uint64_t offset, const WholeBatch& batch) {
         const bool gap = batch.header.batch_seq > last_batch_ + 1;
         for (const DecodedRecord& record : batch.records) {
@@ -282,7 +281,7 @@ private:
                 MR_TRY(const auto states, decode_log_states(record.body));
                 if (!take_states(states, gap))
                     return damaged(found.path, offset, "the state of the logs does not follow from the older files");
-                // Also when this batch does not count in the end: the numbers before it were used.
+                // The earlier batch numbers were used, even if recovery later drops this batch.
                 last_batch_ = std::max(last_batch_, batch.header.batch_seq - 1);
             }
             if (record.header.type == RecordType::kFileList) {
@@ -310,8 +309,8 @@ private:
         return states.size() == out_.logs.size();  // a log never vanishes
     }
 
-    // A file's list against what was read: it names every older file that is still needed, and where it names one
-    // that a newer list names too, they agree.
+    // Checks a file's list: it must name every older file that is still needed, and agree with the newer list wherever
+    // both name a file.
     bool fits_list(const std::vector<FileListItem>& items) const {
         const auto has = [&](const FileListItem& item) {
             return std::find(items.begin(), items.end(), item) != items.end();
@@ -325,7 +324,7 @@ private:
         });
     }
 
-    // What a record has to follow from; nothing of a log that had no owner.
+    // The state that a log's next record must continue. The defaults describe a log that never had an owner.
     struct LogEnds {
         std::uint64_t epoch = 0;
         std::uint64_t first = 1;
@@ -388,7 +387,7 @@ private:
         return ok();
     }
 
-    // What is written anew counts from then on: it has to follow just as what was durable had to.
+    // The tail becomes durable when it is rewritten, so it must pass the same sequence checks as durable records.
     Result<void> check_tail(const FoundFile& found, const std::deque<HeldBatch>& held) const {
         std::map<std::uint32_t, LogEnds> logs;
         for (const HeldBatch& batch : held) {
@@ -411,7 +410,7 @@ private:
         SealedFile sealed{item, found.size, {}};
         std::uint32_t previous_crc = 0;
         for (std::uint64_t offset = kBlockBytes; offset < item.end;) {
-            // Files that are gone took their batch numbers with them.
+            // Retired files leave gaps in the batch numbers between files.
             const auto expected = offset == kBlockBytes ? std::nullopt : std::optional{last_batch_ + 1};
             Result<WholeBatch> batch = co_await read(window, found, {offset, expected, previous_crc});
             if (batch && batch->header.batch_seq <= last_batch_)
@@ -454,7 +453,7 @@ private:
             if (batch && batch->header.batch_seq <= last_batch_)
                 batch = Error{ErrorCode::kCorrupt, "a batch out of sequence"};
             if (batch && batch->damaged_entry() != nullptr) {
-                // The records lie in the other window.
+                // Use a second window, because the batch's records point into the first.
                 FileWindow ahead{*file, found.size};
                 const std::uint64_t this_one = batch->header.batch_seq;
                 MR_CO_TRY(
@@ -498,7 +497,7 @@ private:
         }
         MR_CO_TRY_VOID(check_tail(found, held));
         for (HeldBatch& batch : held) {
-            // What proves that it was durable was found, but the batches on the way there are damaged too.
+            // A later batch proves that this one was durable, but the batches in between are damaged too.
             if (batch.damaged_at) co_return damaged(found.path, *batch.damaged_at, kDamagedEntry);
             for (auto& [record, body_offset] : batch.records) out_.tail.push_back(std::move(record));
         }
@@ -509,7 +508,7 @@ private:
         co_return ok();
     }
 
-    // The mark at `offset` of the newest file with a whole first batch says that there was a newer one.
+    // The error for a kContinued mark at `offset` in the newest readable file: a newer file is missing or damaged.
     Error not_continued(const FoundFile& found, std::uint64_t offset) const {
         const std::string mark = "the mark at offset " + std::to_string(offset) + " of " + found.path +
                                  " says that the file after it held data";
@@ -518,7 +517,7 @@ private:
         return {ErrorCode::kCorrupt, "the file after " + found.path + " is missing: " + mark};
     }
 
-    // 'seq' at `offset` is bad: was it ever durable?
+    // Decides whether the bad batch `seq` at `offset` is damage (it was once durable) or a torn tail.
     Task<Result<void>> judge_bad_batch(FileWindow& window, const FoundFile& found, std::uint64_t offset,
                                        std::uint64_t seq, std::string what) {
         MR_CO_TRY(const std::optional<std::uint64_t> proof,
@@ -528,7 +527,7 @@ private:
                               what + "; the batch at offset " + std::to_string(*proof) + " proves that it was durable");
         }
         MR_CO_TRY(const ByteView block, co_await window.view(offset, kBlockBytes));
-        // A recycled file's rest is full of its former life; what names this file's number is of this one.
+        // A recycled file still holds old data. Report a torn write only if the block carries this file's number.
         LittleEndianReader reader{block};
         reader.bytes(8);
         if (reader.u64() == found.header.file_seq)

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// From the files found at a start to what we vouch for (docs/formats/journal.md, "Reading a
-// journal"). Reads only; what follows from it (a new file, removals) is the journal's business.
+// Recovers the journal's state from its files at startup (docs/formats/journal.md, "Reading a journal"). Recovery only
+// reads; afterwards the journal creates a new file and removes old ones.
 //
-// The newest file whose first batch is whole lists the older files and how far each counts: there,
-// any bad batch is damage. In the newest file itself the first bad batch is damage when something
-// later proves that it was durable, and a torn tail when nothing does. An entry whose body alone is damaged is damage
-// of its log and nothing else: it is where it should be, and whoever reads it learns. Batches that nothing proves
-// durable may exist in a cache only: they are handed back to be written anew before they count.
-// Files that were retired may be gone, also from the middle: then a log's entries have a gap, and all before its end
-// must be garbage by the log's truncations.
+// The newest file with an intact first batch lists the older files and the valid length of each.
+// - In a listed file, any bad batch is damage.
+// - In the newest file, the first bad batch is damage if a later batch proves that it was durable. Otherwise it is a
+//   torn tail.
+// - Damage to only an entry's body affects only that log. The entry keeps its place, and reading it fails.
+// - Batches that are not proven durable may exist only in a cache. Recovery returns them for the journal to rewrite.
+// - Retired files may be missing, even between others. A log with such a gap must be truncated to at least the gap's
+//   end.
 // Thread rule: the journal's executor.
 #pragma once
 
@@ -30,7 +31,7 @@ namespace millrace::log {
 struct RecoveredLog {
     std::uint64_t epoch = 0;
     EntryIndex entries;
-    Index first{1};  // needed; entries from here on are there
+    Index first{1};  // the first needed index; all entries from here on exist
     std::string anchor;
 };
 
@@ -42,18 +43,18 @@ struct TailRecord {
 
 struct Recovered {
     std::optional<StoreUuid> store;              // empty: no file was here
-    std::map<std::uint32_t, RecoveredLog> logs;  // without the tail
-    std::vector<SealedFile> files;               // all that hold something needed, oldest first
+    std::map<std::uint32_t, RecoveredLog> logs;  // excludes the records in `tail`
+    std::vector<SealedFile> files;               // the files that are still needed, oldest first
     std::vector<TailRecord> tail;
     std::uint64_t next_file_seq = 1;
     std::uint64_t next_batch_seq = 1;
-    std::uint64_t total_bytes = 0;  // of `files`, as they are on disk
-    // Names of files that were never finished; they may go at once.
+    std::uint64_t total_bytes = 0;  // the size of `files` on disk
+    // Files that were never finished. The journal may remove them at once.
     std::vector<std::string> unfinished;
-    // Names of files that were made and never used; they may go at once if their space is needed. Also among `useless`.
+    // Files that were created but never used. The journal may remove them at once to free space. Also in `useless`.
     std::vector<std::string> unused;
-    // Only when the next file's first batch is durable: names of files that hold nothing that
-    // counts, and files (by place in `files`) that are longer than what counts of them.
+    // Files to remove because they hold nothing needed, and files to shorten (as indexes into `files`). The journal
+    // must wait with both until the next file's first batch is durable.
     std::vector<std::string> useless;
     std::vector<std::size_t> oversized;
     // For the log line; empty: the journal ended cleanly.

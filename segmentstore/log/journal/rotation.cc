@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// From one file to the next: what a new file begins with, and when an old one is not needed any more. A durable record
-// takes old files off the list of those that must exist; only then do they go back to the pool.
+// File rotation and retirement. A durable record first removes old files from the list of required files; only then do
+// they return to the pool.
 #include <algorithm>
 #include <limits>
 #include <set>
@@ -14,14 +14,14 @@ namespace millrace::log {
 
 namespace {
 
-// The next file is begun when the present one is this full, or has so much: early enough that writers always find room
-// in files that are there, late enough that an idle store keeps one small file.
+// The pool prepares the next file once the active one reaches this fraction or this size. That is early enough that
+// writers need not wait, and late enough that an idle store keeps only one small file.
 constexpr std::uint64_t kPrepareAtFraction = 8;
 constexpr std::uint64_t kPrepareAtBytes = 1024 * 1024;
-// Files are not filled to the last byte: the largest entry may just not fit, and some is kept from all of them.
+// The most space that entries may leave unused in a file: one largest entry that does not fit, plus the reserved part.
 constexpr std::uint64_t kWasteMax = 2 * 1024 * 1024;
 
-// What a failed write or sync leaves behind is anybody's guess, also when the reason is a full disk.
+// A failed write or sync leaves the file in an unknown state, so callers must not retry it, even after kNoSpace.
 Error not_to_be_repeated(const Error& error) {
     return {error.is(ErrorCode::kNoSpace) ? ErrorCode::kIo : error.code(), error.detail(), Fate::kUnknown};
 }
@@ -65,7 +65,7 @@ Task<Result<void>> JournalImpl::start_first_file(Recovered& recovered) {
 
     std::uint64_t tail_bytes = 0;
     for (const TailRecord& record : recovered.tail) tail_bytes += record.body.size();
-    // Header, first batch, room to take the logs over, the mark at the end.
+    // Room for the header, the first batch, the takeovers of the logs and the final mark.
     const std::uint64_t least =
         first_batch_most(recovered.files.size()) + batch_bytes(recovered.tail.size(), tail_bytes) + 64 * kBlockBytes;
     const std::uint64_t previous = recovered.files.empty() ? 0 : recovered.files.back().item.file_seq;
@@ -74,9 +74,8 @@ Task<Result<void>> JournalImpl::start_first_file(Recovered& recovered) {
     co_return co_await begin_file(std::move(first), recovered.files, std::move(recovered.tail));
 }
 
-// Makes a file active: its first batch holds the state of the logs, the list of older files, and
-// what of them has to be written anew. One batch, because the list and the tail must come to count
-// together.
+// Makes a file active. Its first batch holds the state of the logs, the list of older files, and the rewritten tail.
+// They share one batch, because the list and the tail must take effect atomically.
 Task<Result<void>> JournalImpl::begin_file(FilePool::NewFile file, std::vector<SealedFile> older,
                                            std::vector<TailRecord> tail) {
     OpenFile next;
@@ -117,7 +116,7 @@ Task<Result<void>> JournalImpl::begin_file(FilePool::NewFile file, std::vector<S
     header.flags = BatchHeader::kFirstOfFile;
     header.previous_crc = 0;
     const ByteView bytes = builder_.finish(header, next.header.salt);
-    // Final even when the disk says that it is full: the batch may be there, and then the file is the newest.
+    // Even kNoSpace is fatal here: the batch may have reached the disk, which would make this file the newest.
     const Result<void> written = co_await next.file->write_and_sync(next.end, bytes);
     if (!written) co_return not_to_be_repeated(written.error());
 
@@ -133,7 +132,7 @@ Task<Result<void>> JournalImpl::begin_file(FilePool::NewFile file, std::vector<S
     files_.set_active(active_.header.file_seq);
     metrics_.files.set(static_cast<double>(sealed_.size() + 1));
 
-    // Recovery has checked that each follows.
+    // Recovery has already checked the sequence of these records.
     for (std::size_t i = 0; i < tail.size(); ++i) {
         const RecordHeader& record = tail[i].header;
         std::unique_ptr<LogSlot>& slot = slots_[ContainerId{record.log}];
@@ -154,7 +153,7 @@ Task<Result<void>> JournalImpl::begin_file(FilePool::NewFile file, std::vector<S
     co_return ok();
 }
 
-// Space that nothing needs any more. Failures wait for the next start.
+// Frees unneeded space. Ignores failures, because the next start retries.
 Task<void> JournalImpl::tidy_up(Recovered& recovered) {
     for (const std::string& name : recovered.useless) {
         (void)co_await runtime_.disk.remove(options_.directory + "/" + name);
@@ -179,7 +178,7 @@ Task<void> JournalImpl::tidy_up(Recovered& recovered) {
 Task<Result<void>> JournalImpl::rotate() {
     MR_CO_TRY(FilePool::NewFile next, co_await files_.take(first_batch_most(sealed_.size() + 1)));
     const std::shared_ptr<File> old_file = active_.file;
-    // The new file will say how far the old one goes. A witness counts too, and was never synced.
+    // The new file records the old one's length. That includes any witness, so sync the witness first.
     if (active_.last_batch > synced_through_) {
         const Result<void> synced = co_await old_file->sync();
         if (!synced) co_return not_to_be_repeated(synced.error());
@@ -191,8 +190,8 @@ Task<Result<void>> JournalImpl::rotate() {
     std::vector<SealedFile> older = files_with_active();
     MR_CO_TRY_VOID(co_await begin_file(std::move(next), std::move(older), {}));
 
-    // Now that the new file holds something durable, its absence can be told from never having
-    // been. Waited for, because the old file may soon have another life.
+    // Mark the old file as continued, so that recovery notices if the new one goes missing. Wait for the write, because
+    // the old file may soon be recycled.
     builder_.start(0, 0);
     mark.synced_through = mark.batch_seq - 1;
     mark.flags = BatchHeader::kContinued;
@@ -202,7 +201,7 @@ Task<Result<void>> JournalImpl::rotate() {
     co_return ok();
 }
 
-// As many more files as total_bytes_max allows count as well.
+// Includes the files that total_bytes_max still allows.
 std::uint64_t JournalImpl::room() const {
     if (options_.total_bytes_max == 0) return std::numeric_limits<std::uint64_t>::max();
     return files_.bytes_to_limit() + bytes_in_files(false);
@@ -214,7 +213,7 @@ std::uint64_t JournalImpl::waste_in_hand() const { return std::min(kWasteMax, op
 
 std::uint64_t JournalImpl::reserve_in_hand() const { return files_.reserve_bytes() + bytes_in_files(true); }
 
-// What is left of the files that there are.
+// The free space in existing files.
 std::uint64_t JournalImpl::bytes_in_files(bool of_reserve) const {
     std::uint64_t left = 0;
     if (active_.of_reserve == of_reserve)
@@ -227,13 +226,13 @@ bool JournalImpl::needs_next_file() const {
     return active_.of_reserve || active_.end >= enough;
 }
 
-// A file's first batch without what has to be written anew.
+// The maximum size of a file's first batch, excluding the rewritten tail.
 std::uint64_t JournalImpl::first_batch_most(std::size_t files) const {
     return batch_bytes(
         2, slots_.size() * (LogStateItem::kBytes + LogStateItem::kMaxAnchorBytes) + files * FileListItem::kBytes);
 }
 
-// A log with little in it would otherwise keep whole files for as long as it likes.
+// Without this request, a log with few entries could pin whole files indefinitely.
 void JournalImpl::ask_for_truncation() {
     if (!options_.on_over_limit) return;
     const auto first_needed = [this](std::uint32_t log) {
@@ -275,7 +274,7 @@ void JournalImpl::retire_dead_files() {
         dispose_of_retired(list);
         return;
     }
-    // The record belongs to no log; any slot will do for what the queue asks of it.
+    // The record belongs to no log, but submit() needs a slot, so pass any.
     retiring_ = submit(*slots_.begin()->second, RecordType::kRetired, {std::move(list)}, bytes).ok();
 }
 

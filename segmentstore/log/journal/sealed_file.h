@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A file that is written no more, and what it is kept for: the last entry that it holds of each log. It is dead when
-// all of them lie below what their logs still need; nothing else in a file outlives the next file's first batch.
+// A sealed file takes no more writes. FileUse tracks the last entry that it holds of each log. The file is dead once
+// all those entries are truncated, because the next file's first batch supersedes its other records.
 #pragma once
 
 #include <algorithm>

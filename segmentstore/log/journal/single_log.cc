@@ -15,7 +15,7 @@ Index SingleLog::next() const { return slot_.entries.next(); }
 Task<Result<Index>> SingleLog::append(std::vector<Bytes> body) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     if (failed_) co_return Error{ErrorCode::kClosed, "log " + to_string(slot_.id) + " is closed: an append has failed"};
-    // kTooLarge says nothing about the log, all else that is refused at the door does.
+    // kTooLarge concerns only this entry. Any other immediate error closes the log.
     const Result<PendingPtr> pending = journal_.append(slot_, std::move(body));
     if (!pending) {
         failed_ = failed_ || !pending.error().is(ErrorCode::kTooLarge);
@@ -36,7 +36,7 @@ Task<Result<void>> SingleLog::truncate(Index first_needed, Bytes anchor) {
 
 const Bytes& SingleLog::anchor() const { return slot_.anchor; }
 
-// One process holds the directory's lock, and one owner a log: nobody else can have taken it over.
+// No takeover is possible: this process holds the directory's lock, and the journal gives each log one owner.
 Task<Result<void>> SingleLog::confirm_ownership() {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     co_return ok();
