@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# log: durable logs, one a container; today each has one replica, the local journal.
+# log: one durable log per container, in the local journal or replicated on bookies.
 millrace_library(log
   SOURCES journal/batch.cc journal/batch_reader.cc journal/entry_reader.cc journal/file_pool.cc journal/format.cc journal/journal.cc
     journal/journal_file.cc journal/journal_view.cc journal/recovery.cc journal/rotation.cc journal/single_log.cc

@@ -28,7 +28,7 @@ public:
 
     virtual ~DurableLog() = default;
 
-    // Largest anchor: what a container needs to find its newest snapshot again.
+    // Maximum size of an anchor: the bytes that let a container find its newest snapshot.
     static constexpr std::size_t kMaxAnchorBytes = 256;
 
     // The first and the next index: entries [first, next) are readable and durable. `next` rises as
@@ -50,20 +50,19 @@ public:
     // server that has the entry answers now; nothing is lost, so try again).
     virtual Task<Result<Bytes>> read(Index index, std::size_t offset, std::size_t length) = 0;
 
-    // Declares what lies below `first_needed` garbage and stores `anchor` with that, in one durable
-    // step: who takes the log over next finds both or neither. Never refused because entries fill
-    // the disk, as long as truncations free something now and then.
-    // REQUIRES: calls one after the other; `first_needed` in [first(), next()].
+    // Discards the entries below `first_needed` and stores `anchor`, atomically and durably: the next owner sees both
+    // changes or neither. It works even when entries fill the disk, provided that truncations regularly free space.
+    // REQUIRES: calls do not overlap; `first_needed` in [first(), next()].
     // Errors: kInvalidArgument, kTooLarge (the anchor), kNoSpace [not applied], kFenced [not applied],
     // kUnavailable [not applied; try the same call again], kIo [unknown], kClosed [not applied].
     virtual Task<Result<void>> truncate(Index first_needed, Bytes anchor) = 0;
     // The anchor of the newest truncation; empty before the first.
     virtual const Bytes& anchor() const = 0;
 
-    // Completes when it is proven that nobody had taken the log over when the call was made: then
-    // what the caller knew at that moment was true. Errors: kFenced, kUnavailable (no proof), kClosed.
+    // Succeeds once it has proof that the caller still owned the log when the call began. The caller's state was
+    // therefore current at that moment. Errors: kFenced, kUnavailable (no proof), kClosed.
     virtual Task<Result<void>> confirm_ownership() = 0;
-    // Whether nobody can take the log over while this owner lives: then nothing needs that proof.
+    // True if no takeover is possible while this owner lives, which makes confirm_ownership() unnecessary.
     virtual bool is_exclusive() const = 0;
 
     // Waits for outstanding appends, then closes.

@@ -19,16 +19,17 @@ class Logs {
 public:
     virtual ~Logs() = default;
 
-    // Takes a log over: its epoch rises, durably, and its earlier owner can add nothing any more, in whichever process
-    // it runs. A log that was closed here can be taken over again. In a cluster this waits for as long as too few
-    // servers answer; trouble() says which. Errors: kFenced (another process took the log over meanwhile),
-    // kFailedPrecondition (a living log of this process has it), kCorrupt, kNoSpace, kIo, kClosed.
+    // Takes a log over: durably raises its epoch and fences the previous owner, in any process. A log that was closed
+    // here can be taken over again. In a cluster, the call waits for as long as too few servers answer; trouble() names
+    // them.
+    // Errors: kFenced (another process took the log over meanwhile), kFailedPrecondition (the log is still open in this
+    // process), kCorrupt, kNoSpace, kIo, kClosed.
     virtual Task<Result<std::unique_ptr<DurableLog>>> take_over(ContainerId log) = 0;
 
-    // Why appends or takeovers wait, as a sentence for people; empty: they do not.
+    // Explains why appends or takeovers are waiting; empty if they are not.
     virtual std::string trouble() const = 0;
 
-    // Ends takeovers that wait, and reads that wait in logs which were just taken over: both end in kClosed.
+    // Fails waiting takeovers with kClosed, and likewise waiting reads in logs that were just taken over.
     virtual Task<void> close() = 0;
 };
 

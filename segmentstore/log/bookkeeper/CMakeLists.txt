@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# bookkeeper: what Apache BookKeeper's servers and its nodes in ZooKeeper expect, to the byte; no sockets.
+# bookkeeper: encodes and decodes Apache BookKeeper's messages and ZooKeeper nodes; no sockets.
 millrace_library(bookkeeper
   SOURCES entry.cc fields.cc ledger_metadata.cc ledger_paths.cc messages.cc service_info.cc sha1.cc
   USES runtime base)

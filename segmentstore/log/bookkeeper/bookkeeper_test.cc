@@ -29,7 +29,7 @@ Bytes joined(const std::vector<Bytes>& pieces) {
     return Bytes{std::move(all)};
 }
 
-// Without the length, which must be right.
+// Checks the frame's length field and returns the rest.
 Bytes frame(ByteBuffer head, const Bytes& body) {
     head.append(body);
     EXPECT_EQ(BigEndianReader{head}.u32(), head.size() - kFrameLengthBytes);

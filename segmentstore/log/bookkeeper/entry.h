@@ -31,14 +31,13 @@ struct Entry {
 
 inline constexpr std::size_t kEntryHeaderBytes = 36;
 
-// The bytes that go to a bookie, with their digest. Made once, sent to each member, and sent again unchanged. The
-// payload is not copied.
+// Encodes an entry with its digest, without copying the payload. Send the same result to each member and on retries.
 std::vector<Bytes> encode_entry(const Entry& entry);
 
 // kCorrupt: too short, or the digest is wrong. The payload shares the block's memory.
 Result<Entry> decode_entry(const Bytes& block);
 
-// A bookie accepts only entries with the key that a ledger's first entry had.
+// A bookie accepts an entry only if it carries the same key as the ledger's first entry.
 using MasterKey = std::array<std::byte, 20>;
 MasterKey master_key(std::string_view password);
 

@@ -16,7 +16,7 @@ class FieldWriter {
 public:
     explicit FieldWriter(ByteBuffer& out) : out_{out} {}
 
-    // Negative numbers as protobuf's int32 and int64 have them.
+    // Encodes negative numbers like protobuf's int32 and int64.
     void number(std::uint32_t field, std::int64_t value);
     void bytes(std::uint32_t field, ByteView value);
     void text(std::uint32_t field, std::string_view value) { bytes(field, as_bytes(value)); }
@@ -29,10 +29,10 @@ private:
     ByteBuffer& out_;
 };
 
-// So many bytes begin_bytes() writes.
+// The number of bytes that begin_bytes() writes.
 std::size_t begin_bytes_size(std::uint32_t field, std::size_t size);
 
-// Goes from field to field:
+// Iterates over the fields of a message:
 //
 //     FieldReader in{message};
 //     while (in.next()) {
@@ -41,7 +41,7 @@ std::size_t begin_bytes_size(std::uint32_t field, std::size_t size);
 //     }
 //     if (in.failed()) ...
 //
-// Fields that nobody asks about are skipped. A value of another kind than the one that is asked for fails.
+// The reader skips unread fields. Reading a value as the wrong type makes it fail.
 class FieldReader {
 public:
     explicit FieldReader(ByteView message) : rest_{message} {}
@@ -51,13 +51,13 @@ public:
     std::uint32_t field() const { return field_; }
 
     std::int64_t number();
-    // Borrowed.
+    // The result points into the message.
     ByteView bytes();
     std::string_view text() { return as_text(bytes()); }
 
     bool failed() const { return failed_; }
 
-    // A varint in front of other bytes, which it leaves.
+    // Removes a varint from the front of `bytes` and returns it.
     static std::uint64_t take_varint(ByteView& bytes, bool& failed);
 
 private:

@@ -15,7 +15,7 @@ using LedgerId = StrongId<std::int64_t, struct LedgerIdTag>;
 // 0 for a ledger's first entry.
 using EntryId = StrongId<std::int64_t, struct EntryIdTag>;
 inline constexpr EntryId kNoEntry{-1};
-// As ledgers list their members. Not an address: a bookie may move.
+// The name under which ledgers list a member. It is not an address, because a bookie may move.
 using BookieId = std::string;
 
 }  // namespace millrace::bookkeeper

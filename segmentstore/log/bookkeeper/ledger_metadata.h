@@ -45,8 +45,7 @@ struct LedgerMetadata {
 
 std::string encode_metadata(const LedgerMetadata& metadata);
 
-// kUnsupported: another version, which we never write. kCorrupt. Fields that later versions of BookKeeper may add are
-// lost.
+// Drops unknown fields. Errors: kUnsupported (another format version), kCorrupt.
 Result<LedgerMetadata> decode_metadata(std::string_view value);
 
 }  // namespace millrace::bookkeeper

@@ -33,7 +33,7 @@ std::string ledger_path(Layout layout, LedgerId ledger) {
     const std::size_t size = is_short ? 10 : 19;
     std::string digits = std::to_string(ledger.number());
     digits.insert(0, size - digits.size(), '0');
-    // Groups of four from the end; what is left comes first.
+    // Split into groups of four digits; the first group takes the remainder.
     std::string path = "/" + digits.substr(0, size % 4);
     for (std::size_t at = size % 4; at < size; at += 4) path += (at + 4 == size ? "/L" : "/") + digits.substr(at, 4);
     return path;

@@ -14,14 +14,14 @@ namespace {
 
 constexpr std::int64_t kProtocolVersion = 3;
 
-// Of Request and Response.
+// Fields of Request and Response.
 constexpr std::uint32_t kHeaderField = 1, kStatusField = 2, kReadField = 100, kAddField = 101;
-// Of the header.
+// Fields of the header.
 constexpr std::uint32_t kVersionField = 1, kOperationField = 2, kTransactionField = 3;
-// Of requests to read and to add.
+// Fields of read and add requests.
 constexpr std::uint32_t kRequestLedger = 1, kRequestEntry = 2, kRequestKey = 3, kRequestBody = 4, kRequestFlag = 100;
 constexpr std::int64_t kFenceFlag = 1, kRecoveryFlag = 1;
-// Of responses to them.
+// Fields of read and add responses.
 constexpr std::uint32_t kResponseStatus = 1, kResponseLedger = 2, kResponseEntry = 3, kResponseBody = 4;
 
 struct Envelope {
@@ -233,7 +233,7 @@ Result<Response> decode_response(const Bytes& frame) {
         message.status = static_cast<Status>(*status);
         return message;
     }
-    // The operation's own status decides. A refusal before the bookie has looked at the operation comes without one.
+    // Prefer the operation's own status. It is absent if the bookie refused the request before examining it.
     const bool adds = message.operation == Operation::kAddEntry;
     FieldReader fields{adds ? add : read};
     while (fields.next()) {

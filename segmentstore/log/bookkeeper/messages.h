@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests to bookies and their responses, version 3 of BookKeeper's protocol. A frame is a u32 length, big-endian, and
-// so many bytes of a protobuf message. Transaction ids tell which response belongs to which request; responses come in
-// any order. Pure; any thread.
+// Requests to bookies and their responses, in version 3 of BookKeeper's protocol. A frame is a big-endian u32 length
+// followed by a protobuf message. Responses arrive in any order; transaction ids match them to requests.
+// Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,7 @@
 namespace millrace::bookkeeper {
 
 inline constexpr std::size_t kFrameLengthBytes = 4;
-// With its length. A bookie closes the connection on a larger one.
+// Includes the length field. A bookie closes the connection on a larger frame.
 inline constexpr std::size_t kFrameBytesMax = 5 * 1024 * 1024;
 
 enum class Operation : std::uint32_t { kReadEntry = 1, kAddEntry = 2 };  // a peer may send others
@@ -33,7 +33,7 @@ enum class Status : std::uint32_t {
     kFenced = 504,
     kReadOnly = 505,
     kTooManyRequests = 506,
-    kUnknownLedgerState = 507,  // the bookie may have lost entries, and does not say "no"
+    kUnknownLedgerState = 507,  // the bookie may have lost entries, so it cannot confirm that one is absent
 };
 // "EFENCED (504)"
 std::string to_string(Status status);
@@ -42,11 +42,11 @@ struct Request {
     Operation operation = Operation::kReadEntry;
     std::uint64_t transaction = 0;
     LedgerId ledger;
-    EntryId entry;                        // of a read also kNoEntry: the last one
-    std::optional<MasterKey> master_key;  // of every add, and of reads that fence
-    bool fence = false;                   // of a read: refuse ordinary adds from now on
-    bool recovery = false;                // of an add: accept it in spite of a fence
-    Bytes body;                           // of an add: the entry
+    EntryId entry;                        // in a read, kNoEntry asks for the last entry
+    std::optional<MasterKey> master_key;  // required for adds and fencing reads
+    bool fence = false;                   // reads only: refuse ordinary adds from now on
+    bool recovery = false;                // adds only: accept the entry despite a fence
+    Bytes body;                           // adds only: the entry
     bool operator==(const Request&) const = default;
 };
 
@@ -56,17 +56,17 @@ struct Response {
     Status status = Status::kOk;
     LedgerId ledger;
     EntryId entry;
-    Bytes body;  // of a read that succeeded: the entry
+    Bytes body;  // the entry, after a successful read
     bool operator==(const Response&) const = default;
 };
 
-// The frame without the last `body_bytes` bytes: the body, which is sent from where it lies. `message.body` is not
-// looked at.
+// Encodes the frame up to its body, so that the caller can send the `body_bytes` without a copy. Ignores
+// `message.body`.
 ByteBuffer encode_head(const Request& message, std::size_t body_bytes = 0);
 ByteBuffer encode_head(const Response& message, std::size_t body_bytes = 0);
 
-// From a frame without its length; the body shares its memory. kBadRequest: it is none of version 3, or damaged. An
-// operation that is not listed above keeps its number, and only `transaction` is known.
+// Decodes a frame without its length field. The body shares the frame's memory. For an unknown operation, only
+// `operation` and `transaction` are set. kBadRequest: the frame is damaged or not of version 3.
 Result<Request> decode_request(const Bytes& frame);
 Result<Response> decode_response(const Bytes& frame);
 

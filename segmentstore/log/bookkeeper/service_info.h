@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a bookie's registration says about its address. Pure; any thread.
+// Reads a bookie's address from its registration. Pure; any thread.
 #pragma once
 
 #include <string_view>
@@ -11,8 +11,8 @@
 
 namespace millrace::bookkeeper {
 
-// Where the bookie accepts requests. `value` is that of its node; where it is empty, the bookie's id is the address.
-// kCorrupt names the bookie.
+// Returns the address at which the bookie accepts requests. `value` is the content of its znode; if that is empty, the
+// bookie's id is the address. kCorrupt names the bookie.
 Result<Endpoint> bookie_address(const BookieId& bookie, std::string_view value);
 
 // For tests.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// SHA-1 (RFC 3174), because BookKeeper makes a ledger's key with it. It protects nothing.
+// SHA-1 (RFC 3174), which BookKeeper uses to derive a ledger's key. Do not use it for security.
 #pragma once
 
 #include <array>

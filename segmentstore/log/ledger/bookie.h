@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Connections to the bookies that store the logs' entries. Bookies know nothing about quorums, order or owners; that is
-// their users' business (docs/internals/decisions/ledger.md).
+// Connections to the bookies that store the logs' entries. The callers handle quorums, ordering and ownership, of which
+// bookies know nothing (docs/internals/decisions/ledger.md).
 // Thread rule: one executor. Lifetime: Bookies::close() must have completed before destruction; it ends every call.
 #pragma once
 
@@ -23,11 +23,12 @@ using bookkeeper::Entry;
 
 enum class Fence : std::uint8_t {
     kNo,
-    kYes,  // the bookie refuses ordinary entries of this ledger from now on; certain only when it answers with an entry
+    // The bookie refuses the ledger's ordinary adds from now on. This is guaranteed only if the read returns an entry.
+    kYes,
 };
 
-// One connection, never repaired: when it breaks, every call on it ends, and connect() makes another one. Several logs
-// share it. Whoever relies on what a bookie said or stored before has to check that again on another connection.
+// A connection that several logs share. When it breaks, all its calls fail, and connect() creates a new one. The bookie
+// may have lost data in between, so callers must verify its earlier answers on the new connection.
 class BookieConnection {
 public:
     virtual ~BookieConnection() = default;

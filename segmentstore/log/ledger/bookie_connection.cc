@@ -29,12 +29,12 @@ using bookkeeper::Status;
 
 // Responses to adds are about 40 bytes each. A larger frame gets memory of its own.
 constexpr std::size_t kReceiveBytes = 16 * 1024;
-// Of one gathered write.
+// Limit per gathered write.
 constexpr std::size_t kPiecesPerWrite = 64;
-// Before a request is repeated that a bookie had no time for.
+// Back-off before retrying a request to an overloaded bookie.
 constexpr std::chrono::milliseconds kFirstPause{5};
 constexpr std::chrono::milliseconds kLongestPause{200};
-// A timer that is so late says that the process was stopped, or its machine.
+// If a timer fires this late, the process or its machine was paused.
 constexpr std::chrono::milliseconds kStandstill{500};
 
 class StreamConnection final : public BookieConnection, public std::enable_shared_from_this<StreamConnection> {
@@ -85,17 +85,17 @@ private:
     void watch();
 
     Runtime runtime_;
-    Gate& gate_;  // not after the connection is over
+    Gate& gate_;  // may dangle once the connection has ended
     const BookieId bookie_;
     const std::unique_ptr<ByteStream> stream_;
     const std::string peer_;
     const bookkeeper::MasterKey key_;
-    std::optional<std::string> over_;  // why
+    std::optional<std::string> over_;  // why the connection ended
 
     std::uint64_t last_transaction_ = 0;
     std::map<std::uint64_t, Call*> calls_;  // oldest first; each lives in its coroutine
     std::optional<Clock::TimerId> watch_;
-    bool stood_still_ = false;  // since the last response
+    bool stood_still_ = false;  // the process was paused since the last response
 
     std::deque<Bytes> out_;
     std::size_t written_of_first_ = 0;
@@ -103,7 +103,7 @@ private:
     bool writing_ = false;
 
     ByteBuffer in_ = ByteBuffer(kReceiveBytes);
-    std::size_t begin_ = 0;  // of what was received and not taken
+    std::size_t begin_ = 0;  // [begin_, end_) is received but not yet parsed
     std::size_t end_ = 0;
 };
 
@@ -251,7 +251,7 @@ Task<void> StreamConnection::receive() {
         if (here >= kFrameLengthBytes) {
             const std::size_t size = BigEndianReader{in_.view().subspan(begin_)}.u32();
             if (size > kReceiveBytes - kFrameLengthBytes) {
-                // What has come of it moves to memory of its own, which the entry in it keeps.
+                // Move the large frame to its own buffer, which the decoded entry will share.
                 ByteBuffer frame(size);
                 const std::size_t come = here - kFrameLengthBytes;
                 std::memcpy(frame.data(), in_.data() + begin_ + kFrameLengthBytes, come);
@@ -285,7 +285,7 @@ Task<bool> StreamConnection::fill(MutableByteView into) {
     co_return true;
 }
 
-// All that are there as a whole. False: the connection is over.
+// Handles all complete frames in the buffer. Returns false if the connection has ended.
 bool StreamConnection::take_frames() {
     while (end_ - begin_ >= kFrameLengthBytes) {
         const ByteView here = in_.view().subspan(begin_, end_ - begin_);
@@ -296,7 +296,7 @@ bool StreamConnection::take_frames() {
         }
         if (here.size() - kFrameLengthBytes < size) return true;
         begin_ += kFrameLengthBytes + size;
-        // Borrowed: take() copies what lives longer.
+        // The slice borrows the buffer; take() copies any data that it keeps.
         if (!take(Bytes{nullptr, here.subspan(kFrameLengthBytes, size)})) return false;
     }
     return true;
@@ -330,7 +330,7 @@ void StreamConnection::watch() {
     const MonotonicTime now = runtime_.clock.now();
     MonotonicTime limit = calls_.begin()->second->sent + kAnswerLimit;
     if (now >= limit + kStandstill && !std::exchange(stood_still_, true)) {
-        // This process stood still. The answer may have come meanwhile, and has not been read.
+        // This process was paused. Allow time to read an answer that may already have arrived.
         limit = now + kStandstill;
     }
     if (now >= limit) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A connection to a bookie over a byte stream: version 3 of BookKeeper's protocol. Requests overlap, and responses come
-// in any order. An entry's bytes are sent from where they lie. The connection is over when the stream ends, when the
-// bookie leaves a request unanswered for kAnswerLimit, and when it sends anything that is no answer to a request.
+// A connection to a bookie over a byte stream, using version 3 of BookKeeper's protocol. Requests overlap, responses
+// arrive in any order, and entries are sent without a copy. The connection ends when the stream ends, when a request
+// gets no answer within kAnswerLimit, or when the bookie sends anything unexpected.
 // Thread rule: the runtime's executor.
 #pragma once
 
@@ -19,8 +19,8 @@ namespace millrace::ledger {
 
 inline constexpr std::chrono::seconds kAnswerLimit{5};
 
-// `gate` belongs to the caller, who calls close() before closing it. Then the stream's calls have ended, and the
-// connection may outlive gate and runtime.
+// The caller owns `gate`, and must close the connection before the gate. After that, no stream call is running, and the
+// connection may outlive the gate and the runtime.
 std::shared_ptr<BookieConnection> make_bookie_connection(Runtime runtime, Gate& gate, BookieId bookie,
                                                          std::unique_ptr<ByteStream> stream, bookkeeper::MasterKey key);
 

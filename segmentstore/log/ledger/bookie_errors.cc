@@ -26,7 +26,7 @@ Error refusal(const BookieId& bookie, const bookkeeper::Response& response) {
         default:
             break;
     }
-    // Whatever else a bookie says, it is no evidence of anything.
+    // No other status proves whether the bookie has the entry.
     return error(ErrorCode::kIo, (adds ? "did not store " : "could not read ") + which,
                  adds ? Fate::kUnknown : Fate::kNotApplied);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a bookie's refusal means to its users, in the terms of BookieConnection. Pure; any thread.
+// Converts a bookie's error status to the errors of BookieConnection. Pure; any thread.
 #pragma once
 
 #include "segmentstore/log/bookkeeper/messages.h"
@@ -8,7 +8,7 @@
 
 namespace millrace::ledger {
 
-// Of a response whose status is not kOk.
+// REQUIRES: the response's status is not kOk.
 Error refusal(const BookieId& bookie, const bookkeeper::Response& response);
 
 }  // namespace millrace::ledger

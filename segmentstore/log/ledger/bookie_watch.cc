@@ -8,7 +8,7 @@
 
 namespace millrace::ledger {
 
-// A call without an answer. Keeps count by connection.
+// Counts an outstanding call against its connection.
 class BookieWatch::Call {
 public:
     Call(BookieWatch& watch, const ConnectionPtr& connection) : watch_{watch}, key_{connection.get()} {
@@ -164,7 +164,7 @@ void BookieWatch::tick() {
     look_at_registrations();
     close_silent();
     std::erase_if(tickers_, [](const auto& ticker) { return ticker.expired(); });
-    // A ticker may go, or another may come, while one runs.
+    // Iterate over a copy, because a ticker may add or remove tickers.
     const std::vector<std::weak_ptr<Ticker>> tickers = tickers_;
     for (const auto& weak : tickers)
         if (const auto ticker = weak.lock()) (*ticker)();
@@ -185,7 +185,7 @@ void BookieWatch::look_at_registrations() {
             known.reason = "it came back a moment ago";
         }
         known.writable = is_writable;
-        // Whoever has been registered for long enough must also answer.
+        // After its probation, a suspect must also answer a probe.
         if (!known.writable || !known.suspect || known.probing || runtime_.clock.now() - known.sound_since < kProbation)
             continue;
         known.probing = true;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the logs of a process know about the bookies together: which can take a new ledger, and which connections have
-// gone silent. One timer a second serves all logs, so that no entry needs one. Thread rule: one executor. Lifetime:
-// close() must have completed before destruction.
+// Tracks the health of bookies for all logs of a process: which can take a new ledger, and which connections have gone
+// silent. One timer ticks every second for all logs, so entries need no timers of their own.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -25,22 +25,22 @@ using ConnectionPtr = std::shared_ptr<BookieConnection>;
 class BookieWatch {
 public:
     static constexpr std::chrono::seconds kTick{1};
-    // A call that a sound bookie has answered by then. Who asks several of them goes on without this one.
+    // A healthy bookie answers within this time. A caller that asks several bookies then proceeds without the slow one.
     static constexpr std::chrono::seconds kAnswerTime{1};
-    // How long a bookie that failed has to be sound again before ledgers are placed on it, if others are there.
+    // How long a failed bookie must stay healthy before it gets new ledgers, unless too few others are available.
     static constexpr std::chrono::seconds kProbation{30};
 
-    // `bookies` outlives it. A connection that owes answers and is silent for `patience` is closed.
+    // `bookies` must outlive the watch. It closes a connection with outstanding calls after `patience` of silence.
     BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds patience);
 
     void start();
-    // Closes every connection, so that all calls end. `bookies` stays open.
+    // Closes the connections with outstanding calls, so that those calls end. `bookies` stays open.
     Task<void> close();
     bool closed() const { return gate_.closed(); }
 
     // As Bookies::connect(); ends within kAnswerTime.
     Task<Result<ConnectionPtr>> connect(BookieId bookie);
-    // As those of the connection. They may outlive their caller's interest, but not this object.
+    // Like the connection's methods. A call may outlive its caller, but not this object.
     Task<Result<void>> add(ConnectionPtr connection, LedgerId ledger, EntryId entry, std::vector<Bytes> encoded);
     Task<Result<Entry>> read(ConnectionPtr connection, LedgerId ledger, EntryId entry, Fence fence);
     // kTimedOut: no answer within kAnswerTime.
@@ -49,26 +49,26 @@ public:
     // For background work that may outlive the log that began it.
     void spawn(UniqueFunction<Task<void>()> work) { gate_.spawn(runtime_.executor, std::move(work)); }
 
-    // It let an owner down: it did not answer, refused entries, or lost some.
+    // Marks a bookie that did not answer, refused entries or lost some.
     void suspect(const BookieId& bookie, std::string reason);
     bool is_suspect(const BookieId& bookie) const;
-    // A member of a ledger is back, and has everything that it confirmed.
+    // Clears the mark from a member that has returned with all the entries that it confirmed.
     void trust(const BookieId& bookie) { known_[bookie].suspect = false; }
 
-    // Members for a new ledger: at most `copies`, chosen at random among bookies that are writable and not suspect.
-    // Suspects fill up to `at_least`. Fewer than that: there are not enough.
+    // Picks up to `copies` random members for a new ledger among the healthy, writable bookies. Adds suspects only to
+    // reach `at_least`. Returns fewer if there are not enough bookies.
     std::vector<BookieId> choose(std::size_t copies, std::size_t at_least);
-    // The same; all of them have just been connected.
+    // Like choose(), but returns only bookies to which it could just connect.
     Task<std::vector<BookieId>> choose_reachable(std::size_t copies, std::size_t at_least);
     // How many members choose() would find without suspects, at most `copies`.
     std::size_t sound(std::size_t copies) const;
 
     // The bookies that are not registered as writable, or in trouble, with the reasons; empty: none.
     std::string missing() const;
-    // Names a bookie that a ledger has as a member, for missing().
+    // Registers a ledger's member, so that missing() can report it.
     void know(const BookieId& bookie) { known_.try_emplace(bookie); }
 
-    // Called at each tick, until the handle goes.
+    // A ticker runs at each tick until its handle is destroyed.
     using Ticker = std::function<void()>;
     std::shared_ptr<void> every_tick(Ticker ticker);
 
@@ -78,7 +78,7 @@ private:
         bool suspect = false;
         bool probing = false;
         MonotonicTime sound_since{};
-        std::string reason;  // of the last trouble
+        std::string reason;  // describes the last failure
     };
     struct Traffic {
         const BookieConnection* key = nullptr;
@@ -98,7 +98,7 @@ private:
     Bookies& bookies_;
     const std::chrono::nanoseconds patience_;
     std::map<BookieId, Known> known_;
-    std::vector<Traffic> traffic_;  // of few connections
+    std::vector<Traffic> traffic_;  // a vector, because there are few connections
     std::vector<std::weak_ptr<Ticker>> tickers_;
     bool closing_ = false;
     Signal close_;

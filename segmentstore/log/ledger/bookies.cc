@@ -20,11 +20,11 @@
 namespace millrace::ledger {
 namespace {
 
-// Between attempts to read the list.
+// The pause between attempts to read the list.
 constexpr std::chrono::milliseconds kRetryPause{500};
-// ZooKeeper may need seconds to notice that it is away. A known address serves after this time.
+// Noticing a ZooKeeper outage can take seconds. After this time, fall back to the last known address.
 constexpr std::chrono::seconds kResolveLimit{1};
-// Of one attempt to connect, so that close() does not wait long.
+// Timeout of one connection attempt. It is short, so that close() does not wait long.
 constexpr std::chrono::seconds kConnectLimit{2};
 
 // BookKeeper's root in the metadata store.
@@ -45,7 +45,7 @@ public:
     Task<void> close() override;
 
 private:
-    // What a watch tells, which may outlive this object.
+    // Shared with the watcher, which may outlive this object.
     struct Changes {
         std::uint64_t count = 0;
         Signal signal;
@@ -71,7 +71,7 @@ private:
     std::vector<BookieId> writable_;
     std::map<BookieId, Known> known_;
     const std::shared_ptr<Changes> changes_ = std::make_shared<Changes>();
-    Signal connected_;  // or failed to
+    Signal connected_;  // also notified when an attempt fails
     Gate gate_;
 };
 
@@ -90,7 +90,7 @@ Task<void> ListedBookies::follow_list() {
     }
 }
 
-// True: a watch will tell when the list changes.
+// Returns true if it set a watch on the list.
 Task<bool> ListedBookies::read_list() {
     const auto session = sessions_.current();
     if (!session) co_return false;
@@ -100,7 +100,7 @@ Task<bool> ListedBookies::read_list() {
                          changes->signal.notify_all();
                      }});
     if (!names) {
-        // Without this node no bookie has ever been there.
+        // A missing node means that no bookie has ever registered.
         if (names.error().is(ErrorCode::kNotFound)) writable_.clear();
         co_return false;
     }
@@ -118,7 +118,7 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::connect(BookieId 
     const auto pass = gate_.enter();
     if (!pass) co_return closed();
     for (;;) {
-        Known& known = known_[bookie];  // stays where it is
+        Known& known = known_[bookie];  // map elements have stable addresses
         if (known.connection && known.connection->is_open()) co_return known.connection;
         if (!known.connecting) break;
         if (!co_await connected_.wait_until(runtime_.clock, deadline.when())) {
@@ -133,7 +133,7 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::connect(BookieId 
     known.connecting = false;
     if (connection) known.connection = *connection;
     connected_.notify_all();
-    // close() has ended the others.
+    // If close() ran meanwhile, it missed this connection.
     if (gate_.closed() && connection) (*connection)->close();
     if (gate_.closed()) co_return closed();
     co_return connection;
@@ -148,13 +148,13 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::open(BookieId boo
             known_[bookie].address = address;
             co_return make_bookie_connection(runtime_, gate_, bookie, std::move(*stream), key_);
         }
-        // Only silence is worth another attempt; a refusal says that nobody is there.
+        // Retry only after a timeout. A refusal means that the bookie is down.
         const bool silent = runtime_.clock.now() >= limit && !deadline.passed(runtime_.clock);
         if (!silent || gate_.closed()) co_return std::move(stream).error().while_doing("cannot reach bookie " + bookie);
     }
 }
 
-// From ZooKeeper, because a bookie may have moved.
+// Asks ZooKeeper each time, because a bookie may have moved.
 Task<ListedBookies::Address> ListedBookies::address_of(BookieId bookie, Deadline deadline) {
     const auto answer = std::make_shared<OneShot<Address>>();
     gate_.spawn(runtime_.executor, [answer, session = sessions_.current(), bookie]() -> Task<void> {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The bookies of a cluster, as ZooKeeper lists them, and the connections to them. While ZooKeeper is away, the last
-// list and the last addresses stay in use.
+// The bookies of a cluster, as ZooKeeper lists them, and the connections to them. While ZooKeeper is unreachable, the
+// last known list and addresses stay in use.
 #pragma once
 
 #include <memory>
@@ -13,7 +13,7 @@
 
 namespace millrace::ledger {
 
-// `sessions` outlives it. `password` is that of the cluster's ledgers.
+// `sessions` must outlive the result. `password` protects the cluster's ledgers.
 std::unique_ptr<Bookies> make_bookies(Runtime runtime, metadata::Sessions& sessions, std::string password);
 
 }  // namespace millrace::ledger

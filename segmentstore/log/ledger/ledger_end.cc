@@ -9,7 +9,7 @@ namespace millrace::ledger {
 
 namespace {
 
-// An entry that an acknowledged one could be hides on `ack_quorum` members. So many without it leave too few.
+// An acknowledged entry is on at least `ack_quorum` members. If this many lack an entry, it was never acknowledged.
 std::size_t coverage(std::size_t members, std::uint32_t ack_quorum) {
     MR_CHECK(ack_quorum > 0 && ack_quorum <= members);
     return members - ack_quorum + 1;

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where a fenced ledger ends: what its members said, and what follows from it (docs/internals/decisions/ledger.md, R4
-// and R6). Decisions only; tail_reader.h asks the questions. Members are numbered as the record lists them. Thread
-// rule: as any value.
+// Decides from the members' answers where a fenced ledger ends (docs/internals/decisions/ledger.md, R4 and R6). Only a
+// witness can prove that an entry is absent: a member that answered a fencing read with an entry and still has its
+// original header. tail_reader.h does the I/O. Members are numbered in the order of the log's record.
+// Thread rule: like any value.
 #pragma once
 
 #include <cstdint>
@@ -22,15 +23,15 @@ public:
     // REQUIRES: 0 < ack_quorum <= members.
     LedgerEnd(std::size_t members, std::uint32_t ack_quorum, LedgerMutations mutations = {});
 
-    // The answers of a member. Those to a fencing read of its last entry: the entry, or that it has none.
+    // These record a member's answer to a fencing read: its last entry, or that it has none.
     void answered_last(std::size_t member, const Entry& last);
     void answered_nothing(std::size_t member);
-    // Its own copy of the original header.
+    // Records that the member still has its own original header.
     void has_header(std::size_t member, std::uint32_t window);
     void found(const Entry& entry);
-    // It has no such entry. Believed only of witnesses.
+    // Records that the member lacks the entry. This is evidence only if the member is a witness.
     void lacks(std::size_t member, EntryId entry);
-    // Its connection ended: the disk may be another one now. What it had stays true.
+    // Forgets the member's answers, because its disk may have been replaced. Entries already found stay valid.
     void reconnected(std::size_t member);
 
     bool is_fenced(std::size_t member) const { return members_[member].last.has_value(); }
@@ -41,7 +42,7 @@ public:
     bool may_have(std::size_t member, EntryId entry) const;
     bool is_found(EntryId entry) const { return found_.contains(entry); }
 
-    // Enough witnesses to know the end from.
+    // Whether there are enough witnesses to determine the end.
     bool covered() const { return witnesses() >= needed_; }
     std::size_t witnesses() const;
     std::size_t needed() const { return needed_; }
@@ -50,7 +51,7 @@ public:
     void fix_base();
     // kNoEntry: not fixed yet.
     EntryId base() const { return base_; }
-    // The highest entry that anybody has shown.
+    // The highest entry that any member has returned.
     EntryId highest() const { return highest_; }
 
     // The first entry above the base that was not found: the ledger ends before it if it is `missing()`.
@@ -60,12 +61,12 @@ public:
 
     // The entries (base, next_unknown()), in order; they move to the next ledger.
     std::vector<Entry> tail() const;
-    // Payload bytes of the ledger up to its base, if an entry that was found tells them.
+    // The ledger's payload bytes up to its base, if the entries found so far reveal that.
     std::optional<std::uint64_t> bytes_at_base() const;
 
 private:
     struct Member {
-        std::optional<EntryId> last;  // of its fencing read
+        std::optional<EntryId> last;  // the answer to its fencing read
         bool original = false;
         std::set<EntryId> lacks;
     };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Entries 0 and 1, with which each of our ledgers begins: whose ledger it is, and proof for takeovers that a member
-// still has what it was sent first (docs/internals/decisions/ledger.md, R2). Bytes: docs/formats/ledger.md.
+// Entries 0 and 1 of every ledger. They identify its owner, and let a takeover verify that a member has not lost its
+// disk (docs/internals/decisions/ledger.md, R2). Bytes: docs/formats/ledger.md.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +29,7 @@ struct LedgerHeader {
     ContainerId log;
     OwnerEpoch epoch;
     std::uint32_t window = kWindow;
-    BookieId member;  // to which this copy was sent
+    BookieId member;  // the recipient of this copy
 
     bool operator==(const LedgerHeader&) const = default;
 };

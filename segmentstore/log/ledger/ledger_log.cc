@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The entries of a log: appended, counted, read back, truncated; and the proof that the log is still ours.
+// Appends, commits, reads and truncates a log's entries, and proves that we still own the log.
 #include "segmentstore/log/ledger/ledger_log.h"
 
 #include <algorithm>
@@ -16,7 +16,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// A proof sends the newest entry again. A larger one costs the bookies more than the question costs ZooKeeper.
+// A proof of ownership resends the newest entry. Above this size, asking ZooKeeper is cheaper.
 constexpr std::size_t kProofBytesMax = 16 * 1024;
 constexpr std::chrono::seconds kProofPatience = 2s;
 
@@ -159,7 +159,7 @@ Task<Result<void>> LedgerLog::confirm_ownership() {
     Result<void> confirmed = co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, kProofPatience);
     if (is_over()) co_return closed_error();
     if (!confirmed && confirmed.error().is(ErrorCode::kFenced)) fail(confirmed.error());
-    // While ZooKeeper is away, a large entry is worth its cost.
+    // While ZooKeeper is unreachable, ask the bookies even if the entry is large.
     if (!confirmed && confirmed.error().is(ErrorCode::kUnavailable) && !bookies_first) {
         const bool proven = co_await proven_by_bookies(sent_before, context_.runtime.clock.now() + kProofPatience);
         if (is_over()) co_return closed_error();
@@ -168,8 +168,8 @@ Task<Result<void>> LedgerLog::confirm_ownership() {
     co_return confirmed;
 }
 
-// Whoever replaced us has fenced too many members for a quorum. During a switch that proves nothing: a successor would
-// have fenced the next ledger only.
+// A quorum proves ownership, because a successor would have fenced too many members. This does not hold during a
+// switch, when a successor may have fenced only the next ledger.
 Task<bool> LedgerLog::proven_by_bookies(log::Index sent_before, MonotonicTime latest) {
     Clock& clock = context_.runtime.clock;
     while (!is_over() && clock.now() < latest) {
@@ -183,7 +183,7 @@ Task<bool> LedgerLog::proven_by_bookies(log::Index sent_before, MonotonicTime la
         const std::shared_ptr<LedgerWriter::Proof> proof = ledger->prove();
         const auto is_valid = [&] { return switches == switches_ || context_.options.mutations.proof_in_switch; };
         while (!is_over() && clock.now() < latest && is_valid()) {
-            // An entry that was sent after the question, and counts, proves the same.
+            // A committed entry that was sent after the call began is also proof.
             if (next_ > sent_before || ledger->proven(*proof)) co_return true;
             co_await changed_.wait_until(clock, latest);
         }
@@ -217,9 +217,9 @@ Task<void> LedgerLog::close() {
     lease_ = nullptr;
 }
 
-// So that the next owner has nothing to recover.
+// Records the log's end, so that the next owner has nothing to recover.
 Task<void> LedgerLog::finish_record() {
-    switching_ = true;  // nothing counts from here on, whatever becomes of this
+    switching_ = true;  // commit nothing more, whatever the outcome
     ++switches_;
     const EntryId last{entry_of(next_).number() - 1};
     const Result<void> finished = co_await ask_record(

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A log whose entries lie on bookies, as its owner sees it: a row of ledgers, of which the newest one grows. An entry
-// has the index that the owner gave it, and counts when its ledger's quorum has it and all before it count. While the
-// log moves to its next ledger, from the request to ZooKeeper to the answer, nothing counts and nothing is proven
-// (docs/internals/decisions/ledger.md, R12).
+// The owner's side of a log on bookies: a sequence of ledgers, of which only the newest grows. The owner assigns each
+// entry its index. An entry is committed (it "counts") once a quorum has it and all earlier entries are committed.
+// While a switch to the next ledger awaits ZooKeeper's answer, the log commits no entries and takes no proof of
+// ownership from bookies (docs/internals/decisions/ledger.md, R12).
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -22,7 +22,7 @@
 
 namespace millrace::ledger {
 
-// What the logs of a process share. Outlives them.
+// Shared by all logs of a process. It must outlive them.
 struct LedgerContext {
     Runtime runtime;
     BookieWatch& watch;
@@ -31,20 +31,20 @@ struct LedgerContext {
 
 class LedgerLog final : public log::DurableLog {
 public:
-    // A record does not take more ledgers. At half of that a log asks to be truncated.
+    // Limit on the ledgers in a record. At half of it, the log asks to be truncated.
     static constexpr std::size_t kLedgersMax = 128;
     // How long close() waits for bookies, and then for ZooKeeper.
     static constexpr std::chrono::seconds kClosePatience{2};
 
-    // `lease` goes when the log is closed.
+    // The log releases `lease` when it closes.
     LedgerLog(const LedgerContext& context, ContainerId id, std::unique_ptr<OwnedRecord> record,
               std::shared_ptr<void> lease);
     ~LedgerLog() override;
 
-    // The second half of a takeover, after the claim: ends the predecessor's ledger, and begins one of our own. Once;
-    // before that nothing else may be called but close(). Waits for as long as too few bookies answer.
+    // Completes a takeover after the claim: ends the predecessor's ledger and starts a new one. Call it once, before
+    // any other method except close(). It waits for as long as too few bookies answer.
     Task<Result<void>> recover();
-    // Why recover() or appends wait; empty: they do not.
+    // Explains why recover() or appends are waiting; empty if they are not.
     std::string trouble() const;
     // Whether one of its ledgers has fewer healthy members than it should.
     bool lacks_copies() const;
@@ -72,7 +72,7 @@ private:
     using WriterPtr = std::shared_ptr<LedgerWriter>;
 
     bool is_over() const { return failure_.has_value(); }
-    // Ends everything: what is under way with this error.
+    // Ends the log, and fails all running calls with this error.
     void fail(Error error);
     Error closed_error() const;
 
@@ -80,16 +80,16 @@ private:
     EntryId entry_of(log::Index index) const;
     void send_waiting();
     void count_entries();
-    // `sent_before`: an entry with this index or a later one is sent after the question.
+    // Entries from index `sent_before` on were sent after the proof was requested.
     Task<bool> proven_by_bookies(log::Index sent_before, MonotonicTime latest);
-    // As RecordKeeper::call(), but waits no longer than that: kUnavailable [unknown].
+    // Like RecordKeeper::call(), but fails with kUnavailable [unknown] after `patience`.
     Task<Result<void>> ask_record(RecordKeeper::Call call, std::chrono::nanoseconds patience);
     std::optional<LedgerReader::Place> find(log::Index index) const;
 
     // ledger_log_roll.cc: ledgers
     WriterPtr make_writer(const LedgerRun& run);
-    // Makes next_ledger_, of which all members have the header: from the ledger that the record has prepared, or from
-    // another. Errors: kUnavailable, also when a member does not answer; those of OwnedRecord.
+    // Creates next_ledger_ and waits until all members have its header. Prepares a ledger first, unless `is_prepared`.
+    // Errors: kUnavailable, also when a member does not answer; those of OwnedRecord.
     Task<Result<void>> begin_ledger(bool is_prepared);
     // Copies entries to next_ledger_. False: it has lost its quorum.
     Task<bool> copy_forward(std::vector<Entry> entries);
@@ -120,19 +120,19 @@ private:
     std::shared_ptr<TailReader> tail_;  // while the log is recovered
     WriterPtr current_;
     log::Index current_first_;         // index of its entry kFirstEntry
-    std::uint64_t counted_bytes_ = 0;  // payload bytes of the current ledger up to the newest entry that counts
+    std::uint64_t counted_bytes_ = 0;  // the current ledger's payload bytes up to the last committed entry
     MonotonicTime current_since_{};
-    WriterPtr next_ledger_;   // while the log moves
-    bool switching_ = false;  // nothing counts
+    WriterPtr next_ledger_;   // set during a roll or takeover
+    bool switching_ = false;  // commits are paused
     std::uint64_t switches_ = 0;
     bool rolling_ = false;
 
-    log::Index next_{1};             // the next one to count
-    std::deque<AppendPtr> sent_;     // that do not count yet: next_ and what follows
-    std::deque<AppendPtr> waiting_;  // for their turn
+    log::Index next_{1};             // the next entry to commit
+    std::deque<AppendPtr> sent_;     // sent but uncommitted, starting at next_
+    std::deque<AppendPtr> waiting_;  // not yet sent
     MonotonicTime next_shedding_{};
     log::Index next_at_look_;
-    bool stalled_ = false;  // nothing has counted since the last look, though something was sent
+    bool stalled_ = false;  // entries are in flight, but none has committed since the last look()
     bool closing_ = false;
     bool asking_who_fenced_ = false;
     std::optional<Error> failure_;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The ledgers of a log: the first one after a takeover, and the moves to the next.
+// Starts a log's first ledger after a takeover, and rolls over to later ones.
 #include <algorithm>
 #include <utility>
 
@@ -16,13 +16,13 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr std::chrono::milliseconds kRollRetry = 500ms;
-// A takeover that waits asks so often whether the log is still its own.
+// How often a waiting takeover checks that it still owns the log.
 constexpr std::chrono::seconds kProofOfClaim = 2s;
 // While old ledgers lack copies, the log asks this often to be truncated.
 constexpr std::chrono::seconds kShedEvery = 5s;
 // An owner whose ledger is fenced waits this long for ZooKeeper to name the process that fenced it.
 constexpr std::chrono::seconds kFencedPatience = 2s;
-// So often a wait looks at what no signal tells, such as the time that a member has been away.
+// The polling interval for conditions without a signal, such as how long a member has been unreachable.
 constexpr std::chrono::milliseconds kLook = 100ms;
 
 }  // namespace
@@ -58,7 +58,7 @@ Task<Result<void>> LedgerLog::begin_ledger(bool is_prepared) {
     const WriterPtr writer = make_writer(*keeper_->record().prepared);
     next_ledger_ = writer;
     writer->start();
-    // A member that cannot be connected is given up soon, one that is only slow is not.
+    // Give up quickly on an unreachable member, but wait longer for a slow one.
     const MonotonicTime latest = clock.now() + context_.options.member_patience;
     while (!is_over() && !writer->ready() && writer->gone(BookieWatch::kAnswerTime).empty() && clock.now() < latest)
         co_await changed_.wait_until(clock, clock.now() + kLook);
@@ -97,7 +97,7 @@ Task<Result<void>> LedgerLog::recover() {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     log::Index first = keeper_->record().end.value_or(keeper_->record().first_needed);
     LedgerTail tail{.last = kNoEntry};
-    // The new ledger gets its header while the old one is fenced.
+    // Write the new ledger's header in parallel with fencing the old ledger.
     const auto begun = std::make_shared<OneShot<Result<void>>>();
     gate_.spawn(context_.runtime.executor, [this, begun]() -> Task<void> { begun->set(co_await begin_ledger(true)); });
     if (keeper_->record().has_current()) {
@@ -122,7 +122,7 @@ Task<Result<void>> LedgerLog::recover() {
         if (!is_over()) ready = co_await begin_ledger(false);
     }
     if (is_over()) co_return closed_error();
-    // Nobody sees an entry before the outcome is known.
+    // Expose no entry until the switch is known to have succeeded.
     Result<void> switched = co_await switch_ledgers(tail.last, tail.ledger_bytes, first);
     while (!is_over() && !switched && switched.error().is(ErrorCode::kUnavailable)) {
         co_await pause(kRollRetry);
@@ -142,7 +142,7 @@ Task<Result<void>> LedgerLog::recover() {
     co_return ok();
 }
 
-// When somebody else was faster, the old ledger may be deleted by now. Its members will never say where it ended.
+// A faster takeover may already have deleted the old ledger. We would then wait forever for its members' answers.
 Task<void> LedgerLog::end_if_overtaken() {
     while (tail_ && !is_over()) {
         co_await pause(kProofOfClaim);
@@ -227,8 +227,8 @@ Task<Result<void>> LedgerLog::roll() {
     MR_CO_TRY_VOID(co_await begin_ledger(false));
     co_await keeper_->idle();
     if (is_over() || closing_) co_return closed_error();
-    // From here to the request nothing is awaited, so that nothing more counts. What counts stays in the old ledger,
-    // and the rest moves.
+    // Do not suspend between here and the request, or more entries could commit. Committed entries stay in the old
+    // ledger; the rest move to the new one.
     const log::Index first = next_;
     for (const AppendPtr& append : sent_) next_ledger_->add(append->body, kMarkEntry);
     const Result<void> switched = co_await switch_ledgers(EntryId{entry_of(first).number() - 1}, counted_bytes_, first);
@@ -236,7 +236,7 @@ Task<Result<void>> LedgerLog::roll() {
     if (switched) {
         make_current(first);
     } else if (switched.error().is(ErrorCode::kUnavailable)) {
-        // On in the old ledger. The entries of the next one have values already, so it is never used.
+        // Continue in the old ledger. Abandon the new one, because its entry ids are already used.
         MR_PROBE("ledger.switch_not_applied");
         std::exchange(next_ledger_, nullptr)->stop();
         for (std::size_t i = 0; i < sent_.size(); ++i)
@@ -261,7 +261,7 @@ bool LedgerLog::lacks_copies() const {
                                [this](const LedgerRun& run) { return healthy_members(run) < context_.options.copies; });
 }
 
-// Nothing copies a ledger. Its entries become safe by moving to long-term storage, and then the ledger goes.
+// We never re-replicate a ledger. Instead we ask to move its entries to long-term storage and then delete it.
 void LedgerLog::shed_weak_ledgers() {
     const MonotonicTime now = context_.runtime.clock.now();
     if (is_over() || !context_.options.wants_truncation || now < next_shedding_) return;
@@ -303,15 +303,14 @@ Task<void> LedgerLog::find_out_who_fenced() {
                      "open the ledger; then open the container again"});
         }
         if (!owner.error().is(ErrorCode::kUnavailable)) co_return fail(owner.error());
-        // A fenced ledger takes no more entries in either case, and writers should look for the successor.
+        // Assume a takeover. Even if a tool fenced the ledger, it takes no more entries, so writers should move on.
         if (patience.passed(context_.runtime.clock))
             co_return fail({ErrorCode::kFenced, "another process fenced log " + to_string(id_)});
         co_await pause(kRollRetry);
     }
 }
 
-// For the check of a member that was connected again. While ZooKeeper cannot tell, the other parts of the check
-// suffice.
+// Part of the check of a reconnected member. If ZooKeeper is unreachable, the other parts suffice.
 Task<bool> LedgerLog::still_owner() {
     const auto pass = gate_.enter();
     if (!pass || is_over()) co_return false;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Logs whose entries lie on bookies, and whose records lie in ZooKeeper: what a container's log is in a cluster. The
-// rules that keep entries safe: docs/internals/decisions/ledger.md.
+// The logs of a cluster's containers, with entries on bookies and records in ZooKeeper.
+// docs/internals/decisions/ledger.md gives the rules that keep entries safe.
 #pragma once
 
 #include <chrono>
@@ -22,10 +22,10 @@ struct LedgerLogsOptions {
     std::string cluster;           // its id, for the headers of ledgers; at most 32 bytes
     std::uint32_t copies = 3;      // members of a ledger; fewer when fewer bookies are there
     std::uint32_t ack_quorum = 2;  // members that must have an entry; a ledger never has fewer
-    // A new ledger is begun after so many payload bytes, or after that time if there were entries.
+    // The log starts a new ledger at this payload size, or at this age if the ledger has entries.
     std::uint64_t ledger_bytes_max = 64ull * 1024 * 1024;
     std::chrono::nanoseconds ledger_age_max = std::chrono::minutes{10};
-    // A member that does not come back for so long leads to a new ledger without it.
+    // If a member is unreachable for this long, the log starts a new ledger without it.
     std::chrono::nanoseconds member_patience = std::chrono::seconds{5};
     // Called on the executor when a log has many ledgers, or old ones that lack copies.
     std::function<void(ContainerId log)> wants_truncation = nullptr;
@@ -42,7 +42,7 @@ public:
     virtual Task<Result<void>> confirm_ownership(ContainerId log) = 0;
 };
 
-// `records` and `bookies` outlive it.
+// `records` and `bookies` must outlive the result.
 std::unique_ptr<LedgerLogs> make_ledger_logs(Runtime runtime, LogRecords& records, Bookies& bookies,
                                              LedgerLogsOptions options = {});
 

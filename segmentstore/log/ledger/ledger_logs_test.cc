@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What users of a log on bookies see, one scenario at a time. Chance and malice are the business of
-// ledgers_sim_test.cc.
+// Scripted scenarios for a log on bookies. ledgers_sim_test.cc covers random faults.
 #include "segmentstore/log/ledger/ledger_logs.h"
 
 #include <gtest/gtest.h>

@@ -10,17 +10,17 @@ namespace millrace::ledger {
 struct LedgerMutations {
     // ledger_end.h
     bool no_is_witness = false;    // "no such entry" is taken for a fence
-    bool witness_forever = false;  // a member stays a witness after its connection ended
-    bool coverage_low = false;     // one witness too few is believed
+    bool witness_forever = false;  // a member stays a witness after its connection ends
+    bool coverage_low = false;     // recovery accepts one witness too few
     // ledger_writer.h
     bool no_check = false;          // a member is trusted again without a check
     bool header_on_quorum = false;  // a ledger is used when only a quorum has its header
     // ledger_log.h
     bool window_ignored = false;     // more entries are under way than a takeover expects
     bool copy_not_awaited = false;   // the old ledger ends before its last entries are safe in the next
-    bool switch_counts_old = false;  // entries count in the old ledger while the outcome of a switch is unknown
-    bool proof_in_switch = false;    // so do proofs
-    bool ack_out_of_order = false;   // an entry counts before an earlier one
+    bool switch_counts_old = false;  // entries commit in the old ledger while a switch is undecided
+    bool proof_in_switch = false;    // bookies prove ownership while a switch is undecided
+    bool ack_out_of_order = false;   // an entry commits before an earlier one
 };
 
 }  // namespace millrace::ledger

@@ -19,7 +19,7 @@ Bytes in_one_piece(std::vector<Bytes> pieces) {
     return Bytes{std::move(whole)};
 }
 
-// Asks one member after the other. Which one is first differs by entry, so that all of them work.
+// Tries the members in turn. The first choice varies by entry, to spread the load.
 Task<Result<Bytes>> read_from_members(Clock& clock, BookieWatch& watch, LedgerRun run, EntryId entry,
                                       std::chrono::nanoseconds patience) {
     const std::string name = "entry " + to_string(entry) + " of ledger " + to_string(run.id);
@@ -78,9 +78,9 @@ Task<Result<Bytes>> LedgerReader::read(log::Index index) {
     used_ = true;
     in_order_ = index == next(last_) ? in_order_ + 1 : index == last_ ? in_order_ : 0;
     last_ = index;
-    // Parts of an entry are read one after the other: the present one stays, those before it go.
+    // Drop earlier entries, but keep this one: callers read an entry in several parts.
     fetches_.erase(fetches_.begin(), fetches_.lower_bound(index));
-    // So do those that were left behind by a reader further ahead.
+    // Also drop entries that were prefetched for a reader further ahead.
     fetches_.erase(fetches_.upper_bound(log::Index{index.number() + kAheadEntries}), fetches_.end());
     const FetchPtr wanted = fetch(index);
     if (!wanted) co_return Error{ErrorCode::kNotFound, "log entry " + to_string(index)};
@@ -92,7 +92,7 @@ Task<Result<Bytes>> LedgerReader::read(log::Index index) {
     if (*wanted->body) {
         largest_ = std::max(largest_ / 2, (*wanted->body)->size());
     } else {
-        // The next call asks again.
+        // Do not cache the failure.
         const auto kept = fetches_.find(index);
         if (kept != fetches_.end() && kept->second == wanted) fetches_.erase(kept);
     }

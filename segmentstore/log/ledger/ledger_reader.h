@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads a log's entries back: from any member that has them, and several at a time when they are read in order: as many
-// as kAheadBytes hold if they are as large as the latest ones. Thread rule: one executor. Lifetime: none of its calls
-// may be under way when it is destroyed.
+// Reads a log's entries from any member that has them. For sequential reads it prefetches about kAheadBytes, estimated
+// from the size of recent entries.
+// Thread rule: one executor. Lifetime: all calls must have ended before destruction.
 #pragma once
 
 #include <cstdint>
@@ -29,13 +29,13 @@ public:
     // Where an entry lies; empty: there is none.
     using Finder = std::function<std::optional<Place>(log::Index)>;
 
-    // `watch` outlives it and its calls.
+    // `watch` must outlive the reader and its calls.
     LedgerReader(Clock& clock, BookieWatch& watch, Finder finder, std::chrono::nanoseconds patience);
 
-    // The whole body. Errors: kNotFound; kCorrupt: no member has a sound copy; kUnavailable: members that may have one
-    // have not answered for the patience; kClosed.
+    // Returns the whole body. Errors: kNotFound; kCorrupt (no member has an intact copy); kUnavailable (members that
+    // may have one did not answer within `patience`); kClosed.
     Task<Result<Bytes>> read(log::Index index);
-    // To be called now and then: gives back what nobody asks for any more.
+    // Call this periodically. It frees the cached entries of an idle reader.
     void look();
     void close();
 
@@ -54,12 +54,13 @@ private:
     const Finder finder_;
     const std::chrono::nanoseconds patience_;
     std::map<log::Index, FetchPtr> fetches_;
-    std::vector<FetchPtr> awaited_;  // by calls of read()
-    log::Index last_;                // that was read
-    std::size_t in_order_ = 0;       // reads one after the other
-    // Body of late. The first ones may be large: all containers of a process read their logs when it starts.
+    std::vector<FetchPtr> awaited_;  // fetches that a read() is waiting for
+    log::Index last_;                // the last index read
+    std::size_t in_order_ = 0;       // consecutive sequential reads
+    // The size of the largest recent body. It starts at the maximum to limit prefetching at startup, when all
+    // containers read their logs.
     std::size_t largest_ = log::DurableLog::kMaxEntryBytes;
-    bool used_ = false;  // since the last look()
+    bool used_ = false;  // read() was called since the last look()
     bool closed_ = false;
 };
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The coincidences that the rules of docs/internals/decisions/ledger.md are for, and that chance seldom meets. Each is
-// played twice: with the rule nothing is lost, and without it the loss shows.
+// Rare fault combinations that the rules of docs/internals/decisions/ledger.md guard against, and that random seeds
+// seldom reach. Each runs twice: with the rule nothing is lost, and without it the loss shows.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -50,7 +50,7 @@ public:
         world_.run([process]() -> Task<void> { EXPECT_TRUE((co_await process->start()).ok()); });
         return process;
     }
-    // Whether the takeover ends before long. If not, it goes on.
+    // Returns whether the takeover finishes within `limit`. If not, it keeps running.
     bool take_over(LogProcess& process, std::chrono::nanoseconds limit = 20s) {
         if (!process.log && !std::exchange(opening_, true))
             world_.spawn([this, &process]() -> Task<void> {

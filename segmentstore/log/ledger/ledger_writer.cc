@@ -88,7 +88,7 @@ void LedgerWriter::connect(std::size_t member) {
 }
 
 Task<void> LedgerWriter::connect_loop(std::size_t member) {
-    Member& m = members_[member];  // the vector stays as it is
+    Member& m = members_[member];  // members_ is never resized
     std::chrono::nanoseconds pause = kReconnectAfter;
     // A port that accepts connections and closes them, as a proxy before a dead bookie does, must not cause a busy
     // loop.
@@ -97,8 +97,7 @@ Task<void> LedgerWriter::connect_loop(std::size_t member) {
         Result<ConnectionPtr> connected = co_await watch_.connect(m.id);
         if (is_over()) break;
         if (connected) {
-            // A bookie forgets a fence only by a restart, and so do its disks change: whatever it confirmed is asked
-            // for again.
+            // The bookie may have restarted and lost a fence or its disk, so verify the entries that it confirmed.
             const bool must_check = m.newest != kNoEntry && !mutations_.no_check;
             const Check outcome = must_check ? co_await check(member, *connected) : Check::kPassed;
             if (is_over()) break;
@@ -133,7 +132,7 @@ Task<LedgerWriter::Check> LedgerWriter::check(std::size_t member, ConnectionPtr 
     };
     const Result<Entry> header = co_await watch_.read_soon(connection, run_.id, kHeaderEntry);
     if (!header) co_return lost(header.error()) ? Check::kLost : Check::kAgain;
-    // Tools write headers as well, but never one without a confirmed entry before it and with the member's own name.
+    // BookKeeper's tools copy headers too, but only the original has both this member's name and no confirmed entry.
     if (header->last_confirmed != kNoEntry || header->payload.size() != 1 || header->payload.front() != m.header)
         co_return Check::kLost;
     const Result<Entry> newest = co_await watch_.read_soon(connection, run_.id, m.newest);
@@ -146,7 +145,7 @@ Task<LedgerWriter::Check> LedgerWriter::check(std::size_t member, ConnectionPtr 
 void LedgerWriter::disconnected(std::size_t member, std::string reason) {
     Member& m = members_[member];
     m.connection = nullptr;
-    // A connection alone is no sign of life.
+    // A member that connects but has never confirmed an entry still counts as gone.
     if (m.newest != kNoEntry) m.gone_since = clock_.now();
     m.trouble = std::move(reason);
     connect(member);
@@ -164,14 +163,14 @@ void LedgerWriter::give_up(std::size_t member, std::string reason, bool lost) {
                 {"reason", reason});
     watch_.suspect(m.id, reason);
     m.trouble = std::move(reason);
-    // Later: the log may be in the middle of add().
+    // Notify later, because the log may be inside add().
     watch_.spawn([self = shared_from_this()]() -> Task<void> {
         self->tell_changed();
         co_return;
     });
 }
 
-// Entries leave in order, and those after a gap follow when it is filled: a bookie takes them in any order.
+// Sends the entries that the member lacks, in order. Filling a gap is safe: a bookie accepts entries in any order.
 void LedgerWriter::send(std::size_t member) {
     Member& m = members_[member];
     m.next = std::max(m.next, first_kept_);
@@ -197,7 +196,7 @@ Task<void> LedgerWriter::add_to(std::size_t member, ConnectionPtr connection, En
                                 std::shared_ptr<Proof> proof) {
     const Result<void> added = co_await watch_.add(connection, run_.id, entry, std::move(encoded));
     Member& m = members_[member];
-    // What an earlier connection says counts no more: the member is checked, and gets the entry again.
+    // Ignore answers from an earlier connection. The member gets the entry again after its check.
     if (stopped_ || m.connection != connection) co_return;
     --m.in_flight;
     if (!added) {
@@ -229,9 +228,9 @@ void LedgerWriter::refused(std::size_t member, const Error& error) {
     give_up(member, error.detail(), false);
 }
 
-// The newest entry stays, for proofs.
+// Always keeps the newest entry, which prove() resends.
 void LedgerWriter::forget_complete() {
-    // Until then the header is still looked at.
+    // The header's acknowledgements are needed until the ledger is ready.
     if (!ready_) return;
     std::uint32_t served = 0;
     for (std::size_t i = 0; i < members_.size(); ++i)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes one ledger: sends each entry to every member, and knows which members have it on disk. A member whose
-// connection breaks is connected again and checked before its acknowledgements count
-// (docs/internals/decisions/ledger.md, R1, R2, R5, R9). What counts for the log is the log's business. Thread rule: one
-// executor. Lifetime: shared by the calls that are under way; ends by stop() or retire().
+// Writes one ledger: sends each entry to every member, and tracks which members have it on disk. After a connection
+// breaks, the writer reconnects and checks the member before trusting its acknowledgements
+// (docs/internals/decisions/ledger.md, R1, R2, R5, R9). LedgerLog decides when an entry is committed.
+// Thread rule: one executor. Lifetime: running calls share the writer; stop() or retire() ends it.
 #pragma once
 
 #include <cstdint>
@@ -23,20 +23,20 @@ namespace millrace::ledger {
 
 class LedgerWriter : public std::enable_shared_from_this<LedgerWriter> {
 public:
-    // What the members miss is kept in memory up to this size. Beyond it, the slowest member is given up.
+    // Limit on entries kept in memory for lagging members. Beyond it, the writer gives up on the slowest member.
     static constexpr std::uint64_t kBacklogBytesMax = 16ull * 1024 * 1024;
-    // So many entries are on their way to a member; the next ones follow as it answers.
+    // Limit on unacknowledged entries per member.
     static constexpr std::size_t kInFlightMax = 8;
 
     // Called on the executor, not after stop() or retire().
     struct Events {
         std::function<void()> changed;  // a member confirmed something, or is lost
         std::function<void()> fenced;   // a member refuses entries because the ledger was fenced
-        // Whether the log's record still has the owner's epoch; true also when nobody can say now.
+        // Whether the log's record still has the owner's epoch. Also true if ZooKeeper is unreachable.
         std::function<Task<bool>()> still_owner;
     };
 
-    // `watch` outlives it.
+    // `watch` must outlive the writer.
     LedgerWriter(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run, Events events,
                  LedgerMutations mutations = {});
 
@@ -45,20 +45,20 @@ public:
     // Every member has the header.
     bool ready() const { return ready_; }
 
-    // REQUIRES: a payload of at least one byte. `confirmed`: the newest entry that counts.
+    // `confirmed` is the newest committed entry. REQUIRES: a payload of at least one byte.
     EntryId add(std::vector<Bytes> payload, EntryId confirmed);
     EntryId next() const { return EntryId{first_kept_.number() + static_cast<std::int64_t>(entries_.size())}; }
     // Enough members have the entry.
     bool confirmed(EntryId entry) const;
     std::uint64_t bytes() const { return bytes_; }
 
-    // A question to the members whether they still take entries of this ledger: the newest one is sent again.
+    // A proof resends the newest entry, to test whether the members still accept entries for this ledger.
     struct Proof {
         std::uint32_t members = 0;
     };
     std::shared_ptr<Proof> prove();
     bool proven(const Proof& proof) const;
-    // What prove() sends to each member.
+    // The payload size that prove() sends to each member.
     std::size_t proof_bytes() const { return entries_.back().bytes; }
 
     // Members that will not come back in time: lost for good, or without a connection for `patience`.
@@ -67,26 +67,26 @@ public:
     std::vector<BookieId> without_header() const;
     const LedgerRun& run() const { return run_; }
 
-    // To be called now and then: notices connections that broke while nothing was sent.
+    // Call this periodically. It detects connections that broke while idle.
     void look();
-    // No more events, and nothing is sent any more.
+    // Stops sending entries and reporting events.
     void stop();
-    // The ledger has ended. Members that are connected still get what they miss.
+    // Call this when the ledger has ended. Connected members still receive the entries that they lack.
     void retire();
 
 private:
     struct Sent {
         std::vector<Bytes> encoded{};  // empty for the header, which differs by member
-        std::size_t bytes = 0;         // of the payload
-        std::uint32_t members = 0;     // that have it on disk, one bit each
+        std::size_t bytes = 0;         // payload size
+        std::uint32_t members = 0;     // one bit for each member that has it on disk
     };
     struct Member {
         BookieId id;
         Bytes header;                // payload of its entry 0
-        ConnectionPtr connection{};  // only while entries may be sent on it, and acknowledgements count
+        ConnectionPtr connection{};  // set only while the member is connected and trusted
         bool connecting = false;
         bool given_up = false;
-        EntryId newest = kNoEntry;  // that it confirmed
+        EntryId newest = kNoEntry;  // the newest entry that it confirmed
         EntryId next{0};            // to be sent on this connection
         std::size_t in_flight = 0;
         MonotonicTime gone_since{};
@@ -107,7 +107,7 @@ private:
     enum class Check : std::uint8_t { kPassed, kLost, kAgain };
     Task<Check> check(std::size_t member, ConnectionPtr connection);
     void disconnected(std::size_t member, std::string reason);
-    // It gets no more entries of this ledger. Its copies count no more either if they are `lost`.
+    // Stops sending to the member. If `lost`, its copies also stop counting towards the quorum.
     void give_up(std::size_t member, std::string reason, bool lost);
 
     void send(std::size_t member);
@@ -127,11 +127,11 @@ private:
     const LedgerMutations mutations_;
     std::vector<Member> members_;
     std::uint32_t all_ = 0;  // a bit for each member
-    // That some member may miss, and always the newest.
+    // The entries that some member may still lack, and always the newest one.
     std::deque<Sent> entries_;
     EntryId first_kept_{0};
     std::uint64_t kept_bytes_ = 0;
-    std::uint64_t bytes_ = 0;  // of all payloads
+    std::uint64_t bytes_ = 0;  // total payload size
     bool ready_ = false;
     bool stopped_ = false;
     bool retired_ = false;

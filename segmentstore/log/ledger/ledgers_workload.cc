@@ -48,11 +48,11 @@ public:
     bool closing = false;
     bool truncating = false;
     bool busy = false;  // appends all the time
-    // Somebody else may have claimed the log since: being replaced is no surprise.
+    // Another process may have claimed the log, so this one may legitimately be fenced.
     bool had_rivals = false;
     log::Index next_to_count;
     std::uint64_t opened_before = 0;
-    // Set when a successor had finished its takeover: what is asked from then on must fail.
+    // When a successor finished its takeover. All later calls must fail.
     std::optional<MonotonicTime> replaced_at;
     log::Index successor_next;  // the smallest that a successor found
 };
@@ -105,7 +105,7 @@ void LedgersWorkload::serve_bookies() {
         world_.network().options().silence_one_in = static_cast<std::uint32_t>(random.between(200, 2'000));
 }
 
-// For good: the list of a real ensemble lags behind as well.
+// Registrations are never removed. A real ensemble's list can be stale too.
 Task<void> LedgersWorkload::register_bookies(ProcessPtr process) {
     std::vector<std::string> paths = {"/bookkeeper", "/bookkeeper/available"};
     for (const auto& bookie : bookies_) paths.push_back(paths[1] + "/" + bookie->id());
@@ -191,7 +191,7 @@ Task<void> LedgersWorkload::open(ProcessPtr process) {
     });
 }
 
-// What the new owner found, compared with what those before it were told.
+// Checks the new owner's view against the acknowledgements of earlier owners.
 void LedgersWorkload::taken_over(Process& process) {
     ++counts_.owners;
     process.opened_before = opened_;
@@ -200,7 +200,7 @@ void LedgersWorkload::taken_over(Process& process) {
     const std::uint64_t epoch = process.log->epoch().number();
     const log::Index next = process.log->next();
     if (epoch < newest_epoch_) {
-        // A later one was faster.
+        // A later takeover finished first.
         process.replaced_at = process.runtime.clock.now();
         process.successor_next = next;
         return;
@@ -230,7 +230,7 @@ Task<void> LedgersWorkload::check_entries(ProcessPtr process, log::Index end) {
     for (log::Index index = log.first(); index < end && process->working() && violation_.empty(); index = next(index)) {
         const Result<Bytes> body = co_await log.read(index, 0, log::DurableLog::kMaxEntryBytes);
         if (!body) {
-            // It was truncated, by this owner or a successor; or bookies are away.
+            // A read may fail if this owner or a successor truncated the entry, or if bookies are unreachable.
             if (index < log.first() || process->replaced_at || !process->working()) continue;
             if (body.error().is(ErrorCode::kUnavailable) && !quiet_) continue;
             if (may_be_replaced(*process)) continue;
@@ -271,7 +271,7 @@ Task<void> LedgersWorkload::work(ProcessPtr process) {
             for (std::uint64_t i = 0; i < burst; ++i) begin(process, &LedgersWorkload::append);
         if (random.one_in(6)) begin(process, &LedgersWorkload::prove);
         if (random.one_in(20) && !process->truncating) begin(process, &LedgersWorkload::truncate);
-        // In the end only waiting is left, and what is done meanwhile proves little.
+        // Slow down once the faults have ended, because further operations prove little.
         co_await sleep_for(process->runtime.clock, quiet_          ? std::chrono::microseconds{100ms}
                                                    : process->busy ? some_time(1'000)
                                                                    : some_time(pace_max_));
@@ -343,13 +343,13 @@ void LedgersWorkload::crash(Process& process) {
         process.node.crash();
 }
 
-// close() must end whatever is away: within some seconds.
+// close() must finish within seconds, even if servers are unreachable.
 void LedgersWorkload::end(const ProcessPtr& given) {
     const ProcessPtr process = given;
     process->closing = true;
     process->node.resume();
     const MonotonicTime begun = world_.now();
-    // A step that does not end is named when the world gives up.
+    // Name each step, so that a failure shows which one hung.
     const auto run = [&](std::string name, UniqueFunction<Task<void>()> step) {
         const auto ended = std::make_shared<bool>(false);
         world_.spawn(
@@ -395,7 +395,7 @@ void LedgersWorkload::trouble() {
             if (owner) crash(*owner);
             start_process();
             break;
-        case 3:  // in order
+        case 3:  // replaced after a clean close
             if (owner && owner->log) end(owner);
             start_process();
             break;
@@ -437,7 +437,7 @@ void LedgersWorkload::trouble_at_a_switch(Process& owner) {
         const metadata::Version now = version();
         return now != std::exchange(seen, now) && newest_ledger() != before;
     };
-    // So that entries are under way.
+    // Keep entries in flight during the switch.
     owner.busy = true;
     const bool moved = world_.run_until(has_moved, 300ms);
     owner.busy = false;
@@ -458,7 +458,7 @@ void LedgersWorkload::trouble_at_a_switch(Process& owner) {
     }
 }
 
-// One member is behind, one cannot be reached, and one gets a new disk: what the rules about witnesses are for.
+// Exercises the witness rules: one member lags, one is unreachable, and one gets a new disk.
 void LedgersWorkload::trouble_at_a_takeover(ProcessPtr process) {
     Process& owner = *process;
     Random& random = world_.random();
@@ -531,7 +531,7 @@ void LedgersWorkload::trouble_with_bookies() {
     }
 }
 
-// As many disks may be lost as there are spare copies.
+// Loses at most one disk, because an entry may have only one spare copy.
 void LedgersWorkload::lose_disk(const BookieId& bookie) {
     if (!disk_lost_.empty()) return;
     disk_lost_ = bookie;
@@ -606,14 +606,14 @@ void LedgersWorkload::finish() {
                 return process;
         return nullptr;
     };
-    // A dead process may open its log for ever.
+    // Ignore dead processes, whose takeovers may never end.
     const auto is_opening = [](const ProcessPtr& process) { return process->opening && !process->dead; };
     world_.run_until([&] { return std::ranges::none_of(processes_, is_opening); }, 2min);
     for (const ProcessPtr& process : processes_)
         if (is_opening(process)) return violation(*process, "its takeover does not end: " + process->logs->trouble());
     for (int round = 0; round < 2 && violation_.empty(); ++round) {
         ProcessPtr owner = current();
-        // The newest may have given up, or may have been claimed by one that died.
+        // The newest owner may have given up, or been fenced by a process that then died.
         if (!owner || round == 1) {
             owner = start_process();
             if (!world_.run_until([&] { return !owner->opening; }, 2min))

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: one log on bookies, which one process after the other takes over. The one before may be dead, closed,
-// paused or at work; when it wakes up it does not know that it was replaced. Meanwhile bookies crash, vanish, come back
-// empty or are full, connections break or fall silent, ZooKeeper loses answers and is away. What any owner was told
-// must hold: an entry that counted is there for all that come after, with its index and its bytes; what was sent after
-// a takeover never counts; whoever was replaced proves and deletes nothing. The bookies must hold as many copies as the
-// rules promise. In the end all trouble stops, and the log must go on. Thread rule: the world's thread.
+// A test workload in which successive processes take over one log on bookies. The previous owner may be dead, closed,
+// paused or running, unaware that it was replaced. Meanwhile bookies crash, vanish, return empty or fill up;
+// connections break or go silent; ZooKeeper loses answers or is unreachable. The workload checks that:
+// - every later owner finds each committed entry, with the same index and bytes;
+// - an entry that a replaced owner sends after the takeover never commits;
+// - a replaced owner neither proves ownership nor deletes anything;
+// - the bookies hold as many copies as the rules promise;
+// - the log makes progress once the faults stop.
+// Thread rule: the world's thread.
 #pragma once
 
 #include <cstdint>
@@ -35,11 +38,11 @@ public:
     std::string run();
 
     struct Counts {
-        std::uint64_t owners = 0;   // that finished a takeover
-        std::uint64_t zombies = 0;  // that lived on after they had been replaced
+        std::uint64_t owners = 0;   // processes that finished a takeover
+        std::uint64_t zombies = 0;  // owners that kept running after they were replaced
         std::uint64_t appends = 0;
         std::uint64_t survived_unanswered = 0;
-        std::uint64_t late_answers = 0;  // an entry counted when its owner was replaced already
+        std::uint64_t late_answers = 0;  // entries acknowledged after their owner was replaced
         std::uint64_t proofs = 0;
         std::uint64_t truncations = 0;
         std::uint64_t ledgers = 0;
@@ -84,10 +87,10 @@ private:
     void finish();
     ProcessPtr newest() const;
 
-    // An entry that somebody has seen. It never changes.
+    // An entry that some owner has observed. It must never change.
     struct Seen {
         std::uint64_t value = 0;
-        bool counted = false;  // its owner was told
+        bool counted = false;  // it was acknowledged to its owner
     };
 
     sim::World world_;
@@ -97,18 +100,18 @@ private:
     std::vector<std::shared_ptr<testing::FakeBookie>> bookies_;
     std::vector<std::unique_ptr<testing::FakeBookieServer>> servers_;  // with Wire::kFrames
     LedgerLogsOptions options_;
-    std::vector<ProcessPtr> processes_;  // that were not ended
+    std::vector<ProcessPtr> processes_;  // processes that have not been ended
     std::map<log::Index, Seen> history_;
-    std::map<std::uint64_t, std::size_t> sizes_;  // of bodies, by value
+    std::map<std::uint64_t, std::size_t> sizes_;  // the body size for each value
     std::uint64_t next_value_ = 1;
     std::uint64_t next_anchor_ = 1;
     std::uint64_t anchor_ = 0;        // the newest that was confirmed
-    log::Index first_{1};             // with it
-    std::uint64_t newest_epoch_ = 0;  // of a finished takeover
+    log::Index first_{1};             // the first needed index stored with anchor_
+    std::uint64_t newest_epoch_ = 0;  // the highest epoch of a finished takeover
     std::uint64_t opened_ = 0;        // takeovers that began
     std::uint64_t pace_max_ = 0;
-    BookieId disk_lost_;           // whose; empty: none
-    LedgerId headers_checked_{0};  // in this ledger and all before
+    BookieId disk_lost_;           // the bookie that lost its disk, if any
+    LedgerId headers_checked_{0};  // the newest ledger checked so far
     LedgerId entries_checked_{0};
     bool quiet_ = false;
     std::string violation_;

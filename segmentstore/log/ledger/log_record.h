@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What ZooKeeper keeps about a log: who owns it, in which ledgers its entries are, and where it begins. The log's
-// record and the nodes of its ledgers always change together, in one transaction (docs/internals/decisions/ledger.md,
-// R3 and R8). Thread rule: one executor. Lifetime: LogRecords outlives its OwnedRecords.
+// A log's record in ZooKeeper names its owner, its ledgers and its first needed entry. The record and the ledgers'
+// nodes always change together, in one transaction (docs/internals/decisions/ledger.md, R3 and R8).
+// Thread rule: one executor. Lifetime: LogRecords outlives its OwnedRecords.
 #pragma once
 
 #include <cstdint>
@@ -23,15 +23,15 @@ namespace millrace::ledger {
 // A run of a log's entries. It ends where the next one begins.
 struct LedgerRun {
     LedgerId id;
-    OwnerEpoch epoch;               // of the owner that made it
+    OwnerEpoch epoch;               // the epoch of the owner that created it
     log::Index first;               // index of entry kFirstEntry; unknown while the ledger is prepared
-    std::vector<BookieId> members;  // for life
-    std::uint32_t ack_quorum = 0;   // members that must have an entry before it counts
+    std::vector<BookieId> members;  // fixed for the ledger's lifetime
+    std::uint32_t ack_quorum = 0;   // members that must have an entry before it commits
 };
 
 struct LogRecord {
     OwnerEpoch epoch;
-    std::string owner;  // for people: where the process is that holds the epoch
+    std::string owner;  // for diagnostics: where the owning process runs
     log::Index first_needed{1};
     Bytes anchor;                       // see DurableLog::truncate()
     std::vector<LedgerRun> ledgers;     // oldest first
@@ -43,33 +43,35 @@ struct LogRecord {
     bool has_current() const { return !ledgers.empty() && !end; }
 };
 
-// A log's record in the hands of an owner. Calls one after the other. Each ends only when its outcome is certain; while
-// ZooKeeper is away in that moment, it waits, until close().
-// Lifetime: no call may be under way when it is destroyed.
-// Errors of all: kFenced (another process took the log over), kFailedPrecondition (another program changed the node of
-// a ledger; the detail names it), kUnavailable [not applied; ZooKeeper is away, or the ensemble refused for now],
-// kClosed.
+// An owner's handle to its log's record. Calls must not overlap. A call returns only when its outcome is certain, so it
+// may wait for ZooKeeper until close().
+// Lifetime: all calls must have ended before destruction.
+// Errors of all calls:
+// - kFenced: another process took the log over.
+// - kFailedPrecondition: another program changed a ledger's node; the detail names it.
+// - kUnavailable [not applied]: ZooKeeper is unreachable, or refused the request for now.
+// - kClosed.
 class OwnedRecord {
 public:
     virtual ~OwnedRecord() = default;
 
     virtual const LogRecord& record() const = 0;
 
-    // Makes the node of another ledger on these members and names it in the record as the prepared one, instead of the
-    // one that was prepared. From now on entries may be sent to it.
+    // Creates a ledger's node with these members, and records it as the prepared ledger in place of any earlier one.
+    // The owner may then send entries to it.
     virtual Task<Result<void>> prepare(std::vector<BookieId> members, std::uint32_t ack_quorum) = 0;
 
-    // Ends the current ledger, if there is one, at `last` with so many payload bytes, and makes the prepared one
-    // current; the index of its entry kFirstEntry is `first`. A ledger that ends below kFirstEntry leaves the record.
+    // Ends the current ledger, if any, at `last` with `ledger_bytes` of payload. The prepared ledger becomes current,
+    // and its entry kFirstEntry gets the index `first`. A ledger that ends below kFirstEntry leaves the record.
     virtual Task<Result<void>> switch_to_prepared(EntryId last, std::uint64_t ledger_bytes, log::Index first) = 0;
 
-    // Deletes the ledgers that lie below.
+    // Stores both values, and deletes the ledgers that lie entirely below `first_needed`.
     virtual Task<Result<void>> truncate(log::Index first_needed, Bytes anchor) = 0;
 
     // Ends the current ledger; the log has no owner any more. The next owner has nothing to recover.
     virtual Task<Result<void>> finish(EntryId last, std::uint64_t ledger_bytes, log::Index next) = 0;
 
-    // Completes when it is certain that nobody had taken the log over when the call was made.
+    // Succeeds once it is certain that the caller still owned the log when the call began.
     virtual Task<Result<void>> confirm() = 0;
 
     // Ends the call that is under way, and every later one, with kClosed [unknown]: an owner that closes its log does
@@ -87,10 +89,10 @@ public:
     virtual Task<Result<std::unique_ptr<OwnedRecord>>> claim(ContainerId log, std::vector<BookieId> members,
                                                              std::uint32_t ack_quorum) = 0;
 
-    // Why calls wait, with the address of ZooKeeper; empty: they do not.
+    // Explains why calls are waiting, with ZooKeeper's address; empty if they are not.
     virtual std::string trouble() const = 0;
 
-    // Ends claims that wait, and every later one, with kClosed. Logs::close() does that; owned records go on.
+    // Fails waiting and later claims with kClosed. Owned records keep working. Logs::close() calls it.
     virtual void close() = 0;
 };
 

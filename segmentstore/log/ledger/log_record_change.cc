@@ -16,7 +16,7 @@ void drop_prepared(LogChange& change) {
     record.prepared.reset();
 }
 
-// Without an entry of the log's own there is nothing to keep.
+// Closes the current ledger, or removes it if it holds no log entries.
 void end_current(LogChange& change, EntryId last, std::uint64_t ledger_bytes) {
     LogRecord& record = change.next.record;
     if (!record.has_current()) return;

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What each change of a log does to its record and to the nodes of its ledgers, decided without input or output. Pure;
-// any thread.
+// Computes how each operation on a log changes its record and its ledgers' nodes. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -19,13 +18,13 @@ struct NodeChange {
         kCreate,
         kClose,   // writes the end into the node
         kKeep,    // only checks its version
-        kRemove,  // whatever it says
+        kRemove,  // regardless of its version
     };
     Kind kind = Kind::kKeep;
     LedgerRun ledger;
-    EntryId last = kNoEntry;         // of kClose
-    std::uint64_t ledger_bytes = 0;  // of kClose
-    // That kClose and kKeep expect. 0: nobody has changed the node since its creation.
+    EntryId last = kNoEntry;         // kClose only
+    std::uint64_t ledger_bytes = 0;  // kClose only
+    // The version that kClose and kKeep expect. 0 means unchanged since creation.
     metadata::Version version{0};
 };
 
@@ -34,7 +33,7 @@ struct LogChange {
     std::vector<NodeChange> nodes;
 };
 
-// Each is a method of OwnedRecord or LogRecords, by the same name.
+// Each function implements the method of the same name in OwnedRecord or LogRecords.
 LogChange claim(const StoredRecord& now, std::string owner, LedgerId ledger, std::vector<BookieId> members,
                 std::uint32_t ack_quorum);
 LogChange prepare(const StoredRecord& now, LedgerId ledger, std::vector<BookieId> members, std::uint32_t ack_quorum);

@@ -31,7 +31,7 @@ void put(records::LogRecord& record, const LedgerRun& run, records::LogRecord::L
     }
 }
 
-// False: it breaks a rule.
+// Returns false if the ledger is invalid.
 bool take(const records::LogRecord& record, const records::LogRecord::Ledger& ledger, LedgerRun& run) {
     run.id = LedgerId{static_cast<std::int64_t>(ledger.id())};
     run.epoch = OwnerEpoch{ledger.epoch()};

@@ -15,13 +15,13 @@ namespace millrace::ledger {
 
 struct StoredRecord {
     LogRecord record;
-    LedgerId highest;            // that a ledger of this log ever had
-    std::uint64_t op_nonce = 0;  // of the change that made this value
+    LedgerId highest;            // the highest ledger id that this log has used
+    std::uint64_t op_nonce = 0;  // identifies the change that wrote this value
 };
 
 std::string encode_record(ContainerId log, const StoredRecord& stored);
 
-// kCorrupt: damaged, of another log, or against the rules of the page. kUnsupported: a later layout.
+// kCorrupt: the record is damaged, invalid or another log's. kUnsupported: it has a newer layout.
 Result<StoredRecord> decode_record(ContainerId log, std::string_view value);
 
 }  // namespace millrace::ledger

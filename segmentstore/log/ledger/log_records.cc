@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A change is a transaction over the log's record and the nodes of its ledgers. When its answer is lost, a write that
-// changes nothing goes behind it, in the same session or in the next one. After that nothing sent earlier can take
-// effect, and the record is read: it has the random number of the change, or the change never happened.
+// A change is a transaction over the log's record and its ledgers' nodes. If its answer is lost, we send an empty write
+// as a barrier, in the same session or the next. No earlier request can take effect after that. We then read the
+// record: its nonce shows whether the change happened.
 #include "segmentstore/log/ledger/log_records.h"
 
 #include <algorithm>
@@ -31,27 +31,27 @@ constexpr std::string_view kRoot = "/";
 constexpr std::string_view kLogs = "/cluster/logs/";
 constexpr std::string_view kNextLedger = "/cluster/next-ledger";
 constexpr std::string_view kBookKeeper = "/bookkeeper";
-// Logs below one node; it has at most 1,000 children.
+// Logs per parent node, because a node has at most 1,000 children.
 constexpr std::uint32_t kLogsTogether = 256;
 // Ledger ids are taken from ZooKeeper in blocks.
 constexpr std::uint64_t kIdsTogether = 100;
 
 constexpr std::chrono::milliseconds kFirstPause{1};
 constexpr std::chrono::milliseconds kLongestPause{250};
-// For the session that follows an expired one.
+// How long to wait for a new session after one expires.
 constexpr std::chrono::seconds kSessionPatience{5};
 
 std::string record_path(ContainerId log) {
     return std::string{kLogs} + std::to_string(log.number() / kLogsTogether) + "/" + to_string(log);
 }
-// All layouts that we accept agree on ids as large as ours.
+// For ids as large as ours, all supported layouts give the same path.
 std::string node_path(LedgerId ledger) {
     return std::string{kBookKeeper} + bookkeeper::ledger_path(bookkeeper::Layout::kHierarchical, ledger);
 }
 
 Error closed() { return {ErrorCode::kClosed, "the log's record was closed", Fate::kUnknown}; }
 
-// What all logs of the process share. Calls that close() has left behind may outlive everything else.
+// State shared by all logs of the process. Calls that close() abandoned may keep it alive after everything else.
 struct Shared {
     Runtime runtime;
     metadata::Sessions& sessions;
@@ -63,7 +63,7 @@ struct Shared {
     Permits taking_ids{1};
 };
 
-// The record of one log, and one call on it at a time.
+// The record of one log. It runs one call at a time.
 class LogNode : public std::enable_shared_from_this<LogNode> {
 public:
     LogNode(std::shared_ptr<Shared> shared, ContainerId log)
@@ -110,7 +110,7 @@ private:
     const ContainerId log_;
     const std::string path_;
     StoredRecord stored_;
-    std::optional<Version> version_;  // of the node with stored_; none: there is no node
+    std::optional<Version> version_;  // the version of stored_; empty if the node does not exist
     bool closed_ = false;
     Signal stop_;
     std::shared_ptr<OneShot<Result<void>>> running_;
@@ -159,7 +159,7 @@ Task<Result<void>> LogNode::claim(std::vector<BookieId> members, std::uint32_t a
     for (;;) {
         MR_CO_TRY(const Session session, co_await this->session());
         MR_CO_TRY(Found found, co_await read(session));
-        // Its owner may go on to change the record, but another takeover wins over this one.
+        // Retry after a change by the current owner, but yield to a competing takeover.
         if (before && *before != found.stored.record.epoch) co_return taken_over(found.stored.record);
         before = found.stored.record.epoch;
         stored_ = std::move(found.stored);
@@ -184,7 +184,7 @@ Task<Result<void>> LogNode::prepare(std::vector<BookieId> members, std::uint32_t
 
 Task<Result<void>> LogNode::change(LogChange change) {
     Result<void> done = co_await commit(std::move(change));
-    // Nobody but a successor changes the record of an owner.
+    // A version mismatch means a takeover, because only a successor changes an owner's record.
     const bool replaced = !done && done.error().is(ErrorCode::kVersionMismatch);
     if (replaced) co_return Error{ErrorCode::kFenced, done.error().detail()};
     co_return done;
@@ -196,7 +196,7 @@ Error LogNode::taken_over(const LogRecord& record) const {
                                     to_string(record.epoch)};
 }
 
-// kVersionMismatch: the record is another one by now. kAlreadyExists: the new ledger's id is in use.
+// kVersionMismatch: the record has changed. kAlreadyExists: the new ledger's id is in use.
 Task<Result<void>> LogNode::commit(LogChange change) {
     std::uint64_t& nonce = change.next.op_nonce;
     while (nonce == 0 || nonce == stored_.op_nonce) nonce = shared_->runtime.random.next();
@@ -216,7 +216,7 @@ Task<Result<void>> LogNode::commit(LogChange change) {
                     break;
                 }
                 case ErrorCode::kClosed:
-                    break;  // the next session can do it
+                    break;  // retry in the next session
                 default:
                     co_return written.error();
             }
@@ -290,7 +290,7 @@ Task<Result<void>> LogNode::confirm() {
     co_return taken_over(found.stored.record);
 }
 
-// ---- What became of a change ----
+// ---- Finding the outcome of a change ----
 
 Task<Result<void>> write_nothing(MetadataStore& session) {
     std::vector<metadata::Operation> check;
@@ -300,7 +300,7 @@ Task<Result<void>> write_nothing(MetadataStore& session) {
     co_return Error{ErrorCode::kUnavailable, written.error().detail()};
 }
 
-// For good; waits until that is certain. kVersionMismatch: it may have, but the record is another one by now.
+// Waits until the outcome is final. kVersionMismatch: another process has changed the record, which hides the outcome.
 Task<Result<bool>> LogNode::took_effect(std::uint64_t op_nonce) {
     for (;;) {
         const Result<Session> session = co_await this->session();
@@ -310,7 +310,7 @@ Task<Result<bool>> LogNode::took_effect(std::uint64_t op_nonce) {
             const Result<Found> found = co_await read(*session);
             if (behind && found) {
                 if (found->stored.op_nonce == op_nonce) co_return true;
-                // Somebody else has changed the record since, and perhaps this change came before that.
+                // Another process has changed the record, possibly after our change.
                 if (found->version != version_)
                     co_return Error{ErrorCode::kVersionMismatch, taken_over(found->stored.record).detail()};
                 co_return false;
@@ -324,7 +324,7 @@ Task<Result<bool>> LogNode::took_effect(std::uint64_t op_nonce) {
 // Finds out why the ensemble refused a change. Success: the change can be tried again, perhaps with less to do.
 Task<Result<void>> LogNode::look_again(LogChange& change) {
     MR_CO_TRY(const Session session, co_await this->session());
-    // So that a server that lags behind cannot mislead it.
+    // The barrier prevents stale reads from a lagging server.
     MR_CO_TRY_VOID(co_await write_nothing(*session));
     MR_CO_TRY(const Found found, co_await read(session));
     if (found.version != version_) {
@@ -390,7 +390,7 @@ Task<Result<LogNode::Found>> LogNode::read(Session session) const {
     co_return Found{std::move(stored), node->stat.version};
 }
 
-// Above every id that the log had.
+// Returns an id above all that the log has used.
 Task<Result<LedgerId>> LogNode::new_ledger() {
     Shared& shared = *shared_;
     const std::int64_t first = shared.options.first_ledger.number();

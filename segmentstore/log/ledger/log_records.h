@@ -15,15 +15,15 @@ namespace millrace::ledger {
 
 struct LogRecordsOptions {
     std::string cluster;               // its id, for people and tools that look at a ledger
-    std::string owner;                 // where this process is, for people
+    std::string owner;                 // where this process runs, for diagnostics
     LedgerId first_ledger{1LL << 62};  // the ids of the cluster's ledgers begin here
     std::string password;              // of the cluster's ledgers
 };
 
-// `sessions` outlives it and its records, and has a session. The node /cluster exists.
+// `sessions` must have a session, and outlive the result and its records. The node /cluster must exist.
 std::unique_ptr<LogRecords> make_log_records(Runtime runtime, metadata::Sessions& sessions, LogRecordsOptions options);
 
-// For others than the log's owner. Errors: as MetadataStore::get(); kCorrupt, kUnsupported.
+// Reads a record without owning the log. Errors: as MetadataStore::get(); kCorrupt, kUnsupported.
 Task<Result<LogRecord>> read_log_record(std::shared_ptr<metadata::MetadataStore> session, ContainerId log);
 
 }  // namespace millrace::ledger

@@ -25,8 +25,7 @@ struct OwnerReport {
     int unavailable = 0;
 };
 
-// `changed` gets the record after each change that succeeded, `fenced` the last one of an owner that is told that it
-// was replaced.
+// Calls `changed` with the record after each successful change, and `fenced` with the last record of a fenced owner.
 inline Task<OwnerReport> contend(
     Runtime runtime, LogRecords& records, int changes,
     std::function<void(const LogRecord&)> changed = [](const LogRecord&) {},

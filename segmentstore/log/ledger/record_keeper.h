@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A log's record in the hands of its owner, for users that do not know of each other: their calls wait in a row.
+// Serialises calls on an OwnedRecord for independent callers.
 // Thread rule: one executor. Lifetime: shared by the calls that are under way.
 #pragma once
 

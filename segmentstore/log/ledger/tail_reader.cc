@@ -36,7 +36,7 @@ Task<Result<LedgerTail>> TailReader::read() {
     begun_ = clock_.now();
     for (std::size_t i = 0; i < members_.size(); ++i)
         watch_.spawn([self = shared_from_this(), i] { return self->serve(i); });
-    // The other members get a moment to answer as well: the more that are heard, the less a damaged disk can hide.
+    // Wait briefly for the remaining members too: each extra answer may reveal entries that a damaged disk has lost.
     while (!stopped_ && !(end_.covered() && all_answered()))
         co_await changed_.wait_until(clock_, clock_.now() + kTailRetry);
     if (!stopped_) end_.fix_base();
@@ -54,8 +54,8 @@ Task<Result<LedgerTail>> TailReader::read() {
     co_return tail;
 }
 
-// Connects, fences, and connects again. What a member lacked on one connection means nothing on the next: its disk may
-// be another one.
+// Connects to a member and fences it, and repeats that after a disconnect. Earlier answers are then void, because the
+// member's disk may have been replaced.
 Task<void> TailReader::serve(std::size_t member) {
     Member& m = members_[member];
     while (!stopped_ && !done_ && !watch_.closed()) {
@@ -73,7 +73,7 @@ Task<void> TailReader::serve(std::size_t member) {
             }
             changed_.notify_all();
         }
-        // Another member's news wakes this one as well. Two that refuse connections would keep each other busy.
+        // Wait the full delay despite wake-ups. Otherwise two unreachable members would wake each other in a busy loop.
         const MonotonicTime again = clock_.now() + kTailRetry;
         do co_await changed_.wait_until(clock_, again);
         while (!m.connection && !stopped_ && !done_ && clock_.now() < again);
@@ -114,7 +114,7 @@ void TailReader::answered(std::size_t member, EntryId entry, const Result<Entry>
             else if (entry != kHeaderEntry)
                 end_.lacks(member, entry);
         } else {
-            // It does not know, or its copy is damaged: neither says that there is no such entry.
+            // An I/O error or a damaged copy does not prove that the entry is absent.
             MR_LOG_WARN("bookie cannot say how a ledger ends", {"log", log_.number()}, {"ledger", run_.id.number()},
                         {"bookie", m.id}, {"reason", error});
             m.refused.push_back(entry);
@@ -130,7 +130,7 @@ void TailReader::answered(std::size_t member, EntryId entry, const Result<Entry>
         end_.has_header(member, kWindow);
 }
 
-// Tools copy headers between members, but never with no confirmed entry before them and under the member's own name.
+// BookKeeper's tools copy headers too, but only the original has both this member's name and no confirmed entry.
 bool TailReader::is_own_header(std::size_t member, const Entry& entry) const {
     if (entry.last_confirmed != kNoEntry || entry.payload.size() != 1) return false;
     const LedgerHeader expected{.cluster = cluster_, .log = log_, .epoch = run_.epoch, .member = members_[member].id};
@@ -156,8 +156,8 @@ bool TailReader::may_answer(EntryId entry) const {
     return false;
 }
 
-// An entry that members have shown is read from one of them, unless that takes too long. Whether the ledger goes on
-// after those is asked of all.
+// Reads each known entry from one member, and from others if that one is slow. Asks all members whether a further entry
+// exists.
 void TailReader::ask_for_tail() {
     const EntryId last{std::max(end_.highest().number(), end_.next_unknown().number() - 1) + 1};
     for (EntryId entry = end_.next_unknown(); entry <= last; entry = next(entry)) {
@@ -178,7 +178,7 @@ void TailReader::ask_for_tail() {
     }
 }
 
-// For the ledger's node only: people and BookKeeper's tools read it there.
+// The result goes only into the ledger's node, for operators and BookKeeper's tools.
 Task<std::uint64_t> TailReader::bytes_at_base() {
     if (const auto known = end_.bytes_at_base()) co_return *known;
     for (std::size_t i = 0; i < members_.size(); ++i) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The first half of a takeover: fences the newest ledger of another owner, and reads its last entries, until it is
-// certain where the ledger ends. What the members' answers mean: ledger_end.h. Thread rule: one executor. Lifetime:
-// shared by the calls that are under way.
+// The first half of a takeover: fences the previous owner's newest ledger, and reads its last entries until the end is
+// certain. ledger_end.h interprets the members' answers.
+// Thread rule: one executor. Lifetime: running calls share the reader.
 #pragma once
 
 #include <cstdint>
@@ -20,22 +20,22 @@
 namespace millrace::ledger {
 
 struct LedgerTail {
-    EntryId last;                    // the ledger keeps what lies up to here
+    EntryId last;                    // the last entry that the ledger keeps
     std::uint64_t ledger_bytes = 0;  // payload bytes up to there
-    std::vector<Entry> entries{};    // that follow: they may have been acknowledged, and move to the next ledger
+    std::vector<Entry> entries{};    // later entries: possibly acknowledged, so they move to the next ledger
 };
 
 class TailReader : public std::enable_shared_from_this<TailReader> {
 public:
-    // `watch` outlives it.
+    // `watch` must outlive the reader.
     TailReader(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run,
                LedgerMutations mutations = {});
 
-    // Once. Waits for as long as too few members answer. Errors: kClosed, after stop().
+    // Call it once. It waits for as long as too few members answer. Errors: kClosed, after stop().
     Task<Result<LedgerTail>> read();
     void stop();
 
-    // Whose answers it waits for; empty: it does not wait.
+    // Names the members that read() is waiting for; empty if it is not waiting.
     std::string trouble() const;
 
 private:
@@ -44,7 +44,7 @@ private:
         ConnectionPtr connection{};
         bool unreachable = false;
         std::set<EntryId> asked{};       // on this connection
-        std::vector<EntryId> refused{};  // that it could not answer, to be asked again
+        std::vector<EntryId> refused{};  // failed reads, to be retried
         MonotonicTime refused_at{};
     };
 
@@ -56,7 +56,7 @@ private:
 
     bool all_answered() const;
     void ask_for_tail();
-    // Members that could still answer whether there is such an entry.
+    // Whether some member may still answer for this entry.
     bool may_answer(EntryId entry) const;
     Task<std::uint64_t> bytes_at_base();
 

@@ -90,13 +90,13 @@ Task<Result<Index>> SharedLogOwner::append(std::vector<Bytes> body) {
         log_.under_way_.push_back(append);
     }
     co_await travel();
-    // They arrive in order.
+    // Appends arrive in order.
     const auto waits = [&] { return append->state == State::kUnderWay && !dead_ && !unknown_; };
     while (waits() && log_.under_way_.front() != append) co_await changed_.wait();
     if (waits()) arrive(*append);
     changed_.notify_all();
     co_await travel();
-    // And are answered in order.
+    // Answers also return in order.
     while (asked_.front() != append) co_await changed_.wait();
     asked_.pop_front();
     if (append->state == State::kNoSpace) --refused_;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: a log that several owners share, in memory and as hostile as the contract of DurableLog allows. Somebody
-// may take it over while its owner lives, is paused or dead. Of the appends that were under way then, the first few
-// survive, or all, or none, whatever their owner is told. A truncation is atomic. Every call takes a while on its way
-// there and back. Correct users survive all of it; what they may not survive is a log with one of SharedLogMutations.
-// Thread rule: one thread. Lifetime: outlives its owners; their close() has completed before they are destroyed.
+// An in-memory log that several owners share in tests. It is as hostile as the contract of DurableLog allows. A
+// takeover may happen while the owner is running, paused or dead. Any prefix of the appends in flight survives it,
+// whatever errors their owner gets. Truncation is atomic. Every call has a delay in both directions. Correct code
+// survives all of this, unless SharedLogMutations are set.
+// Thread rule: one thread. Lifetime: the log outlives its owners, whose close() must complete before their destruction.
 #pragma once
 
 #include <chrono>
@@ -20,11 +20,11 @@
 
 namespace millrace::log {
 
-// Once in so many calls; 0: never.
+// A value of N fails one call in N; 0 means never.
 struct SharedLogFaults {
     std::chrono::nanoseconds delay_max = std::chrono::milliseconds{1};  // each way of a call
-    std::uint64_t append_unknown_in = 0;    // nobody says what became of it, nor of those behind it; the log is closed
-    std::uint64_t truncate_unknown_in = 0;  // it happened, or it did not; the log stays open
+    std::uint64_t append_unknown_in = 0;    // this and later appends get an unknown fate; the log closes
+    std::uint64_t truncate_unknown_in = 0;  // a truncation gets an unknown fate; the log stays open
     std::uint64_t unproven_in = 0;          // confirm_ownership() ends kUnavailable
     std::uint64_t unavailable_in = 0;       // an entry cannot be read, or the log not truncated; nothing has changed
     std::uint64_t no_space_in = 0;          // an append is refused, and with it all that are under way
@@ -41,8 +41,8 @@ class SharedLog {
 public:
     SharedLog(std::uint64_t seed, SharedLogFaults faults, SharedLogMutations mutations = {});
 
-    // Fences the owner and decides what becomes of its appends under way. Time passes on `clock`, the new owner's; so
-    // it does in every call of that owner. kFenced: somebody else has come in between.
+    // Fences the owner and decides the fate of its appends in flight. All calls of the new owner wait on `clock`.
+    // kFenced: another takeover came first.
     Task<Result<std::unique_ptr<SharedLogOwner>>> take_over(Clock& clock);
 
     // No more faults; calls still take a while.
@@ -50,7 +50,7 @@ public:
 
     Index first() const { return first_; }
     Index next() const { return Index{first_.number() + entries_.size()}; }
-    // How often a take-over found appends under way, by what it left of them.
+    // Counts takeovers that found appends in flight, by how many of those survived.
     struct TakeOvers {
         std::uint64_t kept_all = 0;
         std::uint64_t kept_some = 0;
@@ -79,7 +79,7 @@ private:
     Index first_{1};
     std::deque<Bytes> entries_;  // from first_ on
     Bytes anchor_;
-    std::deque<std::shared_ptr<Append>> under_way_;  // of the owner, undecided, in order
+    std::deque<std::shared_ptr<Append>> under_way_;  // the owner's undecided appends, in order
     TakeOvers take_overs_;
 };
 
@@ -87,10 +87,9 @@ class SharedLogOwner final : public DurableLog {
 public:
     SharedLogOwner(SharedLog& log, Clock& clock, OwnerEpoch epoch);
 
-    // Whether the log was taken over by now, be it known to the owner or not.
+    // Whether the log has been taken over, even if this owner does not know yet.
     bool fenced() const { return log_.epoch_ != epoch_; }
-    // The owner's process is dead: every call ends at once, without saying what happened, and what is under way stays
-    // so.
+    // Simulates a crash: every call ends at once without an outcome, and appends in flight stay undecided.
     void die();
 
     Index first() const override { return first_; }
@@ -108,7 +107,7 @@ private:
     using Append = SharedLog::Append;
     using State = SharedLog::State;
 
-    // One way of a call; ends early when the owner dies.
+    // The one-way delay of a call. It ends early if the owner dies.
     Task<void> travel();
     void arrive(Append& append);
     Result<Index> answer(const Append& append);
@@ -121,10 +120,10 @@ private:
     Bytes anchor_;
     std::deque<std::shared_ptr<Append>> asked_;  // unanswered, in order
     Index next_asked_;
-    std::size_t refused_ = 0;  // of asked_, for want of space: what follows them is refused as well
+    std::size_t refused_ = 0;  // appends in asked_ that got kNoSpace; later ones are refused too
     bool dead_ = false;
     bool failed_ = false;   // an append has failed: the log is closed
-    bool unknown_ = false;  // what is under way stays undecided until the next take-over
+    bool unknown_ = false;  // appends in flight stay undecided until the next takeover
     Signal changed_;
     Gate gate_;
 };

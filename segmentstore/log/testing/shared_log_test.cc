@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// That the log for tests is as hostile as it says, and no more: what it acknowledged is there for every later owner.
+// Checks that SharedLog injects its documented faults, and still keeps acknowledged entries for every later owner.
 #include "segmentstore/log/testing/shared_log.h"
 
 #include <gtest/gtest.h>
@@ -77,7 +77,7 @@ TEST_F(SharedLogTest, TruncatesAndAnchorsInOneStep) {
     close(b);
 }
 
-// By seed: an owner with appends under way is replaced; what it was told of is there, and of the rest a prefix.
+// Replaces an owner with appends in flight. The acknowledged ones must survive, plus a prefix of the rest.
 TEST_F(SharedLogTest, KeepsAPrefixOfWhatWasUnderWay) {
     SharedLog::TakeOvers seen;
     std::uint64_t unknown = 0;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What users of bookies rely on, and the worst that a real one does. The suite runs on fake bookies, in memory and over
-// the simulated network, and on Apache's. A test program includes this header once and instantiates the suite:
+// Tests the guarantees and known weaknesses of bookies. The suite runs on fake bookies, in memory and over the
+// simulated network, and on Apache's. A test program includes this header once and instantiates the suite:
 //     INSTANTIATE_TEST_SUITE_P(Fake, BookiesConformance, testing::Values(factory), bookies_factory_name);
 #pragma once
 
@@ -24,7 +24,7 @@
 
 namespace millrace::ledger::testing {
 
-// Thread rule: run() and what is not a coroutine on the test's thread.
+// Thread rule: call run() and all other non-coroutine methods on the test's thread.
 class BookiesHarness {
 public:
     virtual ~BookiesHarness() = default;
@@ -35,11 +35,11 @@ public:
     virtual Clock& clock() = 0;
     // The connections of a process that knows this password. The harness closes them at its end.
     virtual Bookies& with_password(const std::string& password) = 0;
-    // Nobody has used it before.
+    // Returns an unused ledger id.
     virtual LedgerId new_ledger() = 0;
     // kill -9, and a start. The bookie is ready when this returns.
     virtual void kill_and_start(const BookieId& bookie) = 0;
-    // A start with a disk that takes no entries. False: this bookie cannot do it.
+    // Restarts the bookie in read-only mode. Returns false if the harness cannot do that.
     virtual bool make_read_only(const BookieId& bookie) = 0;
 };
 
@@ -182,7 +182,7 @@ TEST_P(BookiesConformance, KeepsEntriesAndFenceThroughAKill) {
     EXPECT_NE(connection(), old);
 }
 
-// The next two are holes that real bookies have and that their users must close.
+// The next two tests show weaknesses of real bookies that clients must work around.
 TEST_P(BookiesConformance, ForgetsTheFenceOfAnEmptyLedger) {
     EXPECT_EQ(text(kNoEntry, Fence::kYes), "not found");
     EXPECT_EQ(code(add(0, "late")), "fenced");

@@ -17,7 +17,7 @@ Task<std::optional<Response>> FakeBookie::serve(Request request) {
     if (!adds && request.operation != Operation::kReadEntry) co_return response;
 
     const std::uint64_t life = life_;
-    std::uint64_t record = 0;  // that must be on disk before the answer
+    std::uint64_t record = 0;  // the journal record to sync before answering
     if (trouble_.too_busy_one_in > 0 && random_.one_in(trouble_.too_busy_one_in)) {
         response.status = Status::kTooManyRequests;
     } else if (adds && trouble_.io_error_one_in > 0 && random_.one_in(trouble_.io_error_one_in)) {

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A bookie in memory, as bad as a real one. A correct client must survive:
-// - a fence that a restart forgets, because the bookie had no entry of the ledger when it was fenced;
-// - adds that it should refuse: with gaps, for ledgers that do not exist, and other bytes for an id that has some.
-// Chance
-//   decides which of them stay;
-// - restarts that lose whatever was not synced, in the order of the journal; entries that were shown before they were
-// synced;
-// - a disk that comes back empty under the same name, or in an earlier state; ledgers that were deleted;
-// - a bookie that is read-only, slow, silent, out of order, or has too much to do.
+// An in-memory bookie with the faults of a real one. A correct client must survive all of these:
+// - A restart forgets a fence if the bookie had no entry of the ledger when it was fenced.
+// - The bookie accepts adds that it should refuse: with gaps, for nonexistent ledgers, or with new bytes for an
+//   existing id. It keeps a random one of the versions.
+// - A restart loses an unsynced suffix of the journal, even entries that reads have already returned.
+// - The disk returns empty or in an earlier state, or ledgers are deleted.
+// - The bookie is read-only, slow, silent, failing or overloaded.
 // Not simulated: damaged entries.
 // Thread rule: one executor. Lifetime: shared, because calls may be under way when a test is over.
 #pragma once
@@ -29,18 +27,18 @@
 
 namespace millrace::ledger::testing {
 
-// Chances are "one in so many", 0: never.
+// A *_one_in value of N means a probability of 1/N; 0 means never.
 struct BookieTrouble {
     bool read_only = false;
     bool silent = false;                // accepts connections and requests, and answers nothing
-    std::uint32_t io_error_one_in = 0;  // of adds; half of them are stored all the same
+    std::uint32_t io_error_one_in = 0;  // fails an add; half of those entries are stored anyway
     std::uint32_t too_busy_one_in = 0;
     std::chrono::nanoseconds sync_time_max = std::chrono::milliseconds{2};
 };
 
 class FakeBookie {
 public:
-    // A bookie stays registered for so long after it has died.
+    // How long a dead bookie stays registered.
     static constexpr std::chrono::seconds kSessionTime{10};
 
     FakeBookie(BookieId id, Clock& clock, std::uint64_t seed) : id_{std::move(id)}, clock_{clock}, random_{seed} {}
@@ -65,15 +63,15 @@ public:
     bool is_registered() const { return running_ || clock_.now() < registered_until_; }
     // Registered as writable.
     bool is_writable() const { return is_registered() && !trouble_.read_only; }
-    // These are called, later, when the process has ended.
+    // Registers a callback for when the bookie's process ends.
     void on_end(std::function<void()> ended) { on_end_.push_back(std::move(ended)); }
 
-    // The next three also restart it.
+    // lose_disk() and return_to_kept_disk() also restart the bookie.
     void lose_disk();
     // The disk as it was at the last keep_disk().
     void return_to_kept_disk();
     void keep_disk() { kept_ = disk_; }
-    // As garbage collection does with a ledger that ZooKeeper does not list.
+    // Deletes a ledger, as garbage collection does when ZooKeeper no longer lists it.
     void forget(LedgerId ledger);
 
     // For a test's own checks.
@@ -81,7 +79,7 @@ public:
     Bytes entry(LedgerId ledger, EntryId entry) const;
     bool has_ledger(LedgerId ledger) const { return memory_.contains(ledger); }
     bool is_fenced(LedgerId ledger) const;
-    // Adds that gave an id other bytes than it had: a mistake of a client.
+    // Counts adds that changed the bytes of an existing entry. Each is a client bug.
     std::uint64_t rewritten() const { return rewritten_; }
 
 private:

@@ -71,7 +71,7 @@ Task<void> FakeBookieServer::answer(std::shared_ptr<Peer> peer, bookkeeper::Requ
 void FakeBookieServer::damage(ByteBuffer& frame) {
     Random& random = runtime_.random;
     for (std::uint64_t n = random.between(1, 4); n > 0; --n) {
-        // Mostly where the numbers are.
+        // Mostly damage the header fields.
         const std::size_t at =
             random.between(0, random.one_in(4) ? frame.size() : std::min<std::size_t>(frame.size(), 50));
         if (random.one_in(10))

@@ -23,15 +23,15 @@ public:
     Task<Result<void>> listen(Endpoint endpoint);
     // With the real port where 0 was asked for.
     Endpoint local() const { return listener_->local(); }
-    // One response in so many has other bytes than it should. 0: none.
+    // Corrupts one response in `one_in`. 0: none.
     void damage_responses(std::uint32_t one_in) { damage_one_in_ = one_in; }
-    // Ends every connection. Also for a process that has died.
+    // Ends every connection. Call it even for a process that has died.
     Task<void> close();
 
 private:
     struct Peer {
         std::unique_ptr<ByteStream> stream;
-        std::uint64_t life = 0;  // of the bookie; the next one does not see what came before
+        std::uint64_t life = 0;  // FakeBookie::life() at connect time; a restarted bookie ignores old connections
         Permits writing{1};
     };
 

@@ -67,7 +67,7 @@ public:
 private:
     using Answer = OneShot<std::optional<Response>>;
 
-    // ETOOMANYREQUESTS is no answer: the request is sent again a little later.
+    // Retries after ETOOMANYREQUESTS.
     Task<Result<Response>> call(Request request) {
         const auto pass = shared_->calls.enter();
         if (!pass) co_return over();
@@ -139,7 +139,7 @@ Task<Result<std::shared_ptr<BookieConnection>>> FakeBookies::connect(BookieId bo
     };
     if (auto connection = open()) co_return connection;
     co_await sleep_for(clock, shared->some_latency());
-    // Looked at now and then, because anything may change while a connect hangs.
+    // Poll, because reachability may change while a connect hangs.
     while (shared->unreachable.contains(bookie) && !shared->calls.closed()) {
         if (deadline.passed(clock)) co_return refused("timed out");
         co_await sleep_until(clock, std::min(deadline.when(), clock.now() + std::chrono::milliseconds{100}));

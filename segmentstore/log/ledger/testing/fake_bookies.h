@@ -27,7 +27,7 @@ namespace millrace::ledger::testing {
 
 class FakeBookies final : public Bookies {
 public:
-    // A connection is over when the bookie leaves a request unanswered for so long.
+    // A connection ends when a request gets no answer for this long.
     static constexpr std::chrono::seconds kAnswerLimit{5};
 
     FakeBookies(Runtime runtime, std::vector<std::shared_ptr<FakeBookie>> bookies, std::string password = "");
@@ -37,9 +37,9 @@ public:
     Task<Result<std::shared_ptr<BookieConnection>>> connect(BookieId bookie, Deadline deadline) override;
     Task<void> close() override;
 
-    // Requests take up to so long each way, and stay in order.
+    // Requests take up to `longest` each way, and stay in order.
     void set_latency(std::chrono::nanoseconds longest);
-    // While it is false nothing gets through, and nobody is told.
+    // While `reachable` is false, the bookie's traffic is silently blocked.
     void set_reachable(const BookieId& bookie, bool reachable);
     // Breaks the connection, with whatever is under way.
     void cut(const BookieId& bookie);

@@ -125,7 +125,7 @@ TEST_F(FakeBookiesTest, BusyBookiesAreAskedAgain) {
     for (std::int64_t id = 0; id < 50; ++id) ASSERT_TRUE(add(id));
 }
 
-// What was not acknowledged may be lost; what was is kept.
+// Acknowledged entries survive; others may be lost.
 TEST(FakeBookie, LosesOnlyWhatItDidNotAcknowledge) {
     bool lost = false, kept = false;
     for (std::uint64_t seed = 1; seed <= 40; ++seed) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: a process that keeps logs on fake bookies, with its records in a simulated ensemble. Entries travel on
-// while the process stands still, as they do in a real network. Thread rule: the world's thread. Lifetime: close()
-// comes first.
+// A test process that keeps logs on fake bookies and their records in a simulated ensemble. Entries in flight keep
+// moving while the process is paused, as on a real network.
+// Thread rule: the world's thread. Lifetime: call close() before destruction.
 #pragma once
 
 #include <memory>
@@ -51,7 +51,7 @@ public:
 
     Task<Result<void>> start() {
         MR_CO_TRY_VOID(co_await sessions.start());
-        // The first process makes it.
+        // The first process creates /cluster.
         while (!dead) {
             const auto made = co_await sessions.current()->create("/cluster", "");
             if (made || made.error().is(ErrorCode::kAlreadyExists)) break;
@@ -60,7 +60,7 @@ public:
         co_return ok();
     }
 
-    // Nothing leaves it any more.
+    // Simulates a crash: the process sends nothing more.
     void die() {
         dead = true;
         if (store) store->die();
@@ -69,7 +69,7 @@ public:
 
     sim::Node& node;
     const Runtime runtime;
-    std::shared_ptr<metadata::SimulatedMetadataStore> store;  // of the newest session
+    std::shared_ptr<metadata::SimulatedMetadataStore> store;  // the newest session's store
     bool dead = false;
     metadata::KeptSessions sessions;
     std::unique_ptr<LogRecords> records;
