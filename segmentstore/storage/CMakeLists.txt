@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# storage: long-term storage as immutable objects, and a directory as one.
+# storage: the interface to long-term storage of immutable objects, and its implementation in a directory.
 millrace_library(storage
   SOURCES object_name.cc file/file_object_writer.cc file/file_storage.cc file/storage_mark.cc
   USES runtime model base)

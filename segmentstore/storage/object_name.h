@@ -20,7 +20,7 @@ struct ObjectName {
     std::uint64_t sequence = 0;
 
     auto operator<=>(const ObjectName&) const = default;
-    // "container/epoch/sequence" as 8, 16 and 16 lower-case hex digits: sorted as text they are sorted as numbers.
+    // "container/epoch/sequence" as 8, 16 and 16 lower-case hex digits, so text order equals numeric order.
     std::string to_string() const;
     // kInvalidArgument for everything that to_string() does not give.
     static Result<ObjectName> parse(std::string_view text);

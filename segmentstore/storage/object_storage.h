@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Long-term storage: immutable objects under names that are given once. An object is there wholly and durably, or not
-// at all; it is never overwritten, and removed only by who has committed evidence that nothing refers to it. What the
-// bytes mean is the writer's business (docs/formats/object.md); a reader checks what it reads. Thread rule: one
-// executor. Lifetime: outlives its writers and calls. Errors of every call: kUnavailable (the storage is not there or
-// is not ours now; try again), kIo, kClosed. Callers retry; nothing here does.
+// Long-term storage holds immutable objects whose names are never reused. An object is either complete and durable, or
+// absent. A caller may remove an object only after committing evidence that nothing refers to it. The storage does not
+// interpret the bytes (docs/formats/object.md); readers must verify them.
+// Errors of every call: kUnavailable (the storage is missing or not ours at present), kIo, kClosed. The storage never
+// retries; callers do.
+// Thread rule: one executor. Lifetime: outlives its writers and calls.
 #pragma once
 
 #include <cstdint>
@@ -27,21 +28,21 @@ public:
     // Adds the pieces at the end. One call at a time. The pieces are shared until the call completes. After an
     // error the writer is of no use. kNoSpace.
     virtual Task<Result<void>> append(std::vector<Bytes> pieces) = 0;
-    // What was appended is on its way when this completes, as far as the storage takes parts of that size; it need not
-    // be durable. Without it a writer gathers as much as its storage likes best. Errors as append().
+    // Sends the buffered data to the storage, as far as its part size allows, without making it durable. Otherwise the
+    // writer buffers up to the storage's preferred size. Errors as append().
     virtual Task<Result<void>> hand_over() { co_return ok(); }
-    // The object is durable and visible when this completes; an error leaves that open (Fate::kUnknown) or says that
-    // it is not. kAlreadyExists: somebody has given this name before. kNoSpace.
+    // Makes the object durable and visible. After an error with Fate::kUnknown, the object may exist anyway.
+    // Errors: kAlreadyExists (the name is taken), kNoSpace.
     virtual Task<Result<void>> finish() = 0;
-    // Appended so far.
+    // The bytes appended so far.
     virtual std::uint64_t size() const = 0;
 };
 
-// How much of a storage that fills up an object may take.
+// How much space an object may use when the storage is nearly full.
 enum class Claim : std::uint8_t {
-    kOrdinary,   // what the storage does not keep free
-    kMakesRoom,  // bytes that must leave the log, so that the log can shrink: all that is free, and a part of a reserve
-    kProves,     // a snapshot, without which nothing can be removed: everything
+    kOrdinary,   // must leave the configured amount free
+    kMakesRoom,  // data that lets the log shrink: may use all free space and part of the reserve
+    kProves,     // a snapshot, which any removal requires: may use everything
 };
 
 class ObjectStorage {
@@ -57,14 +58,14 @@ public:
     virtual Task<Result<Bytes>> read(ObjectName name, std::uint64_t offset, std::size_t length) = 0;
     // kNotFound.
     virtual Task<Result<std::uint64_t>> size(ObjectName name) = 0;
-    // Durably; also when it is gone already.
+    // Removes the object durably. Succeeds if it is already gone.
     virtual Task<Result<void>> remove(ObjectName name) = 0;
     // Every object of a container, sorted. For verification, never for deciding what to delete.
     virtual Task<Result<std::vector<ObjectName>>> list(ContainerId container) = 0;
 
-    // For storages that can run out of space: looks how much there is. Called every second or so.
+    // Checks the free space, if the storage can run out of it. Call it about once a second.
     virtual Task<void> look_at_space() { co_return; }
-    // Why ordinary objects are refused for lack of space, as of the last look; empty when they are not.
+    // Explains why ordinary objects lack space, as of the last check; empty if they do not.
     virtual std::string lack_of_space() const { return {}; }
 };
 

@@ -64,7 +64,7 @@ Task<Result<void>> FileObjectWriter::finish() {
         co_await discard();
         co_return published;
     }
-    // From here on somebody may see it.
+    // The object is now visible, so any later error has an unknown fate.
     Result<void> synced = co_await storage_.runtime_.remote_disk.sync_directory(storage_.directory_of(name_));
     if (!synced) co_return std::move(synced).error().with_unknown_fate();
     co_return ok();
@@ -81,12 +81,12 @@ Task<Result<void>> FileObjectWriter::publish() {
     file_.reset();
     MR_CO_TRY_VOID(co_await storage_.check_mark());
     const std::string path = storage_.path_of(name_);
-    // Names are given once; that this one is free guards against a bug or a copied directory, not against a rival.
+    // Names are never reused. This check catches a bug or a copied directory, but not a concurrent writer.
     const auto taken = co_await storage_.runtime_.remote_disk.open(path, OpenOptions{});
     if (taken) co_return Error{ErrorCode::kAlreadyExists, path + " exists already"};
     if (!taken.error().is(ErrorCode::kNotFound)) co_return taken.error();
     Result<void> renamed = co_await storage_.runtime_.remote_disk.rename(unfinished(path), path);
-    // Where the directory is on another machine, it may have happened, and only the answer was lost.
+    // On a network file system, the rename may have succeeded although its reply was lost.
     if (!renamed) co_return std::move(renamed).error().with_unknown_fate();
     co_return ok();
 }

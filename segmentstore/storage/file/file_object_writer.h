@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One object on its way into a directory: direct I/O in large aligned writes, a name at the very end.
+// Writes one object to a temporary file with large, aligned, direct writes, and renames it when it is complete.
 // Thread rule: the storage's executor.
 #pragma once
 
@@ -20,20 +20,20 @@ public:
     static std::string unfinished(const std::string& path) { return path + ".tmp"; }
 
     Task<Result<void>> append(std::vector<Bytes> pieces) override;
-    // All but the last bytes that do not fill a block.
+    // Writes all complete blocks, and keeps the remainder buffered.
     Task<Result<void>> hand_over() override;
     Task<Result<void>> finish() override;
     std::uint64_t size() const override { return written_ + used_; }
 
 private:
-    // Large enough that a disk is busy with each write, small enough to hold for each object under way.
+    // Large enough for efficient writes, small enough to allocate for each open object.
     static constexpr std::size_t kBufferBytes = 1024 * 1024;
 
     // Writes the first `bytes` of the buffer.
     Task<Result<void>> flush(std::size_t bytes);
     Task<Result<void>> flush_or_discard(std::size_t bytes);
     Task<Result<void>> publish();
-    // The object will never be finished: its bytes go, as far as the storage lets us.
+    // Abandons the object and tries to remove its file.
     Task<void> discard();
 
     FileStorage& storage_;

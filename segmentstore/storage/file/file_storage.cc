@@ -11,9 +11,9 @@ namespace millrace::storage {
 namespace {
 
 constexpr std::size_t kMarkBytesMax = 4096;
-// A file that servers keep (cli/storage_lock.h).
+// The servers' ownership file (cli/storage_lock.h).
 constexpr std::string_view kOwnerName = "OWNER";
-// A disk is looked at again at the latest when ordinary objects have taken so much of it.
+// The storage rechecks free space after ordinary objects have written at most this much.
 constexpr std::uint64_t kBudgetMax = 256ull * 1024 * 1024;
 
 std::string mark_path(const std::string& root) { return root + "/STORAGE"; }
@@ -74,14 +74,14 @@ Task<void> FileStorage::keep_space(std::uint64_t reserve, std::uint64_t keep_fre
     co_await look_at_space();
 }
 
-// Not into an empty mount point.
+// Checks the mark first, so that it never fills an empty mount point.
 Task<void> FileStorage::fill_reserve() {
     if (!reserve_.whole() && co_await check_mark()) co_await reserve_.fill();
 }
 
 Task<void> FileStorage::look_at_space() {
     co_await fill_reserve();
-    // A storage that is away has other troubles.
+    // Do not report an unreachable storage as full.
     const Result<DiskSpace> space = co_await runtime_.remote_disk.space(root_);
     free_ = space ? space->free : UINT64_MAX;
 }
@@ -106,7 +106,7 @@ Task<Result<void>> FileStorage::admit(std::uint64_t bytes) {
 
 Task<bool> FileStorage::make_space(ErrorCode error, Claim claim, std::uint64_t bytes) {
     if (error != ErrorCode::kNoSpace || claim == Claim::kOrdinary) co_return false;
-    // Snapshots, of which there is one for each container, must find some when data has taken all it may.
+    // Keep a quarter of the reserve for the containers' snapshots.
     co_return co_await reserve_.give(bytes, claim == Claim::kProves ? 0 : reserve_.bytes() / 4);
 }
 
@@ -132,7 +132,7 @@ std::string FileStorage::directory_of(ObjectName name) const {
 
 Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::create(ObjectName name, Claim claim) {
     const std::string directory = directory_of(name);
-    // Never into a directory that is not ours: where a mount is missing, making paths would hide that.
+    // Check the mark first: if the mount is missing, creating directories would hide that.
     MR_CO_TRY_VOID(co_await check_mark());
     if (!directories_.contains(directory)) {
         Result<void> made = co_await runtime_.remote_disk.create_directories(directory);
@@ -152,10 +152,10 @@ Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::create(ObjectName name,
         file = co_await runtime_.remote_disk.open(FileObjectWriter::unfinished(path), anew);
     }
     if (!file) {
-        directories_.erase(directory);  // perhaps somebody removed it
+        directories_.erase(directory);  // it may have been removed
         co_return std::move(file).error();
     }
-    // What a writer before left under this name does not count.
+    // Discard any data that an earlier attempt left under this name.
     MR_CO_TRY_VOID(co_await (*file)->truncate(0));
     co_return std::make_unique<FileObjectWriter>(*this, name, claim, std::move(*file));
 }
@@ -167,7 +167,7 @@ Task<Result<std::unique_ptr<File>>> FileStorage::open_object(ObjectName name) {
 }
 
 Task<Result<Bytes>> FileStorage::read(ObjectName name, std::uint64_t offset, std::size_t length) {
-    // Before anything is opened or allocated.
+    // Take the permit first, so that waiting reads hold no file or buffer.
     const Permits::Permit permit = co_await reads_.take();
     MR_CO_TRY(auto file, co_await open_object(name));
     const std::uint64_t begin = offset - offset % kDirectAlignment;
@@ -188,7 +188,7 @@ Task<Result<std::uint64_t>> FileStorage::size(ObjectName name) {
 Task<Result<void>> FileStorage::remove(ObjectName name) {
     MR_CO_TRY_VOID(co_await check_mark());
     const std::string path = path_of(name);
-    // What a writer that never finished has left, too.
+    // Also remove any unfinished file.
     for (const std::string& file : {path, FileObjectWriter::unfinished(path)}) {
         Result<void> removed = co_await runtime_.remote_disk.remove(file);
         if (!removed && !removed.error().is(ErrorCode::kNotFound)) co_return removed;
@@ -212,7 +212,7 @@ Task<Result<std::vector<ObjectName>>> FileStorage::list(ContainerId container) {
         if (!ObjectName::parse(number + "/" + epoch + first.substr(first.rfind('/')))) continue;  // not ours
         MR_CO_TRY(const auto names, co_await runtime_.remote_disk.list(root_ + "/" + number + "/" + epoch));
         for (const std::string& name : names) {
-            // Unfinished objects and what is not ours have other names.
+            // Skip unfinished objects and foreign files, whose names do not parse.
             const auto object = ObjectName::parse(number + "/" + epoch + "/" + name);
             if (object) objects.push_back(*object);
         }

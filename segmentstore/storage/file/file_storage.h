@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Long-term storage in a directory: a local file system or NFS. One file an object,
-// `<root>/<container>/<epoch>/<sequence>`, written past the page cache, synced, and only then given its name.
-// `<root>/STORAGE` says whose the directory is (docs/formats/storage-directory.md): an empty directory in place of a
-// mount that went away is noticed, not filled. On a disk that fills up, ordinary objects leave some of it free, and
-// what makes room has a reserve. Thread rule: one executor. Lifetime: outlives its writers and calls.
+// Long-term storage in a directory, on a local file system or NFS. Each object is one file,
+// `<root>/<container>/<epoch>/<sequence>`, which is written with direct I/O, synced, and then renamed into place. The
+// mark file `<root>/STORAGE` identifies the directory, so the storage never writes into an empty mount point
+// (docs/formats/storage-directory.md). Ordinary objects leave part of the disk free; objects that free space may also
+// use a reserve.
+// Thread rule: one executor. Lifetime: outlives its writers and calls.
 #pragma once
 
 #include <array>
@@ -34,11 +35,11 @@ public:
     // kNotFound: `root` is not a storage directory; kCorrupt, kUnsupported.
     static Task<Result<std::unique_ptr<FileStorage>>> open(Runtime runtime, std::string root);
 
-    // Once, before the first object is written: `reserve` bytes are held for what makes room, and ordinary objects
-    // leave `keep_free` bytes. Both are a 16th of the disk at most, and the reserve is what the disk has.
+    // Call this once, before the first write. It reserves `reserve` bytes, as far as available, for objects that free
+    // space. Ordinary objects must leave `keep_free` bytes free. Each is capped at a 16th of the disk.
     Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free);
     std::string lack_of_space() const override;
-    // Also fills the reserve up.
+    // Also refills the reserve.
     Task<void> look_at_space() override;
 
     // Whether anything was ever put here.
@@ -59,18 +60,18 @@ private:
         : runtime_{runtime}, root_{std::move(root)}, id_{id}, reserve_{runtime_.remote_disk, root_, kReserveName, 0} {}
 
     static constexpr std::string_view kReserveName = "reserve";
-    // What a name may need of its directory, or a directory.
+    // The space that a new directory or directory entry may need.
     static constexpr std::uint64_t kNameBytes = 64 * 1024;
 
-    // kUnavailable when the mark is gone or is another's.
+    // Returns kUnavailable if the mark is missing or belongs to another storage.
     Task<Result<void>> check_mark();
-    // What went wrong with an object's file, told apart from a directory that went away.
+    // Distinguishes an error of the object's file from the loss of the whole directory.
     Task<Error> explain(Error error);
     Task<Result<std::unique_ptr<File>>> open_object(ObjectName name);
     Task<void> fill_reserve();
-    // Whether an ordinary object may write so much more. kNoSpace.
+    // Returns kNoSpace unless an ordinary object may write `bytes` more.
     Task<Result<void>> admit(std::uint64_t bytes);
-    // After a call that found no space: whether it is worth another one, because the reserve gave some.
+    // After kNoSpace, releases part of the reserve if `claim` allows it. Returns whether the caller should retry.
     Task<bool> make_space(ErrorCode error, Claim claim, std::uint64_t bytes);
     Error no_space() const;
     std::string directory_of(ObjectName name) const;
@@ -79,14 +80,14 @@ private:
     Runtime runtime_;
     std::string root_;
     StorageId id_;
-    // Two keep a disk busy. More of them only make others wait for it: the journal, when it is on the same one, and the
-    // objects that are being written.
+    // Two concurrent reads keep a disk busy. More would only delay object writes, and the journal if it shares the
+    // disk.
     Permits reads_{2};
     std::set<std::string> directories_;  // known to exist, durably
     ReserveFile reserve_;
     std::uint64_t keep_free_ = 0;
-    std::uint64_t free_ = UINT64_MAX;  // as of the last look
-    std::uint64_t budget_ = 0;         // what ordinary objects may write before the next look
+    std::uint64_t free_ = UINT64_MAX;  // free bytes at the last check
+    std::uint64_t budget_ = 0;         // bytes that ordinary objects may write before the next check
 };
 
 }  // namespace millrace::storage

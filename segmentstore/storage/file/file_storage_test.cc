@@ -257,7 +257,7 @@ TEST_F(SimulatedStorage, TakesTheRootOfANewFileSystemAndNoDirectoryOfSomebodyEls
         ASSERT_TRUE(world.run([&] { return FileStorage::format(node.runtime(), root); }).ok()) << name;
         auto opened = world.run([&] { return FileStorage::open(node.runtime(), root); });
         ASSERT_TRUE(opened.ok()) << opened.error().to_string();
-        // Or the start after one that was interrupted would take it for another store's.
+        // Otherwise, a restart after an interrupted first start would mistake it for another store's.
         EXPECT_FALSE(world.run([&] { return (*opened)->used(); }).value()) << name;
     }
     ASSERT_TRUE(prepare("/mnt/home/photos").ok());
@@ -303,12 +303,12 @@ TEST_F(SimulatedStorage, OnAFullDiskSomeObjectsStillFindSpace) {
     ASSERT_FALSE(refused.ok());
     EXPECT_TRUE(refused.error().is(ErrorCode::kNoSpace)) << refused.error().to_string();
     EXPECT_NE(storage->lack_of_space().find("'/lts'"), std::string::npos) << storage->lack_of_space();
-    // What the disk keeps free, and most of the reserve.
+    // kMakesRoom may use the free margin and most of the reserve.
     EXPECT_TRUE(write(named(2), 8 * kMiB, Claim::kMakesRoom).ok());
     EXPECT_TRUE(write(named(3), 5 * kMiB, Claim::kMakesRoom).error().is(ErrorCode::kNoSpace));
-    // All of it.
+    // kProves may use the whole reserve.
     EXPECT_TRUE(write(named(4), 5 * kMiB, Claim::kProves).ok());
-    // What is removed belongs to the reserve first.
+    // Freed space refills the reserve first.
     ASSERT_TRUE(world.run([&] { return storage->remove(named(2)); }).ok());
     EXPECT_GE(node.disk().contents("/lts/reserve").size(), 7 * kMiB);
     EXPECT_TRUE(write(named(5), 1000).error().is(ErrorCode::kNoSpace));

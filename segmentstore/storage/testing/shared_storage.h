@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: long-term storage that the processes of several owners share, in memory. An object appears whole, in one
-// step, if its name is free at that moment. Calls take a while, may fail, and finish() may fail having succeeded.
-// Thread rule: one thread. Lifetime: outlives its clients, and they their writers and calls.
+// In-memory long-term storage that several owners share in tests. An object appears atomically if its name is free.
+// Calls take time and may fail, and finish() may report an error although it succeeded.
+// Thread rule: one thread. Lifetime: the storage outlives its clients, which outlive their writers and calls.
 #pragma once
 
 #include <chrono>
@@ -16,11 +16,11 @@
 
 namespace millrace::storage {
 
-// Once in so many calls; 0: never.
+// A value of N fails one call in N; 0 means never.
 struct SharedStorageFaults {
     std::chrono::nanoseconds delay_max = std::chrono::milliseconds{1};
     std::uint64_t unavailable_in = 0;     // without effect
-    std::uint64_t finish_unknown_in = 0;  // it happened, or it did not
+    std::uint64_t finish_unknown_in = 0;  // finish() fails with unknown fate
 };
 
 class SharedStorage {
@@ -28,7 +28,7 @@ public:
     SharedStorage(std::uint64_t seed, SharedStorageFaults faults) : random_{seed}, faults_{faults} {}
 
     class Client;
-    // What one process sees. Time passes on `clock`.
+    // Returns one process's client, whose calls wait on `clock`.
     std::unique_ptr<Client> open(Clock& clock) { return std::make_unique<Client>(*this, clock); }
 
     // No more faults; calls still take a while.
@@ -62,7 +62,7 @@ public:
 private:
     friend class SharedStorage::Writer;
 
-    // The way there: an error when nothing will happen.
+    // Simulates the request's delay. An error means that the call has no effect.
     Task<Result<void>> call();
 
     SharedStorage& storage_;
