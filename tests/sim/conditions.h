@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the ways between hosts are like now, for streams and messages alike: each direction on its own can be
-// blocked, clogged until some instant, or slow; a host can be without power.
+// The current state of the network paths between hosts, for both streams and messages. Each direction can be blocked,
+// clogged until some time, or slow. A host can be powered off.
 // Thread rule: the world's thread.
 #pragma once
 
@@ -31,14 +31,14 @@ public:
         MonotonicTime& end = clogged_[{from, to}];
         end = std::max(end, until);
     }
-    // Everything takes so much longer; zero ends it.
+    // Adds `by` to the latency. Zero removes the delay.
     void slow(const std::string& from, const std::string& to, std::chrono::nanoseconds by) {
         if (by.count() == 0)
             slow_.erase({from, to});
         else
             slow_[{from, to}] = by;
     }
-    // All but hosts without power.
+    // Clears all conditions, except that powered-off hosts stay off.
     void clear() {
         blocked_.clear();
         clogged_.clear();
@@ -48,7 +48,7 @@ public:
     bool blocked(const std::string& from, const std::string& to) const {
         return blocked_.contains({from, to}) || (from != to && (down_.contains(from) || down_.contains(to)));
     }
-    // In the past when it is not clogged.
+    // Returns a past time if the path is not clogged.
     MonotonicTime clogged_until(const std::string& from, const std::string& to) const {
         const auto found = clogged_.find({from, to});
         return found == clogged_.end() ? MonotonicTime{} : found->second;

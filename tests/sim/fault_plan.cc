@@ -109,7 +109,7 @@ void FaultInjector::State::strike(Fault fault) {
         case Fault::kMessages:
         case Fault::kDiskCorruption:
         case Fault::kClockDrift:
-            return;  // a state of the whole run
+            return;  // these apply to the whole run
         default:
             return strike_node(fault, random.between(0, nodes.size()));
     }

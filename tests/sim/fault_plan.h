@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Faults by chance. A plan says which kinds a seed has at all (some are off entirely, so that the others get further:
-// swarm testing) and how often one strikes; an injector carries a plan out against a world, and heals.
+// Random faults. A plan says which kinds of fault a seed uses, and how often they strike. Turning some kinds off lets
+// the others reach deeper states (swarm testing). An injector applies a plan to a world, and later heals it.
 //
 //     sim::FaultInjector faults{world, sim::FaultPlan::draw(world.random()), {{&a, stop_a, start_a}, ...}};
 //     faults.start();
@@ -21,23 +21,23 @@
 namespace millrace::sim {
 
 enum class Fault : std::uint8_t {
-    kKill,            // and restart, a while later
-    kPowerCut,        // at once again, or silent for a while
+    kKill,            // the process restarts a while later
+    kPowerCut,        // the machine restarts at once, or stays off for a while
     kPause,           //
     kPartition,       // of two nodes, both ways, for a while
     kOneWay,          // the same, one direction
-    kClog,            // one direction stands still
-    kSlowWay,         // one direction takes long
+    kClog,            // one direction stalls
+    kSlowWay,         // one direction has high latency
     kDelaySpikes,     // single pieces take long
     kCut,             // connections between two nodes break
-    kSilence,         // they go dead without a word
+    kSilence,         // connections die silently
     kBadConnects,     // refused, or never answered
     kMessages,        // dropped, repeated, reordered
-    kDiskSlow,        // everything, for a while
+    kDiskSlow,        // all disk calls are slow for a while
     kDiskStall,       // for seconds, the whole disk or single calls
     kDiskFull,        // for a while
     kDiskErrors,      // kIo of a write, a sync or a read
-    kDiskCorruption,  // of what was not synced, at a crash
+    kDiskCorruption,  // a crash corrupts unsynced data
     kClockDrift,      // from the next boot on
     kClockJump,       // wall time only
 };
@@ -45,20 +45,20 @@ inline constexpr std::size_t kFaultCount = 19;
 
 struct FaultPlan {
     std::set<Fault> kinds;
-    // Between two strikes.
+    // The pause between two faults.
     std::chrono::milliseconds pause_min{5};
     std::chrono::milliseconds pause_max{500};
-    // How long what ends by itself lasts.
+    // The maximum duration of a temporary fault.
     std::chrono::milliseconds lasts_max{3000};
 
     bool has(Fault fault) const { return kinds.contains(fault); }
-    // In one seed of sixteen nothing, in one of sixteen everything, else each kind with a chance of a half.
+    // One seed in 16 gets no faults, and one in 16 gets all. The others get each kind with probability 1/2.
     static FaultPlan draw(Random& random);
     static FaultPlan only(std::set<Fault> kinds);
 };
 
-// A node and how its programs are ended and begun. The hooks do all of it: `stop` kills or crashes the node as it is
-// told and lets go of the dead process' objects; `start` begins a new one. Between the two the machine runs nothing.
+// A node with hooks that stop and start its process. `stop` must kill or crash the node as requested, and release the
+// dead process's objects. `start` starts a new process. In between, the machine runs nothing.
 struct FaultTarget {
     Node* node = nullptr;
     std::function<void(Death)> stop;
@@ -67,14 +67,14 @@ struct FaultTarget {
 
 class FaultInjector {
 public:
-    // `nodes` are all whose ways may be disturbed; those with hooks also die. The world outlives it.
+    // Network faults affect all `nodes`; only those with hooks are killed. The world must outlive the injector.
     FaultInjector(World& world, FaultPlan plan, std::vector<FaultTarget> nodes);
     FaultInjector(const FaultInjector&) = delete;
     FaultInjector& operator=(const FaultInjector&) = delete;
     ~FaultInjector();
 
     void start();
-    // Ends every fault, restarts who is down; nothing strikes any more.
+    // Ends all faults, restarts stopped nodes, and injects no more.
     void heal();
     std::uint64_t strikes() const;
 

@@ -149,7 +149,7 @@ struct TwoNodes {
         near = std::move(connect().value());
         far = world.run([this] { return listener->accept(); }).value();
     }
-    // Everything in `text` and more of what comes, until `count` bytes are there or an error or the end.
+    // Reads until it has `count` bytes, the stream ends or an error occurs.
     Task<Result<std::string>> read(ByteStream& stream, std::size_t count) {
         std::string text;
         ByteBuffer into(1000);
@@ -169,7 +169,7 @@ struct TwoNodes {
     Node& a;
     Node& b;
     std::unique_ptr<Listener> listener;
-    std::unique_ptr<ByteStream> near, far;  // of b and of a
+    std::unique_ptr<ByteStream> near, far;  // near is b's end, far is a's
 };
 
 TEST(SimNetworkFaults, AOneWayPartitionLetsTheOtherDirectionPass) {
@@ -184,7 +184,7 @@ TEST(SimNetworkFaults, AOneWayPartitionLetsTheOtherDirectionPass) {
     n.world.spawn([&]() -> Task<void> { arrived = (co_await n.read(*n.far, 2)).ok(); });
     n.world.run_for(5s);
     EXPECT_FALSE(arrived);
-    // Healed before anybody gave up: what waited goes on.
+    // The partition heals before either end times out, so the waiting bytes arrive.
     n.world.network().heal("a", "b");
     n.world.run_for(1s);
     EXPECT_TRUE(arrived);
@@ -246,7 +246,7 @@ TEST(SimNetworkFaults, ASilentDeathTakesWritesUntilBuffersAreFullAndBreaksLate) 
     const MonotonicTime begin = n.world.now();
     EXPECT_TRUE(n.world.run([&] { return n.write(*n.near, "y"); }).error().is(ErrorCode::kUnavailable));
     EXPECT_GE(n.world.now() - begin, 20s);
-    // New connections are not concerned.
+    // New connections are unaffected.
     EXPECT_TRUE(n.connect().ok());
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What carries the messages of all nodes. For the world and the nodes; see message_network.h.
+// Carries the messages of all nodes. Only World and Node need it; see message_network.h.
 // Thread rule: the world's thread.
 #pragma once
 

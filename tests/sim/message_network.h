@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Messages between nodes, each on its own: the part of the fake network where losing, repeating and
-// overtaking make sense. It shares hosts, partitions, clogs and delays with the byte streams (see
-// sim_network.h and conditions.h); its own faults are drawn per message (MessageOptions).
+// Datagrams between nodes: the part of the fake network that can lose, duplicate and reorder. It shares hosts,
+// partitions, clogs and delays with the byte streams (sim_network.h, conditions.h). MessageOptions adds faults per
+// message.
 //
 //     auto socket = node.messages().open(700);           // of the process that lives now
 //     (*socket)->send({"b", 700}, Bytes::copy_of("hello"));
 //     auto message = co_await (*socket)->receive();      // kClosed after close() or the process' death
 //
-// A message is delivered whole and unchanged or not at all. It is never delivered to another process than
-// the one whose socket it reaches: what is under way to a process that died may reach its successor
-// at the same address, as on a real network.
+// A message arrives intact or not at all. It goes to the process that holds the address on arrival, so a message to a
+// dead process may reach its successor, as on a real network.
 //
 // Faults that correct code must survive: messages lost, delivered twice (also long after), in
 // another order, late; a partition in one direction; a receiver that is too slow (its queue is bounded,
@@ -29,8 +28,8 @@
 
 namespace millrace::sim {
 
-// Chances are "one in so many", 0: never. All zero: every message arrives once, in any order that
-// latency makes (latency_min == latency_max: in the order of sending).
+// A *_one_in value of N means a probability of 1/N; 0 means never. Without faults every message arrives once, but
+// latency can reorder them unless latency_min == latency_max.
 struct MessageOptions {
     std::chrono::microseconds latency_min{10};
     std::chrono::microseconds latency_max{500};
@@ -41,9 +40,9 @@ struct MessageOptions {
     // Held back by up to reorder_late_max, so that later ones overtake it.
     std::uint32_t reorder_one_in = 0;
     std::chrono::milliseconds reorder_late_max{20};
-    // What a socket holds for its reader; more is lost.
+    // Limit on a socket's unread messages. Further ones are dropped.
     std::size_t queue_max = 1024;
-    // What the network holds; more is lost.
+    // Limit on messages in flight. Further ones are dropped.
     std::size_t under_way_max = 100'000;
     // Longer ones are refused by send().
     std::size_t message_bytes_max = 16 * 1024 * 1024;
@@ -58,12 +57,11 @@ struct MessageAddress {
 };
 
 struct Message {
-    // Who sent it; of a returned one, whom it was meant for.
+    // The sender or, for a returned message, the intended recipient.
     MessageAddress peer;
     Bytes bytes;
-    // The network's word that nobody has a socket at that address (the machine is up and reachable):
-    // `bytes` is what this socket sent, and no copy of it was delivered to anybody. Only a hint:
-    // like any message it may be lost, so its absence says nothing.
+    // The message bounced undelivered: the host is reachable, but no socket has that port. `bytes` holds the original
+    // message. A bounce can itself be lost, so its absence proves nothing.
     bool returned = false;
 };
 

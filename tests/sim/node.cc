@@ -87,7 +87,7 @@ void Node::end_process(Death death) {
     process.disk->die();
     process.network->die(death);
     process.messages->die();
-    // Its objects are closed in the ordinary way, for which they must run.
+    // Thaw the dead process, so that its objects can close normally.
     process.executor.thaw();
 }
 
@@ -110,7 +110,7 @@ void Node::kill() {
 void Node::power_off() {
     if (!powered_) return;
     powered_ = false;
-    // Unreachable first: a machine without power says no goodbyes.
+    // Disconnect first, because a machine without power cannot close its connections.
     seams_.fabric.set_down(name_, true);
     crash();
 }

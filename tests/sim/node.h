@@ -32,19 +32,19 @@ public:
 
     const std::string& name() const { return name_; }
     SimDisk& disk() { return disk_; }
-    // Of the process that lives now. What runs on its executor stands still while the node is paused.
+    // The current process's runtime. Its executor stops while the node is paused.
     Runtime runtime();
     MessageSession& messages();
     // How many processes there were, the living one included.
     std::size_t boots() const { return processes_.size(); }
 
-    // Power cut: the process dies, and the disk keeps what was synced and a random part of what was
-    // not. The next process lives at once.
+    // Cuts the power: the process dies, and the disk keeps the synced data plus a random part of the rest. The next
+    // process starts at once.
     void crash();
     // kill -9: the process dies, the page cache lives on (and may still be lost to a later
     // crash()).
     void kill();
-    // A power cut that lasts: until power_on() the machine is silent, it does not even refuse.
+    // Cuts the power until power_on(). Meanwhile the machine does not even refuse connections.
     void power_off();
     void power_on();
     bool powered() const { return powered_; }
@@ -55,12 +55,12 @@ public:
     void resume();
     bool paused() const;
 
-    // How fast the monotonic clock of the processes after this one runs, 1 being true time. Their deadlines
-    // are in their own time: runtime().clock, not the world's.
+    // Sets the speed of later processes' monotonic clocks; 1 is true time. Their deadlines use runtime().clock, not the
+    // world's clock.
     void set_clock_rate(double rate) { clock_rate_ = rate; }
-    // The wall clock is wrong by so much more, from now on.
+    // Shifts the wall clock by `by`.
     void jump_wall_clock(std::chrono::milliseconds by);
-    // The machine was suspended for so long: to its processes only the wall clock and the uptime show it.
+    // Simulates a machine suspend. Only the wall clock and the uptime advance by `lasted`.
     void suspend(std::chrono::milliseconds lasted);
 
 private:

@@ -11,11 +11,11 @@
 
 namespace millrace::sim {
 
-// What the clocks of all processes of one machine have in common.
+// The clock state shared by all processes of one machine.
 struct MachineTime {
     std::chrono::milliseconds wall_offset{0};
     std::chrono::milliseconds suspended{0};  // since it started
-    MonotonicTime started;                   // of the world
+    MonotonicTime started;                   // boot time on the world's clock
     std::string boot_id;
 };
 using SharedMachineTime = std::shared_ptr<const MachineTime>;
@@ -43,7 +43,7 @@ private:
         return std::chrono::nanoseconds{static_cast<std::int64_t>(static_cast<double>(by.count()) * rate)};
     }
     MonotonicTime in_world(MonotonicTime when) const {
-        // Beyond a century nobody can tell.
+        // Do not scale times that are over a century away.
         if (rate_ == 1.0 || when - begin_ > std::chrono::hours{1'000'000}) return when;
         // Rounding must not make a timer early.
         return begin_ + scaled(when - begin_, 1.0 / rate_) + std::chrono::nanoseconds{1000};

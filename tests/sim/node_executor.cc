@@ -25,7 +25,7 @@ void run_or_hold(const StatePtr& state, UniqueFunction<void()> work) {
     });
 }
 
-// What Asio wants of an executor; it always posts.
+// A minimal Asio executor that always posts.
 class Door {
 public:
     explicit Door(StatePtr state) : state_{std::move(state)} {}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The executor of one simulated process: the world's, through a door that can be shut. While it is frozen nothing
-// of the process runs; what became ready meanwhile runs, in order, after the thaw.
+// The executor of one simulated process: a wrapper around the world's executor that can be frozen. Work that becomes
+// ready while it is frozen runs in order after the thaw.
 // Thread rule: the world's thread.
 #pragma once
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What simulations reported through common/runtime/rare.h, over the whole process: how often each MR_PROBE was
+// Collects the reports of common/runtime/rare.h across the whole process: how often each MR_PROBE was
 // reached and each MR_RARE fired, and the error lines that were logged. At exit the counts are appended to the
 // file named by MILLRACE_PROBES, one "<name> <count>" a line; scripts/probes.py sums such files.
 // Thread rule: one simulating thread at a time.
@@ -16,7 +16,7 @@ namespace millrace::sim {
 
 void count_probe(const char* name);
 std::uint64_t probe_count(std::string_view name);
-// All that were reached.
+// The counts of all probes that were reached.
 std::map<std::string, std::uint64_t> probe_counts();
 
 // Lines of level error since the last take, oldest first; a bounded number of them.

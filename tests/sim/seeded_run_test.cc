@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a seeded run tells: rare branches, probes, names of tasks that hang, error lines, the command that replays it.
+// Tests the diagnostics of a seeded run: rare branches, probes, hung tasks, error lines and the replay command.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -54,7 +54,7 @@ TEST(SimRare, IsOnInSomeSeedsAndTheSameInARepeatedOne) {
     EXPECT_LT(seeds_on, 40);
 }
 
-// Waiting callers are woken for nothing in some of these worlds.
+// Some of these seeds cause spurious wake-ups.
 TEST(PermitsUnderFalseAlarms, AreNeverMoreThanTheLimitAndAllComeBack) {
     for (std::uint64_t seed = 1; seed <= 60; ++seed) {
         World world{seed};
@@ -78,7 +78,7 @@ TEST(PermitsUnderFalseAlarms, AreNeverMoreThanTheLimitAndAllComeBack) {
         ASSERT_TRUE(world.run_until([&] { return ended == kCallers; }, 1min))
             << "seed " << seed << ": " << ended << " ended";
         ASSERT_EQ(most, kLimit) << "seed " << seed;
-        // As many as at the beginning.
+        // All permits must be available again.
         std::vector<Permits::Permit> all;
         world.run([&]() -> Task<void> {
             for (std::size_t i = 0; i < kLimit; ++i) all.push_back(co_await permits.take());

@@ -48,7 +48,7 @@ inline std::string seed_name(const ::testing::TestParamInfo<std::uint64_t>& info
     return "seed_" + std::to_string(info.param);
 }
 
-// Runs exactly the test that runs now, with this seed.
+// Returns the command that reruns the current test with this seed.
 inline std::string replay_command(std::uint64_t seed) {
     std::string program;
     std::getline(std::ifstream{"/proc/self/cmdline"}, program, '\0');
@@ -72,7 +72,7 @@ class SeededTest : public ::testing::TestWithParam<std::uint64_t> {
 protected:
     std::uint64_t seed() const { return GetParam(); }
 
-    // Lines of level error that contain this text are part of the test.
+    // Error lines that contain this text do not fail the test.
     void expect_error_lines(std::string containing) { expected_errors_.push_back(std::move(containing)); }
 
     void SetUp() override {

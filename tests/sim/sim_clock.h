@@ -26,12 +26,12 @@ public:
     TimerId schedule(MonotonicTime when, Executor executor, UniqueFunction<void()> fire) override;
     void cancel(TimerId timer) override;
 
-    // For the world: when the next timer is due, and the jump to it.
+    // World calls these to find the next timer and jump to it.
     std::optional<MonotonicTime> next_due() const;
     void fire_next();
     // REQUIRES: no timer is due before `when`.
     void jump_to(MonotonicTime when);
-    // Drops every timer; what they would have resumed is unwound on its executor.
+    // Drops every timer. Their waiting coroutines are destroyed on their executors.
     void clear() {
         timers_.clear();
         due_.clear();
@@ -45,7 +45,7 @@ private:
     using Key = std::pair<MonotonicTime, TimerId>;
 
     Trace& trace_;
-    // Not zero, so that code which subtracts from now() is not spared.
+    // Starts above zero, so that code which subtracts from now() behaves as on a real machine.
     MonotonicTime now_{std::chrono::hours{1}};
     TimerId last_id_ = 0;
     std::map<Key, Timer> timers_;

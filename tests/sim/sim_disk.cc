@@ -27,7 +27,7 @@ std::chrono::nanoseconds SimDisk::Impl::latency(std::uint64_t bytes) {
     if (options.slow_one_in > 0 && random.one_in(options.slow_one_in)) micros *= 100;
     if (options.slow_factor > 1) MR_PROBE("sim.disk.slow");
     micros *= std::max(options.slow_factor, 1u);
-    // Two halves: the effect lies between them.
+    // Return half the latency: a call waits once before it takes effect, and once after.
     std::chrono::nanoseconds takes{micros * 500};
     if (faults.stall_one_in > 0 && random.one_in(faults.stall_one_in)) {
         MR_PROBE("sim.disk.call_stalled");
@@ -140,7 +140,7 @@ void SimDisk::Impl::end_session(SessionState& session) {
     session.alive = false;
     session.locks.clear();
     for (const auto& [inode, change] : session.under_way) {
-        // The kernel may have got through a part of it; what it did is in the cache like any write.
+        // The kernel may have completed part of the write. That part is in the cache like any other write.
         Change piece;
         piece.kind = change->kind;
         const std::uint64_t step = options.tear_bytes;
@@ -153,7 +153,7 @@ void SimDisk::Impl::end_session(SessionState& session) {
         if (begin_piece == end_piece) continue;
         piece.offset = first + begin_piece * step;
         piece.length = (end_piece - begin_piece) * step;
-        // Never beyond what there is room for.
+        // Never extend the file here.
         if (piece.offset + piece.length > inode->cached.size()) continue;
         if (piece.kind == Change::Kind::kWrite) {
             piece.bytes.append(change->bytes.view().subspan(piece.offset - change->offset, piece.length));
@@ -172,8 +172,7 @@ void SimDisk::Impl::lose_power() {
         }
     }
     unsynced_names.clear();
-    // In the order of names, so that chance does not depend on addresses; a file may have two
-    // names.
+    // Iterate by name, so that random draws do not depend on addresses. A file may have two names.
     std::set<Inode*> seen;
     for (const auto& [path, inode] : durable_names) {
         if (!seen.insert(inode.get()).second) continue;

@@ -1,25 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The fake disk of one machine: what is on the platters, what is only in the page cache, and the
-// names of files likewise. Every call takes a random virtual time and takes effect at some instant
-// inside it.
+// The fake disk of one machine. It tracks durable and cached state separately, for both contents and names. Every call
+// takes a random virtual time, and takes effect at some instant within it.
 //
-// Faults that correct code must survive without losing what it called durable:
-// - crash: each write since the last sync that covers it survives wholly, in pieces (4 KiB, or 512
-//   bytes with tear_bytes), or not at all, each on its own, so also in another order; likewise a
-//   size, and a name that was made, renamed or removed since the last sync_directory(). With corrupt_one_in a
-//   piece of such a write may also survive with bits flipped, never a byte beside what was being written;
-// - kill: the page cache stays, but what was under way happens in part; a later crash may take it
-//   back;
-// - a call that was never answered may have happened;
-// - a slow disk: every call slower for a while (slow_factor), or none answered for seconds (stall());
-// - a full disk: kNoSpace, nothing changed; also at any moment (fill_up());
-// - kIo of a write: it happened in part. kIo of a sync: each unsynced write is on the platters or not,
-//   for good: the cache goes on showing it and no later sync helps. kIo of a read: nothing was read.
-// Faults that must only be noticed, by an error instead of wrong data: flipped bits, lost, shortened,
-// swapped and foreign files (flip(), remove(), cut(), swap(), overwrite()).
-// A fault that nobody can survive alone: a disk that lies about a sync (lie_about_sync_in). For tests
-// that have copies elsewhere and opt in; what it called durable may then be gone after a crash, as if never written.
+// Correct code must survive these faults without losing data that it reported as durable:
+// - Crash: each unsynced write independently survives whole, in pieces (tear_bytes), or not at all. Unsynced sizes and
+//   directory changes may likewise be lost. With corrupt_one_in, a surviving piece may have flipped bits, but only
+//   within the written range.
+// - Kill: the page cache survives, and calls in flight take partial effect. A later crash may undo them.
+// - An unanswered call may have taken effect.
+// - Slow disk: all calls slow down (slow_factor), or stall for seconds (stall()).
+// - Full disk, at any moment (fill_up()): a call fails with kNoSpace and changes nothing.
+// - kIo: a failed write takes partial effect, and a failed read returns nothing. A failed sync may permanently drop any
+//   unsynced write: the cache still shows it, but no later sync makes it durable.
+//
+// Code must detect these faults and return an error instead of wrong data: flipped bits, and missing, shortened,
+// swapped or foreign files (flip(), remove(), cut(), swap(), overwrite()).
+//
+// Only replicated data can survive a disk that lies about a sync, so tests must opt in (lie_about_sync_in).
 // Thread rule: the world's thread.
 #pragma once
 
@@ -38,16 +36,16 @@ namespace millrace::sim {
 struct DiskOptions {
     // Sum of the sizes of all files.
     std::uint64_t capacity_bytes = 1ull << 40;
-    // What a write tears into; 512 is what a disk's own power loss can do.
+    // The unit in which a write tears. A real disk can tear at 512 bytes when it loses power.
     std::uint32_t tear_bytes = 4096;
     bool grants_direct = true;
     std::chrono::microseconds latency_min{20};
     std::chrono::microseconds latency_max{400};
-    // One call in so many takes a hundred times as long. 0: never.
+    // One call in N takes a hundred times as long. 0: never.
     std::uint32_t slow_one_in = 200;
-    // Every call takes so many times as long.
+    // Multiplies the latency of every call.
     std::uint32_t slow_factor = 1;
-    // One surviving piece in so many of an unsynced write has bits flipped after a crash. 0: never.
+    // A crash flips bits in one in N surviving pieces of unsynced writes. 0: never.
     std::uint32_t corrupt_one_in = 0;
 };
 
@@ -58,14 +56,13 @@ struct DiskFaults {
     std::uint64_t fail_read_in = 0;
     // The n-th sync from now is reported as done and does nothing.
     std::uint64_t lie_about_sync_in = 0;
-    // The n-th renaming from now is done and fails with kNotFound: a file server's answer was lost, and it was asked
-    // again.
+    // The n-th rename from now takes effect but returns kNotFound, as when NFS retries after a lost reply.
     std::uint64_t lose_rename_answer_in = 0;
-    // One call in so many fails with kIo. 0: never.
+    // One call in N fails with kIo. 0: never.
     std::uint32_t fail_write_one_in = 0;
     std::uint32_t fail_sync_one_in = 0;
     std::uint32_t fail_read_one_in = 0;
-    // One call in so many is answered only after up to stall_max. 0: never.
+    // One call in N stalls for up to stall_max. 0: never.
     std::uint32_t stall_one_in = 0;
     std::chrono::milliseconds stall_max{5000};
 };
@@ -83,7 +80,7 @@ public:
         Trace& trace;
         std::uint64_t seed;
     };
-    struct Image;  // the platters, to come back to: sim_disk_image.h
+    struct Image;  // a snapshot of the durable state: sim_disk_image.h
     class Impl;
 
     SimDisk(Seams seams, std::string name, DiskOptions options);
@@ -94,20 +91,20 @@ public:
 
     // No call made from now on has an effect or an answer until `duration` has passed.
     void stall(std::chrono::nanoseconds duration);
-    // From now on there is room for so much more only; make_room() gives back what the disk had.
+    // Leaves only `leave_bytes` free. make_room() restores the capacity.
     void fill_up(std::uint64_t leave_bytes = 0);
     void make_room();
 
-    // For the node.
+    // Only Node calls these.
     std::unique_ptr<DiskSession> attach();
     void lose_power();
 
-    // The rest is for tests; it acts at once on platters and cache alike. REQUIRES: the files
+    // The remaining methods are for tests. They act at once on both durable and cached state. REQUIRES: the files
     // exist.
     std::vector<std::string> files() const;  // full paths, sorted
     std::uint64_t used_bytes() const;
     ByteBuffer contents(const std::string& path) const;
-    // What a crash now would leave at least; empty when the name itself is not durable.
+    // The contents that are certain to survive a crash now; empty if the file's name is not durable.
     std::optional<ByteBuffer> durable_contents(const std::string& path) const;
     void overwrite(const std::string& path, std::uint64_t offset, ByteView bytes);
     void flip(const std::string& path, std::uint64_t offset, std::uint8_t mask);

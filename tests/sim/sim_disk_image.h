@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What lies on the platters of a SimDisk, for tests that make it up or change it in ways that no crash does:
-// SimDisk::load() puts it there. Copies share pages, so that thousands of images of one disk cost little. Thread rule:
-// one thread.
+// The durable state of a SimDisk. Tests can build or edit an image freely and install it with SimDisk::load(). Copies
+// share pages, so thousands of images of one disk are cheap.
+// Thread rule: one thread.
 #pragma once
 
 #include <map>
@@ -16,7 +16,7 @@ namespace millrace::sim {
 
 struct SimDisk::Image {
     std::map<std::string, SparseBytes> files;  // by full path
-    std::set<std::string> directories;         // with all those above them, but not "/"
+    std::set<std::string> directories;         // includes all ancestors except "/"
 };
 
 }  // namespace millrace::sim

@@ -12,7 +12,7 @@
 
 namespace millrace::sim {
 
-// One step of changing a file's contents, not yet known to be on the platters.
+// A change to a file's contents that is not yet known to be durable.
 struct Change {
     enum class Kind : std::uint8_t { kWrite, kZero, kResize };
     Kind kind = Kind::kWrite;
@@ -24,7 +24,7 @@ struct Change {
 
 struct Inode {
     SparseBytes cached;   // what reads see
-    SparseBytes durable;  // what a crash leaves at least
+    SparseBytes durable;  // certain to survive a crash
     std::list<Change> unsynced;
 };
 using InodePtr = std::shared_ptr<Inode>;
@@ -59,7 +59,7 @@ public:
     // REQUIRES: it is a directory.
     bool is_empty(const std::string& directory) const;
 
-    // Counts one call down; true when this is the one that fails, or chance says so.
+    // Returns whether this call fails, either because the countdown ends or at random.
     bool strikes(std::uint64_t& countdown, std::uint32_t one_in = 0) {
         if (countdown > 0 && --countdown == 0) return true;
         return one_in > 0 && random.one_in(one_in);
@@ -69,7 +69,7 @@ public:
     void take_effect(Inode& inode, Change change);
     // Applies a change wholly.
     static void apply(SparseBytes& to, const Change& change);
-    // Applies what chance lets survive of it, after a crash with bits flipped here and there. False: nothing did.
+    // Applies a random part of the change, possibly with flipped bits if `crashed`. Returns false if nothing survived.
     bool apply_in_part(SparseBytes& to, const Change& change, bool crashed);
     void flip_bits(SparseBytes& in, std::uint64_t begin, std::uint64_t end);
     void apply_name(std::map<std::string, InodePtr>& names, const NameChange& change);

@@ -78,7 +78,7 @@ public:
 
     Task<Result<void>> sync() override {
         if (!session_->alive) co_return process_is_dead(path_);
-        // Only what was complete when the call was made is promised to be durable after it.
+        // A sync covers only the changes that were complete when it began.
         const std::uint64_t covers = disk_->last_change;
         co_await sleep_for(disk_->clock, disk_->latency());
         if (!session_->alive) co_return process_is_dead(path_);
@@ -179,7 +179,7 @@ private:
         disk_->note(fails ? "write fails" : "write", path_, change.offset, change.length);
         const std::uint64_t offset = change.offset;
         if (fails) {
-            // A part of it is in the cache; whether that reaches the platters is open.
+            // A random part of the failed write reaches the cache, and another the disk.
             disk_->apply_in_part(inode_->cached, change, false);
             disk_->apply_in_part(inode_->durable, change, false);
         } else {

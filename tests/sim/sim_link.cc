@@ -134,7 +134,7 @@ void NetworkFabric::Impl::deliver(const LinkPtr& link, int side, std::uint64_t g
 void NetworkFabric::Impl::acknowledge(const LinkPtr& link, int side, std::size_t count) {
     Pipe& pipe = link->pipes[side];
     pipe.owed += count;
-    // Not for every byte: pieces would become ever smaller.
+    // Batch the window updates, or the pieces would become ever smaller.
     if (pipe.received.empty() || pipe.owed >= options.receive_buffer_bytes / 4) settle(link, side);
 }
 
@@ -236,7 +236,7 @@ void NetworkFabric::Impl::arm_give_up(const LinkPtr& link, int side) {
 void NetworkFabric::Impl::ways_shut(const LinkPtr& link) {
     for (const int side : {0, 1}) {
         if (passes(*link, side)) continue;
-        // What was on the wire is lost; the kernel sends it again if the way opens in time.
+        // Bytes on the wire are lost. The kernel retransmits them if the path reopens in time.
         Pipe& pipe = link->pipes[side];
         ++pipe.generation;
         pipe.end_arrives.reset();

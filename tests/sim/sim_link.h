@@ -28,14 +28,14 @@ struct Pipe {
     std::size_t queued_bytes = 0;
     std::deque<Piece> flight;  // on the wire, in order of arrival
     std::deque<Piece> received;
-    // On the wire, in the receiver's buffer, or read without the sender knowing.
+    // Bytes on the wire, in the receiver's buffer, or read but not yet acknowledged to the sender.
     std::size_t window_used = 0;
-    std::size_t owed = 0;  // of window_used: read, but the way back was not open
+    std::size_t owed = 0;  // the part of window_used that was read while the return path was blocked
     MonotonicTime last_arrival{};
     bool end_asked = false;  // the writer closed: the end follows what is queued
     std::optional<MonotonicTime> end_arrives;
     bool ended = false;
-    // Wire events of an older number are void: what was under way went back into the queue.
+    // Increases when bytes in flight return to the queue, which cancels their scheduled arrivals.
     std::uint64_t generation = 0;
     bool waits_for_clog = false;
     Signal readable;
@@ -49,7 +49,7 @@ struct Link {
     std::array<bool, 2> closed{};
     std::array<bool, 2> broken{};
     std::array<bool, 2> gives_up{};  // a timer runs after which this side breaks if nothing passes
-    bool dead = false;               // nothing passes any more, and nobody is told
+    bool dead = false;               // the connection has died silently
     std::uint64_t number = 0;
 
     void wake(int side) {
@@ -90,17 +90,17 @@ public:
     std::vector<LinkPtr> links_between(const std::string& a, const std::string& b);
     std::vector<LinkPtr> all_links();
 
-    // Puts what the window and the way allow from the sender's buffer on the wire.
+    // Moves bytes from the sender's buffer onto the wire, as far as the window and the path allow.
     void pump(const LinkPtr& link, int side);
     // `count` bytes of `side`'s pipe were read.
     void acknowledge(const LinkPtr& link, int side, std::size_t count);
-    // That side's process closes: in order, or with a reset when it leaves bytes unread.
+    // Closes one side: cleanly, or with a reset if it leaves bytes unread.
     void close(const LinkPtr& link, int side);
     void break_side(const LinkPtr& link, int side);
     void break_later(const LinkPtr& link, int side, std::chrono::nanoseconds delay);
     void break_both(const LinkPtr& link);
     void silence(const LinkPtr& link);
-    // The ways between hosts have become worse, or better.
+    // Call these when paths between hosts are blocked or reopened.
     void ways_shut(const LinkPtr& link);
     void ways_opened();
 

@@ -37,7 +37,7 @@ public:
             if (pipe.ended) co_return std::size_t{0};
             co_await pipe.readable.wait();
         }
-        // Now and then less than there is: readers must not rely on the sizes of writes.
+        // Sometimes return a short read, because readers must not rely on the sizes of writes.
         Pipe::Piece& piece = pipe.received.front();
         std::size_t count = std::min(into.size(), piece.bytes.size() - piece.taken);
         if (count > 1 && fabric->random.one_in(4)) count = fabric->random.between(1, count);
@@ -113,7 +113,7 @@ private:
     int side_;
 };
 
-// What die() must end.
+// The connections and listeners that die() must end.
 struct NetworkProcess {
     bool alive = true;
     std::list<std::pair<std::weak_ptr<Link>, int>> links;
@@ -221,7 +221,7 @@ public:
         bool reached = false;
         if (!hangs && answered <= end) {
             co_await sleep_until(clock, answered);
-            // The kernel tries again until the ways are open in both directions.
+            // The kernel retries until the path is open in both directions.
             for (;;) {
                 if (!process->alive) co_return Error{ErrorCode::kClosed, "process is dead"};
                 const MonotonicTime clogged =

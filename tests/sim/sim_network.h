@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The fake network: byte streams between processes by host name. Bytes arrive in order, after a
-// random time, in random pieces. Both ends have a bounded buffer: what the reader does not take fills the
-// receiver's, then the sender's, then the writer waits.
+// The fake network: byte streams between processes, addressed by host name. Bytes arrive in order, in random pieces and
+// after random delays. Both ends have bounded buffers, so a slow reader eventually blocks the writer.
 // Hosts: a node's name from anywhere; "127.0.0.1" and "localhost" are the node itself.
 //
 // Faults that correct code must survive:
-// - a connection that breaks at any byte, with what was under way lost, also what had arrived unread,
-//   and nobody told how much;
-// - a partition, of both directions or one: what crosses it breaks only after a while, at each end in its own time
-//   or at one only, and not at all if it heals first; connects hang until their deadline;
-// - a connection that goes dead in silence: half open, writes still accepted until the buffer is full;
-// - clogging: one direction stands still for a while, then goes on where it was; delays, short and long;
-// - connects refused, connects that hang; the death of a peer's process, told by an end of stream, a
-//   reset or nothing for a while; a reset because the peer closed with bytes unread.
+// - A connection breaks at any byte. An unknown amount of data, in flight or unread, is lost.
+// - A partition blocks one or both directions. Each end of a connection times out on its own, if at all, unless the
+//   partition heals first. Connects hang until their deadline.
+// - A connection dies silently, and accepts writes until the buffer is full.
+// - One direction stalls for a while and then resumes (clogging), or has short or long delays.
+// - Connects are refused or hang.
+// - A peer dies, which shows as an end of stream, a reset or a period of silence.
+// - A peer closes with unread bytes, which causes a reset.
 // Not simulated: flipped bits, name resolution that fails.
 // Thread rule: the world's thread.
 #pragma once
@@ -29,28 +28,28 @@
 
 namespace millrace::sim {
 
-// Chances are "one in so many", 0: never.
+// A *_one_in value of N means a probability of 1/N; 0 means never.
 struct NetworkOptions {
     std::chrono::microseconds latency_min{10};
     std::chrono::microseconds latency_max{500};
-    // One piece under way in so many takes spike_max at the most instead.
+    // A latency spike delays a piece by up to spike_max.
     std::uint32_t spike_one_in = 0;
     std::chrono::milliseconds spike_max{1000};
-    // What one direction of a stream holds at each end.
+    // The buffer sizes for each direction of a stream.
     std::size_t send_buffer_bytes = 32 * 1024;
     std::size_t receive_buffer_bytes = 32 * 1024;
-    // One write in so many breaks its connection, or makes it go dead in silence.
+    // A write breaks its connection, or makes it die silently.
     std::uint32_t break_one_in = 0;
     std::uint32_t silence_one_in = 0;
-    // One connect in so many.
+    // A connect is refused, or hangs.
     std::uint32_t refuse_one_in = 0;
     std::uint32_t hang_one_in = 0;
-    // How long an end of a connection that nothing passes waits before it breaks.
+    // How long each end of a blocked connection waits before it breaks.
     std::chrono::milliseconds give_up_min{1};
     std::chrono::milliseconds give_up_max{3000};
 };
 
-// How a process ends: killed, with a kernel that closes its connections, or with its machine.
+// After kKill the kernel closes the process's connections. After kPowerCut it cannot.
 enum class Death : std::uint8_t { kKill, kPowerCut };
 
 // The Network of one process. After die() its streams and listeners are closed, and the other sides
@@ -82,21 +81,21 @@ public:
 
     // Breaks every connection between the two hosts (which may be the same one) now.
     void cut(const std::string& a, const std::string& b);
-    // Every connection between them goes dead in silence.
+    // Makes every connection between the two hosts die silently.
     void silence(const std::string& a, const std::string& b);
     // Nothing gets through until it is healed; messages under way are lost.
     void partition(const std::string& a, const std::string& b);
     void partition_one_way(const std::string& from, const std::string& to);
     void heal(const std::string& a, const std::string& b);
-    // Nothing leaves `from` for `to` for so long, then all of it.
+    // Holds all traffic from `from` to `to` for `duration`, then delivers it.
     void clog(const std::string& from, const std::string& to, std::chrono::nanoseconds duration);
-    // Everything from `from` to `to` takes so much longer, until heal_all() or zero.
+    // Adds `by` to the latency from `from` to `to`. Zero or heal_all() removes the delay.
     void slow(const std::string& from, const std::string& to, std::chrono::nanoseconds by);
     // A host without power neither sends nor receives nor refuses.
     void set_down(const std::string& host, bool down);
     // Ends partitions, clogs and slowness; options stay as they are.
     void heal_all();
-    // Ends every call that is outstanding. For the world.
+    // Ends every outstanding call. Only World calls it.
     void shut_down();
 
 private:

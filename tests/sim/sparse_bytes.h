@@ -53,7 +53,7 @@ public:
         }
     }
 
-    // How much there was to read.
+    // Returns the number of bytes read.
     std::size_t read(std::uint64_t offset, MutableByteView into) const {
         if (offset >= size_) return 0;
         const std::size_t total = std::min<std::uint64_t>(into.size(), size_ - offset);

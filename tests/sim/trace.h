@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What happened in a world, as one number: two runs of one seed must give the same digest, or some
-// order came from outside the seed. MILLRACE_SIM_TRACE=1 prints each event to stderr.
+// Hashes all events of a world into a digest. Two runs of one seed must give the same digest; a difference reveals
+// nondeterminism. MILLRACE_SIM_TRACE=1 prints each event to stderr.
 // Thread rule: the world's thread.
 #pragma once
 

@@ -23,8 +23,8 @@ World::~World() {
     const WorldHook::Scope scope{hook_};
     for (auto& node : nodes_) node->kill();
     fabric_.shut_down();
-    // Dead hardware answers soon, and sleepers wake however late: whoever waits ends now. A loop
-    // that never looks whether its node still lives is cut off.
+    // Run until all waiters end: dead hardware fails their calls, and all timers fire. The step limit stops loops that
+    // never check whether their node is alive.
     constexpr int kStepsMax = 1'000'000;
     for (int steps = 0; steps < kStepsMax; ++steps) {
         if (step()) continue;
@@ -95,7 +95,7 @@ bool World::step() { return loop_->io.poll_one() > 0; }
 bool World::run_until(UniqueFunction<bool()> done, std::chrono::nanoseconds limit) {
     const WorldHook::Scope scope{hook_};
     const MonotonicTime end = now() + limit;
-    // Somebody who yields in a loop keeps time from passing.
+    // Detects a task that yields in a loop, which would stop virtual time.
     constexpr std::uint64_t kStepsPerInstantMax = 20'000'000;
     std::uint64_t steps = 0;
     for (;;) {

@@ -6,9 +6,8 @@
 //
 //     sim::World world{seed};
 //     sim::Node& node = world.add_node("a");
-//     auto journal = world.run([runtime = node.runtime()] { return Journal::open(runtime, {...});
-//     }); node.crash();                       // power cut; node.runtime() is now that of the next
-//     boot
+//     auto journal = world.run([runtime = node.runtime()] { return Journal::open(runtime, {...}); });
+//     node.crash();  // power cut; node.runtime() now belongs to the next boot
 //
 // A process that dies in a simulation is not unwound by force. Its disk and network go dead at that
 // instant (nothing it does afterwards has any effect outside itself, every call ends in kClosed),
@@ -38,7 +37,7 @@ public:
     explicit World(std::uint64_t seed);
     World(const World&) = delete;
     World& operator=(const World&) = delete;
-    // What still runs loses its hardware and gets a last chance to end.
+    // Shuts down the hardware of running tasks, and gives them a last chance to end.
     ~World();
 
     std::uint64_t seed() const { return seed_; }
@@ -55,10 +54,9 @@ public:
 
     // `name` is for blocked_tasks().
     void spawn(UniqueFunction<Task<void>()> start, std::string name = {});
-    // The same on a node: it stands still while the node is paused.
+    // Like spawn(), but the task stops while the node is paused.
     void spawn_on(Node& node, UniqueFunction<Task<void>()> start, std::string name = {});
-    // The names of the tasks that were given one and have not ended, oldest first; for the message of a
-    // test that waited in vain.
+    // Lists the named tasks that are still running, oldest first, for the message of a test that timed out.
     std::string blocked_tasks() const;
     // Runs `work` at now + `delay`.
     void after(std::chrono::nanoseconds delay, UniqueFunction<void()> work);
@@ -87,10 +85,10 @@ public:
         }
     }
 
-    // Rare branches (MR_RARE) become likely from now on, in as far as this seed has them.
+    // Enables the rare branches (MR_RARE) that this seed selects.
     void enable_rare() { hook_.enable_rare(); }
-    // All faults end: nodes run and have power, ways are open, disks have room and do not fail, chances are zero.
-    // What already broke stays broken.
+    // Ends all faults: resumes and powers nodes, opens network paths, frees disk space and zeroes the fault rates.
+    // Existing damage remains.
     void heal();
 
     void note(std::string_view what, std::string_view on, std::uint64_t a = 0, std::uint64_t b = 0) {
@@ -109,7 +107,7 @@ private:
     std::uint64_t seed_;
     SeededRandom random_;
     Trace trace_;
-    // Destroyed last: whatever the others drop is unwound on it.
+    // Destroyed after the members below, because the coroutines that they drop unwind on it.
     std::unique_ptr<Loop> loop_;
     SimClock clock_{trace_};
     WorldHook hook_{seed_, clock_, trace_};

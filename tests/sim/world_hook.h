@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A world's end of common/runtime/rare.h. Whether a rare site is on in a seed at all, and how often it then fires,
-// depends on seed and name only; when, on a generator of its own, so that a run replays. Thread rule: the world's
-// thread.
+// A world's implementation of common/runtime/rare.h. The seed and a rare site's name alone decide whether the site is
+// enabled and how often it fires. A separate generator decides when, so runs are reproducible.
+// Thread rule: the world's thread.
 #pragma once
 
 #include <map>
@@ -25,7 +25,7 @@ public:
     void probe(const char* name) override;
     void error_line(std::string_view line) override;
 
-    // While it lives, the hook of this thread is this one.
+    // Installs a hook on this thread for the lifetime of the scope.
     class Scope {
     public:
         explicit Scope(WorldHook& hook) : before_{std::exchange(simulation_hook, &hook)} {}

@@ -38,7 +38,7 @@ void encode_record(const Record& record, ByteBuffer& out) {
     writer.patch_u32(begin + 4, crc32c(out.view().subspan(begin + 8)));
 }
 
-// Says so when a call is made at the wrong moment.
+// Asserts that calls neither overlap nor follow close().
 class OneCall {
 public:
     OneCall(bool& busy, bool closed) : busy_{busy} {
@@ -68,7 +68,7 @@ Log::Contents Log::parse(Bytes bytes) {
         if (reader.failed()) break;
         if (crc32c(covered) != checksum) break;
         const std::uint64_t number = LittleEndianReader{covered}.u64();
-        // Zeros check out as a record of nothing only by chance; numbers must follow each other.
+        // Require consecutive numbers, in case zeros pass the checksum as an empty record.
         if (number != found.records.size() + 1) break;
         found.records.push_back(Record{number, bytes.slice(found.end + 16, length)});
         found.end += 16 + length;
@@ -96,7 +96,7 @@ Task<Result<Bytes>> Log::read_file(std::string path) {
 Task<Result<std::unique_ptr<File>>> Log::write_file(std::string path, ByteBuffer bytes) {
     const std::string temporary = path + ".new";
     MR_CO_TRY(auto file, co_await runtime_.disk.open(temporary, OpenOptions{.mode = OpenMode::kCreate}));
-    // One may be left from before.
+    // An earlier attempt may have left the file behind.
     MR_CO_TRY_VOID(co_await file->truncate(0));
     MR_CO_TRY_VOID(co_await file->write_and_sync(0, bytes.view()));
     MR_CO_TRY_VOID(co_await runtime_.disk.rename(temporary, path));

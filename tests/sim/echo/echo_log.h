@@ -3,9 +3,9 @@
 // One replica's durable state: the highest epoch it promised to follow, and its records with the epoch of the leader
 // that last gave it a whole log. Everything that a call returns as done is durable.
 //
-// Files: /echo/log (header, then records, appended in place) and /echo/promise; each is replaced as a whole by writing
-// a new file, syncing it, renaming it over the old one and syncing the directory. A restart finds in the cache what
-// may never have been synced, and cannot tell: it believes what checks out and then writes it anew.
+// Files: /echo/log (a header, then records appended in place) and /echo/promise. To replace one, the log writes and
+// syncs a new file, renames it and syncs the directory. After a restart, reads may return unsynced data from the page
+// cache, so recovery rewrites all records that pass their checks.
 // Thread rule: executor-confined; one call at a time.
 #pragma once
 
@@ -28,20 +28,20 @@ public:
     const Records& records() const { return records_; }
     std::uint64_t last() const { return records_.size(); }
 
-    // kNoSpace: nothing changed, try again. Any other error: the process must end and begin anew.
+    // After kNoSpace nothing has changed, and the caller may retry. After any other error the process must restart.
     Task<Result<void>> promise(std::uint64_t epoch);
     Task<Result<void>> replace(std::uint64_t epoch, Records records);
-    // REQUIRES: they follow last().
+    // REQUIRES: the records directly follow last().
     Task<Result<void>> append(Records records);
 
     // No call may be made afterwards.
     void close() { closed_ = true; }
 
-    // What checks out of a log file's bytes: for the end of a test too.
+    // The valid part of a log file. Tests also use it for their final check.
     struct Contents {
         std::uint64_t epoch = 0;
         Records records;
-        std::uint64_t end = 0;  // of the last good record
+        std::uint64_t end = 0;  // the offset after the last good record
     };
     static Contents parse(Bytes bytes);
 
@@ -49,7 +49,7 @@ private:
     Log(Runtime runtime, Bugs bugs) : runtime_{runtime}, bugs_{bugs} {}
     Task<Result<void>> recover();
     Task<Result<Bytes>> read_file(std::string path);
-    // The new file, open.
+    // Returns the new file, still open.
     Task<Result<std::unique_ptr<File>>> write_file(std::string path, ByteBuffer bytes);
 
     Runtime runtime_;

@@ -10,7 +10,7 @@ namespace millrace::sim::echo {
 using namespace std::chrono_literals;
 
 namespace {
-constexpr auto kAnswerLimit = 5s;  // slow disks are slow
+constexpr auto kAnswerLimit = 5s;  // allows for slow disks
 constexpr std::size_t kBatchMax = 16;
 }  // namespace
 
@@ -63,7 +63,7 @@ Task<void> EchoNode::main() {
     auto log = co_await Log::open(runtime_, config_.bugs);
     if (!log) {
         if (!log.error().is(ErrorCode::kNoSpace)) co_return fail(log.error());
-        // Nothing is promised to anybody yet: begin again.
+        // The node has promised nothing yet, so it can simply retry.
         MR_PROBE("echo.full_at_start");
         if (co_await pause(100ms)) gate_.spawn(runtime_.executor, [this] { return main(); });
         co_return;
@@ -173,7 +173,7 @@ Task<void> EchoNode::lead() {
 }
 
 Task<void> EchoNode::choose_log() {
-    const std::size_t others = (peers_.size() + 1) / 2;  // with the leader a majority
+    const std::size_t others = (peers_.size() + 1) / 2;  // together with the leader, a majority
     const auto answers = [this] {
         return static_cast<std::size_t>(
             std::count_if(peers_.begin(), peers_.end(), [](auto& p) { return p.answered; }));
@@ -240,7 +240,7 @@ Records EchoNode::entries_after(std::uint64_t last) const {
 Task<void> EchoNode::wait_for_entries(std::uint64_t have) {
     if (config_.bugs.lose_wake_up) {
         if (closing_ || entries_.size() > have) co_return;
-        co_await sleep_for(runtime_.clock, 1ms);  // whoever notifies now is not heard
+        co_await sleep_for(runtime_.clock, 1ms);  // a notification during this sleep is lost
         co_await closed_or_changed_.wait();
         co_return;
     }
@@ -287,7 +287,7 @@ Task<void> EchoNode::replicate(Peer& peer) {
     }
 }
 
-// Ends well only when the process closes.
+// Returns success only when the process closes.
 Task<Result<void>> EchoNode::converse(Peer& peer, StreamPtr stream) {
     MR_CO_TRY_VOID(co_await write_frame(*stream, Frame{FrameType::kPrepare, epoch_, {}}));
     MR_CO_TRY(Frame state, co_await read_in_time(stream, kAnswerLimit));

@@ -1,16 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A process of the replicated echo. The leader is a fixed node; each of its lives has an epoch of its own, durable
-// before it is used.
+// A process of the replicated echo. The leader is a fixed node. At each start it:
+// 1. durably promises the next epoch, and asks the followers to promise it too;
+// 2. picks the log with the highest (epoch, length) from a quorum, itself included. That log holds every acknowledged
+//    record, because each was durable on a quorum;
+// 3. stores that log under the new epoch, and sends it whole to each follower (adopt) before any appends.
+// A record commits once it is durable on a quorum under this epoch; the leader then acknowledges it. A follower serves
+// only the highest epoch that it has promised.
 //
-// A life of the leader: it promises itself the next epoch, asks the followers to promise it too, and from the
-// answers of a quorum (itself included) takes the log with the highest (epoch, length): whatever was ever
-// acknowledged is in it, for that was durable on a quorum under the epoch of the log. It makes that log its own under
-// the new epoch. A follower gets the whole log first (adopt), then appends. A number counts as committed once it is
-// durable on a quorum under this epoch; then the client is told. A follower serves whoever shows the highest epoch it
-// promised.
-//
-// A disk error ends the process (fail stop; the owner begins a new one); a full disk only the conversation.
+// A disk error ends the process, and the test starts a new one. A full disk ends only the connection.
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -29,7 +27,7 @@ namespace millrace::sim::echo {
 inline constexpr std::uint16_t kReplicaPort = 700;
 inline constexpr std::uint16_t kClientPort = 701;
 
-// One at a time, in the order of asking.
+// A first-in, first-out lock for coroutines.
 class Turnstile {
 public:
     class Turn {
@@ -77,7 +75,7 @@ public:
     void start();
     Task<void> close();
 
-    // For a test that waits in vain: what to say, and a wake-up for whoever should have had one.
+    // For diagnosing a stuck test: state() describes the node, and nudge() wakes waiters that missed a notification.
     std::string state() const;
     void nudge() { closed_or_changed_.notify_all(); }
 
@@ -86,8 +84,8 @@ private:
         std::string name;
         bool answered = false;  // in this epoch
         std::uint64_t log_epoch = 0;
-        Records records;           // of the answer, until the log is chosen
-        std::uint64_t synced = 0;  // under this epoch
+        Records records;           // the peer's records, kept until the log is chosen
+        std::uint64_t synced = 0;  // the last record that the peer synced in this epoch
         bool counts = false;       // its log is of this epoch
     };
     using StreamPtr = std::shared_ptr<ByteStream>;

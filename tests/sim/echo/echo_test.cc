@@ -22,7 +22,7 @@ class Echo : public SeededTest {};
 TEST_P(Echo, KeepsWhatItAcknowledgedAndGoesOnAfterHealing) {
     EchoWorkload workload{seed()};
     EXPECT_EQ(workload.run(), "");
-    // Now and then twice: no order may come from outside the seed.
+    // Run some seeds twice to check determinism.
     if (seed() % 50 == 7) {
         EchoWorkload again{seed()};
         EXPECT_EQ(again.run(), "");
@@ -47,7 +47,7 @@ TEST(EchoWorkloadTest, EndsOnTheSameDigestForTheSameSeed) {
     }
 }
 
-// Each fault of the simulator, and what the faults are there for, in as far as some hundred seeds are sure to have it.
+// The simulator's faults and their effects that a few hundred seeds reliably reach.
 constexpr const char* kToBeReached[] = {
     "sim.disk.call_stalled",
     "sim.disk.corrupted_at_crash",
@@ -139,7 +139,7 @@ TEST(EchoMutants, AcknowledgingBeforeTheSyncIsCaught) { EXPECT_NE(first_violatio
 TEST(EchoMutants, TrustingAnUnsyncedTailIsCaught) { EXPECT_NE(first_violation({.trust_unsynced_tail = true}), ""); }
 
 TEST(EchoMutants, ALostWakeUpIsCaught) {
-    // Nobody is hurt, but nothing goes on, or nothing ends.
+    // No data is lost, but the system stalls or fails to close.
     const std::string found = first_violation({.lose_wake_up = true});
     EXPECT_TRUE(found.starts_with("no progress") || found.starts_with("a process does not close")) << found;
 }
@@ -167,7 +167,7 @@ TEST(EchoMutants, AReadBeyondTheFrameIsCaughtByTheAddressSanitizer) {
 
 TEST(EchoMutants, AUseAfterFreeIsCaughtByTheSanitizers) {
     GTEST_FLAG_SET(death_test_style, "fast");
-    // An object that is gone is first missed by its type, where that is looked at.
+    // If the vptr check is enabled, it reports the destroyed object first.
     EXPECT_DEATH(first_violation({.free_before_users_end = true}), "heap-use-after-free|invalid vptr");
 }
 

@@ -10,7 +10,7 @@ namespace millrace::sim::echo {
 
 namespace {
 
-// The one place that allocates for a peer: whoever asks has checked.
+// The only allocation whose size a peer controls. Callers must check the length first.
 ByteBuffer frame_memory(std::size_t length) {
     MR_CHECK(length <= kFrameBytesMax);
     return ByteBuffer(length);
@@ -54,7 +54,7 @@ Result<Frame> decode(Bytes bytes, const Bugs& bugs) {
         record.number = reader.u64();
         const std::uint32_t length = reader.u32();
         if (bugs.read_beyond_frame) {
-            // No more than that, or another limit would stop it first.
+            // Cap the length, or another limit would trigger before the overrun.
             const std::size_t asked = std::min<std::size_t>(length, 64 * 1024);
             record.body = Bytes::copy_of(ByteView{bytes.data() + (bytes.size() - reader.remaining()), asked});
             (void)reader.bytes(std::min<std::size_t>(asked, reader.remaining()));
@@ -66,7 +66,7 @@ Result<Frame> decode(Bytes bytes, const Bugs& bugs) {
             return Error{ErrorCode::kBadRequest, "record of " + std::to_string(length) + " bytes in a frame with " +
                                                      std::to_string(reader.remaining()) + " left"};
         }
-        // slice() stops whoever asks for more than there is.
+        // slice() aborts if the length exceeds the data.
         record.body = bytes.slice(bytes.size() - reader.remaining(), length);
         (void)reader.bytes(length);
         frame.records.push_back(std::move(record));

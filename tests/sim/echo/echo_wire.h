@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the replicated echo says: frames between leader and follower, messages between client and leader, and the
+// The protocol of the replicated echo: frames between leader and follower, messages between client and leader, and the
 // records in both. Big-endian; a frame is its length (u32, of the rest), its type and its fields.
 //
 //     prepare  epoch                     -> state or refused
@@ -26,13 +26,13 @@ namespace millrace::sim::echo {
 // Each is a mistake that a test plants and the seeds must catch.
 struct Bugs {
     bool trust_length = false;     // a length from the network is used unchecked
-    bool lose_wake_up = false;     // looks, does something else, then waits
+    bool lose_wake_up = false;     // suspends between checking a condition and waiting
     bool use_after_close = false;  // the log is closed before its users have ended
-    // The same two without a guard in the way, for the address sanitizer.
-    bool read_beyond_frame = false;      // copies what a length from the network says
+    // Unguarded forms of trust_length and use_after_close, for AddressSanitizer.
+    bool read_beyond_frame = false;      // copies as many bytes as an untrusted length says
     bool free_before_users_end = false;  // destroys the log under a call
-    bool ack_before_sync = false;        // written counts as durable
-    bool trust_unsynced_tail = false;    // what a restart finds in the file counts as durable
+    bool ack_before_sync = false;        // treats written data as durable
+    bool trust_unsynced_tail = false;    // treats all data found at a restart as durable
 };
 
 struct Record {
@@ -52,7 +52,7 @@ struct Frame {
 
 inline constexpr std::size_t kFrameBytesMax = 1024 * 1024;
 
-// Without the length: the form of a message.
+// Omits the length field, as messages do.
 ByteBuffer encode(const Frame& frame);
 // kBadRequest. Looks at nothing beyond `bytes`, unless a bug is planted.
 Result<Frame> decode(Bytes bytes, const Bugs& bugs);

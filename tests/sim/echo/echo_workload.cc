@@ -101,7 +101,7 @@ void EchoWorkload::stop(std::size_t index, Death death) {
         slot.node->kill();
         return bury(slot);
     }
-    // In order first, and then not waited for too long.
+    // Start a clean shutdown, then kill the process soon after.
     MR_PROBE("echo.stopped_in_order");
     slot.stopping = true;
     bury(slot);
@@ -171,7 +171,7 @@ Task<void> EchoWorkload::take_answers() {
             co_return;
         }
         if (frame->number == 0 || frame->number > count_) violation("an answer to what was never asked");
-        // Only news: a writer that answers each old answer with writes multiplies them without end.
+        // Ignore duplicates: answering each with more writes would multiply the traffic without end.
         if (!acknowledged_.insert(frame->number).second) continue;
         world_.note("acknowledged", {}, frame->number);
         answered_.notify_all();
@@ -183,7 +183,7 @@ Task<void> EchoWorkload::send_nonsense() {
     auto socket = vandal_node_->messages().open(0);
     while (!over_) {
         co_await sleep_for(runtime.clock, random_ms(random_, 10, 500));
-        // Something that looks like a frame up to the length inside it.
+        // Garbage that looks like a valid frame up to its inner length field.
         ByteBuffer nonsense;
         BigEndianWriter writer{nonsense};
         const auto plausible = static_cast<std::uint8_t>(random_.one_in(2) ? FrameType::kAppend : FrameType::kAdopt);
@@ -196,7 +196,7 @@ Task<void> EchoWorkload::send_nonsense() {
                                                        Deadline::after(runtime.clock, 1s));
         if (!stream) continue;
         ByteBuffer header;
-        // The true length, one that nobody may ask for, or one that never comes.
+        // Announce the true length, an illegal one, or more bytes than will arrive.
         const std::uint64_t kind = random_.between(0, 3);
         const auto length = kind == 0   ? nonsense.size()
                             : kind == 1 ? kFrameBytesMax + 1 + random_.between(0, 1u << 31)
@@ -215,7 +215,7 @@ std::string EchoWorkload::states() const {
     return text;
 }
 
-// After the last crash: what is on the disks.
+// Checks the disks' contents after the last crash.
 std::string EchoWorkload::read_back() {
     std::vector<Log::Contents> logs;
     for (const Slot& slot : slots_) {
@@ -255,7 +255,7 @@ std::string EchoWorkload::run() {
     faults.start();
     const auto done = [this] { return !violation_.empty() || all_acknowledged(); };
     (void)world_.run_until(done, random_ms(random_, 1000, 15000));
-    // A fault may also meet what is idle.
+    // Let faults also strike an idle system.
     if (random_.one_in(3)) world_.run_for(random_ms(random_, 1, 2000));
     faults.heal();
     strikes_ = faults.strikes();
@@ -272,7 +272,7 @@ std::string EchoWorkload::run() {
     if (violation_.empty()) violation(read_back());
     if (!world_.run_until([this] { return burials_.empty(); }, 10min)) {
         violation("a process does not close: " + world_.blocked_tasks());
-        // It could not be destroyed.
+        // Wake the stuck processes, or they could not be destroyed.
         while (!burials_.empty()) {
             for (EchoNode* node : std::vector{burials_}) node->nudge();
             world_.run_for(10ms);

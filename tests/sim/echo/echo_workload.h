@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Three replicated-echo nodes, a client that writes numbered records and somebody who sends nonsense, under a fault
-// plan; then everything heals.
-// Promises: what is committed is durable on a quorum at that instant (looked up on the platters); what was acknowledged
-// is there, in order and whole, on a quorum after all machines lost power at once; and once faults end the client gets
-// through. Thread rule: one world at a time.
+// Runs three echo nodes, a client that writes numbered records, and a peer that sends garbage, under a fault plan. Then
+// all faults end. The workload checks that:
+// - a record is durable on a quorum of disks at the moment it commits;
+// - acknowledged records survive on a quorum, intact and in order, when all machines lose power at once;
+// - the client makes progress once the faults end.
+// Thread rule: one world at a time.
 #pragma once
 
 #include <memory>
@@ -40,8 +41,8 @@ private:
         Node* node = nullptr;
         std::unique_ptr<EchoNode> life;
         std::uint64_t lives = 0;
-        bool stopping = false;      // in order; the kill is still to come
-        bool start_wanted = false;  // after that
+        bool stopping = false;      // shutting down cleanly; the kill follows
+        bool start_wanted = false;  // restart after the shutdown
     };
 
     void start(std::size_t index);
@@ -66,10 +67,10 @@ private:
     std::vector<Slot> slots_;
     Node* client_node_ = nullptr;
     Node* vandal_node_ = nullptr;
-    std::vector<EchoNode*> burials_;  // under way
+    std::vector<EchoNode*> burials_;  // dead processes that are still closing
     std::uint64_t count_ = 0;
     std::size_t window_ = 1;
-    std::uint64_t think_ms_max_ = 0;  // before the client writes on
+    std::uint64_t think_ms_max_ = 0;  // the client's longest pause between writes
     std::set<std::uint64_t> acknowledged_;
     Signal answered_;
     std::unique_ptr<MessageSocket> socket_;

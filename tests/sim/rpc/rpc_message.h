@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What SimRpc's two ends send each other. Thread rule: values.
+// The messages between SimRpc's client and server. Thread rule: like any value.
 #pragma once
 
 #include <string>

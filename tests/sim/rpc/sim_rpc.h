@@ -1,17 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Calls between the nodes of a world, over its message network: whatever happens to messages there happens to
-// requests and replies, and RpcFaults adds what only calls know.
+// Implements Rpc over a world's message network. Requests and replies suffer that network's faults, plus RpcFaults.
 //
 //     sim::SimRpc rpc{world, node};               // of the process that lives now
 //     auto server = co_await rpc.serve({"a", 9090}, handlers, otherwise);
 //     auto channel = rpc.channel({"a", 9090});
 //
-// As with the real library a call ends by its reply, its deadline, the channel's close(), or the knowledge that the
-// other side no longer knows of it: the server's process is gone, or request or reply were lost (a connection that
-// broke). The caller then knows nothing: Fate::kUnknown, and the handler may run still or later. Only a request that
-// reached no socket at all certainly never left (kNotApplied). Codes, details and bounds are those of rpc/grpc.
-// Handlers run on the server's executor; a handler whose call is over goes on to its end.
+// As with gRPC, a call ends with its reply, its deadline, the channel's close(), or a broken connection (the server
+// died, or the request or reply was lost). Without a reply the fate is unknown, and the handler may still run. Only a
+// request that reached no socket is kNotApplied. Codes, details and limits match rpc/grpc. Handlers run on the server's
+// executor, and run to completion even if their call has ended.
 // Not simulated: what depends on gRPC's connections (back-off, streams per connection, keep-alive pings of its own).
 // Thread rule: the world's thread. Servers and channels are closed before they are destroyed; they may outlive the
 // SimRpc.
@@ -25,7 +23,7 @@
 
 namespace millrace::sim {
 
-// Chances are "one in so many", 0: never. Changed at any time; all of a process' calls obey.
+// A *_one_in value of N means a probability of 1/N; 0 means never. Changes apply at once to all of a process's calls.
 struct RpcFaults {
     std::uint32_t lose_request_one_in = 0;
     std::uint32_t lose_reply_one_in = 0;  // the handler has run
@@ -33,8 +31,8 @@ struct RpcFaults {
     std::uint32_t late_request_one_in = 0;
     std::uint32_t late_reply_one_in = 0;
     std::chrono::milliseconds late_max{3000};
-    // The handler runs once more for the same call, up to late_max later: as if an earlier attempt of a caller that
-    // tried again had been stuck somewhere. Handlers that callers may try again have to stand it.
+    // Runs the handler a second time, up to late_max later, like a delayed first attempt of a retried call. Handlers of
+    // retryable calls must tolerate this.
     std::uint32_t run_twice_one_in = 0;
     std::uint32_t double_reply_one_in = 0;
 
@@ -44,7 +42,8 @@ struct RpcFaults {
 
 class SimRpc final : public rpc::Rpc {
 public:
-    // Of the process that lives now on `node`. World and node outlive what it makes. `faults` may be shared.
+    // Belongs to the node's current process. World and node must outlive its servers and channels. `faults` may be
+    // shared.
     SimRpc(World& world, Node& node, std::shared_ptr<const RpcFaults> faults = {});
 
     // kInUse: the port is taken. kInvalidArgument: not an address of this node.

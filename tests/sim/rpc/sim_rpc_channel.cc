@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A call asks now and then whether the server still knows it; when it does not, twice in a row (the answer may have
-// overtaken a reply), request or reply are lost, and the call is over as with a broken connection.
+// A call periodically asks whether the server still knows it. Two denials in a row mean that the request or reply was
+// lost, and the call fails as on a broken connection. One denial is not enough, because it may overtake the reply.
 #include <map>
 
 #include "common/runtime/gate.h"
@@ -43,7 +43,7 @@ public:
         if (deadline.passed(clock)) co_return Error{ErrorCode::kTimedOut, "no time left for a call to " + name_};
         if (!socket_) co_return dead();
 
-        // Unique among the calls of a world, but for a chance that is none.
+        // A random id; collisions are negligible.
         const std::uint64_t id = random_.next();
         OutgoingSimCall outgoing;
         calls_[id] = &outgoing;
@@ -111,7 +111,7 @@ private:
         (void)socket_->send(target_, encode_rpc(request));
     }
 
-    // Also after the channel is closed: it is under way already.
+    // The request counts as already in flight, so closing the channel does not cancel this timer.
     void send_later(Bytes request, std::chrono::nanoseconds after) {
         seams_.runtime.clock.schedule(
             seams_.runtime.clock.now() + after, seams_.runtime.executor,
@@ -141,7 +141,7 @@ private:
             else if (decoded->kind == RpcKind::kUnknown)
                 denied(call);
         }
-        // Nothing comes any more: close() has told the calls, or the process is dead.
+        // No more replies can arrive: either close() has already ended the calls, or the process is dead.
         for (const auto& [id, call] : calls_) end(*call, dead());
     }
 

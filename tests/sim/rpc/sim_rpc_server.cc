@@ -34,7 +34,7 @@ public:
         closing_ = true;
         Clock& clock = seams_.runtime.clock;
         while (!running_.empty() && !deadline.passed(clock)) (void)co_await ended_.wait_until(clock, deadline.when());
-        // Callers learn that nobody is there any more.
+        // Notify the remaining callers of the shutdown.
         for (const auto& [id, peer] : running_) {
             send(peer, {RpcKind::kReply, id, rpc::StatusCode::kUnavailable, {}, "the server was shut down", {}, 0});
         }
@@ -99,7 +99,7 @@ private:
                     });
     }
 
-    // The network repeats messages; a connection does not. A copy comes soon, if at all.
+    // Filters duplicates, which a real connection would not deliver. They arrive soon, so a bounded history suffices.
     bool is_new(std::uint64_t call, std::uint8_t attempt) {
         if (!seen_.emplace(call, attempt).second) return false;
         seen_in_order_.emplace_back(call, attempt);
@@ -177,9 +177,9 @@ private:
     const Endpoint local_;
     const std::map<std::string, rpc::Handler> handlers_;
     const rpc::Handler otherwise_;
-    std::map<std::uint64_t, MessageAddress> running_;  // whose reply is still to be sent
-    std::size_t inside_ = 0;                           // handlers
-    std::size_t bytes_ = 0;                            // of their requests
+    std::map<std::uint64_t, MessageAddress> running_;  // calls whose reply is still to be sent
+    std::size_t inside_ = 0;                           // running handlers
+    std::size_t bytes_ = 0;                            // total size of their requests
     std::set<std::pair<std::uint64_t, std::uint8_t>> seen_;
     std::deque<std::pair<std::uint64_t, std::uint8_t>> seen_in_order_;
     bool closing_ = false;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: each fault of SimRpc happens, is told to the caller as what it is, and no call hangs.
-// Method: one fault at a time by its probe; then calls by seed under all of them, each of which ends with a fate that
-// agrees with what the handlers did.
+// Goal: each fault of SimRpc occurs and is reported correctly, and no call hangs.
+// Method: first one fault at a time, checked by its probe; then all faults by seed, checking each call's fate against
+// what the handlers did.
 #include "tests/sim/rpc/sim_rpc.h"
 
 #include <gtest/gtest.h>
@@ -16,7 +16,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// A server node "s" that counts what it is told, and a client node "c".
+// A server node "s" that counts its requests, and a client node "c".
 class CallWorld {
 public:
     explicit CallWorld(std::uint64_t seed) : world{seed}, s{world.add_node("s")}, c{world.add_node("c")} {
@@ -247,7 +247,7 @@ int run_calls(std::uint64_t seed) {
             EXPECT_GE(one.runs, 1);
         } else if (one.reply.error().fate() == Fate::kNotApplied) {
             EXPECT_TRUE(one.reply.error().is(ErrorCode::kUnavailable)) << one.reply.error().to_string();
-            // Twice is for requests that were sent twice only.
+            // A handler may run twice only if that fault is enabled.
             if (w.faults->run_twice_one_in == 0) EXPECT_LE(w.runs[one.body], 1);
         }
         EXPECT_LE(w.runs[one.body], 2);
