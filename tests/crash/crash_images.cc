@@ -2,9 +2,9 @@
 //
 //     millrace_crash_images [COUNT] [FIRST]
 //
-// Tries COUNT images (all of them without, or with 0), from the FIRST on, and prints how many of each class there are,
-// were tried and were refused, and what it took. Exit code 1 when a promise was broken; then the numbers of the images
-// are printed: millrace_crash_images 1 NUMBER tries one again.
+// Tests COUNT images (all if omitted or 0), starting at FIRST. Prints how many images of each class exist, were tested
+// and were refused, and the time taken. On a violation it prints the images' numbers and exits with 1.
+// `millrace_crash_images 1 NUMBER` retests one image.
 #include <algorithm>
 #include <array>
 #include <chrono>

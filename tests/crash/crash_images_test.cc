@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: after any crash, what the journal acknowledged is there, and after damage it is there or the damage is named.
-// Method: images of all classes, of every moment of a few short lives; a slice here, all with scripts/crash_images.sh.
-// The judge itself is tried on journals with one rule broken, each of which has to be caught within the slice.
+// Goal: acknowledged entries survive any crash. After damage, they either survive or the journal reports the damage.
+// Method: images of all classes, from every moment of a few short runs. This test takes a sample;
+// scripts/crash_images.sh takes all. The sample must also catch each journal with one broken rule.
 #include <gtest/gtest.h>
 
 #include <array>

@@ -44,7 +44,7 @@ public:
         trace_.events.push_back({.kind = Kind::kResize, .file = number_, .offset = length});
         co_return co_await inner_->truncate(length);
     }
-    // Of space there is enough here, and the length is all that a crash can change.
+    // Space is plentiful here, so only the new length matters for a crash.
     Task<Result<void>> allocate(std::uint64_t length) override { return truncate(length); }
     Task<Result<std::uint64_t>> size() override { return inner_->size(); }
     bool direct() const override { return inner_->direct(); }

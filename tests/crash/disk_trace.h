@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What one process did to a disk, in the order in which it took effect, and a Disk that writes that down. From it
-// follows what a crash at any moment may leave (crash_point.h). A write counts from when it was asked for, a sync from
-// when it was answered, and then for what was complete when it was asked for. Thread rule: one thread.
+// Records one process's disk operations in order, so that crash_point.h can derive every possible crash state. A write
+// enters the trace when it starts. A sync enters when it completes, and covers the writes that had completed when it
+// started.
+// Thread rule: one thread.
 #pragma once
 
 #include <cstdint>
@@ -19,13 +20,13 @@ namespace millrace::crash {
 struct DiskEvent {
     enum class Kind : std::uint8_t { kWrite, kZero, kResize, kSync, kName, kSyncDirectory };
     Kind kind = Kind::kWrite;
-    std::size_t file = 0;      // of contents and names: a number that a file keeps when its name changes
+    std::size_t file = 0;      // the file's number, which survives renames
     std::uint64_t offset = 0;  // kResize: the new size
     std::uint64_t length = 0;
     ByteBuffer bytes = {};   // kWrite
     std::string from = {};   // kName; empty: the file is made
-    std::string to = {};     // kName; empty: the name goes
-    std::size_t covers = 0;  // of a sync: the events before this one
+    std::string to = {};     // kName; empty: the file is removed
+    std::size_t covers = 0;  // a sync covers the events before this index
 };
 
 struct DiskTrace {
@@ -38,7 +39,7 @@ struct DiskTrace {
     std::size_t files = 0;
 };
 
-// Does on `disk` what it is asked for and adds it to `trace`. Both outlive it and its files.
+// Forwards calls to `disk` and records them in `trace`. Both must outlive this object and its files.
 class RecordingDisk final : public Disk {
 public:
     RecordingDisk(Disk& disk, DiskTrace& trace) : disk_{disk}, trace_{trace} {}

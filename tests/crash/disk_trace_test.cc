@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a trace says of a crash, against what the simulated disk itself calls durable.
+// Compares the crash states derived from a trace with the simulated disk's own durable state.
 #include <gtest/gtest.h>
 
 #include "tests/crash/crash_point.h"

@@ -13,7 +13,7 @@ using namespace millrace::log;
 
 constexpr std::size_t kFileFieldsBytes = 64;
 
-// As many of these bytes as there are.
+// Reads up to `bytes` bytes.
 ByteBuffer read(const sim::SparseBytes& file, std::uint64_t offset, std::size_t bytes) {
     ByteBuffer buffer(bytes);
     buffer.resize(file.read(offset, buffer.mutable_view()));
@@ -99,7 +99,7 @@ std::vector<CutTarget> FileMap::cut_targets() const {
 
 std::vector<SwapTarget> FileMap::swap_targets() const {
     std::vector<SwapTarget> targets;
-    // Of the newest file with something in it only a mark in the one before may tell, and files behind it hold nothing.
+    // Only the previous file's mark can reveal that the newest non-empty file is missing. Later files hold nothing.
     std::size_t newest = files_.size();
     while (newest > 0 && files_[newest - 1].batches.empty()) --newest;
     for (std::size_t i = 0; i < files_.size(); ++i) {

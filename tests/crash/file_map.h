@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What lies where in the files of a journal directory, so that damage can be planted in each kind of place, and what it
-// may cost without being noticed.
+// Maps the layout of a journal's files, so that tests can damage each kind of location and know which losses may go
+// undetected.
 // Thread rule: pure.
 #pragma once
 
@@ -33,14 +33,14 @@ class FileMap {
 public:
     explicit FileMap(const sim::SimDisk::Image& image);
 
-    // Every byte of headers; the ends and the middle of bodies and of what is behind them.
+    // Every header byte, plus the ends and middle of each body and of the space after the bodies.
     std::vector<FlipTarget> flip_targets() const;
-    // Where batches begin and end, and beside that; and beyond the file's end.
+    // Offsets at and near batch boundaries, and beyond the end of the file.
     std::vector<CutTarget> cut_targets() const;
-    // Every two files; every file whose absence can be known.
+    // Every pair of files, and every file whose absence recovery can detect.
     std::vector<SwapTarget> swap_targets() const;
-    // What is lost without a word when bytes [begin, end) of this file are damaged: batches that nothing proves
-    // durable, which are the last one and an empty one before it at most, from the first damaged one on.
+    // Returns what may be lost silently if bytes [begin, end) of the file are damaged: the unproven batches, from the
+    // first damaged one on. At most the last batch and an empty one before it are unproven.
     Losses losses(const std::string& path, std::uint64_t begin, std::uint64_t end) const;
 
     // The entry in whose body this byte lies.
@@ -68,7 +68,7 @@ private:
     }
 
     std::vector<MappedFile> files_;
-    std::uint64_t proven_ = 0;  // all batches up to this
+    std::uint64_t proven_ = 0;  // all batches up to this one are proven durable
 };
 
 }  // namespace millrace::crash

@@ -196,7 +196,7 @@ void make_swapped(const JournalLife& life, const ImageSpec& spec, JournalImage& 
     image.damage =
         file_of(target.path) + (target.with.empty() ? " is missing" : " and " + file_of(target.with) + " are swapped");
     if (target.with.empty()) {
-        // Only the one before it may know that there was one.
+        // The error may name the previous file, whose mark may be the only evidence.
         if (const auto at = files.find(target.path); at != files.begin())
             image.damaged.push_back(file_of(std::prev(at)->first));
         files.erase(target.path);
@@ -280,7 +280,7 @@ void JournalImages::shuffle(std::vector<ImageSpec>& specs) {
     for (auto& some : classes) {
         for (std::size_t i = some.size(); i > 1; --i) std::swap(some[i - 1], some[random.between(0, i)]);
     }
-    // One of each in turn, as long as there are any.
+    // Take from the classes in turn until all are empty.
     const std::size_t count = specs.size();
     specs.clear();
     for (std::size_t turn = 0; specs.size() < count; ++turn) {

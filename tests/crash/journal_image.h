@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The images of journal directories that are tried: for each moment of a life, in classes, everything that a crash may
-// leave there as far as the class goes; and what a disk may do to files that were synced.
+// Generates disk images of a journal, grouped in classes: the states that a crash can leave at each moment of a
+// recorded run (a "life"), and damage to synced files.
 // Thread rule: pure.
 #pragma once
 
@@ -16,23 +16,23 @@
 namespace millrace::crash {
 
 enum class ImageClass : std::uint8_t {
-    // After a crash. The start must succeed and keep its promises.
+    // Crash states. Recovery must succeed and keep all guarantees.
     kPrefix,  // the unsynced writes up to some block, with all names or none
     kSubset,  // every subset of the last blocks
-    kTear,    // the last write without a run of sectors at its end or its begin, without one of them, or with one only
-    kSector,  // a block that became zeros, ones, noise, or what belongs beside it
+    kTear,    // the last write loses its first or last sectors, one sector, or all but one
+    kSector,  // a block becomes zeros, ones, noise, or a copy of its neighbour
     kNames,   // every subset of the last names that were made, moved or removed
-    kCache,   // first the process alone dies, and what a start then sees is in the page cache only
-    kAgain,   // the start itself dies, at each of its moments
-    // Of files that were synced. The start says which file is damaged, or keeps its promises.
+    kCache,   // only the process dies, so recovery sees data that is only in the page cache
+    kAgain,   // recovery itself crashes, at each possible moment
+    // Damage to synced files. Recovery must either name the damaged file or keep all guarantees.
     kFlip,  // one bit
-    kCut,   // a file ends elsewhere
+    kCut,   // a file has the wrong length
     kSwap,  // two files have each other's contents, or one is missing
     kCount
 };
 std::string_view name_of(ImageClass kind);
 
-// What `a` and `b` mean is the class's business.
+// The meaning of `a` and `b` depends on the class.
 struct ImageSpec {
     ImageClass kind = ImageClass::kPrefix;
     std::uint32_t life = 0;
@@ -45,32 +45,32 @@ struct ImageSpec {
 struct CachedChange {
     DiskEvent event;
     std::string path;         // of the file that it changes
-    sim::SparseBytes synced;  // of a file that is made: what was synced before its name is
+    sim::SparseBytes synced;  // for a new file: the contents synced before its name
 };
 
 struct JournalImage {
     sim::SimDisk::Image platters;
     std::vector<CachedChange> cached;
     Bounds bounds;
-    // Files that are not as they were synced; empty: whatever is wrong is the journal's fault.
+    // The files that the test damaged. If there are none, any failure is the journal's fault.
     std::vector<std::string> damaged;
     std::string damage;    // in words
-    bool missing = false;  // one of them is
+    bool missing = false;  // one of the damaged files is missing
     Losses losses;
     std::optional<UnreadableEntry> unreadable;
 };
 
 class JournalImages {
 public:
-    // `lives` outlive it.
+    // `lives` must outlive this object.
     JournalImages(const std::vector<JournalLife>& lives, const log::JournalMutations& mutations)
         : lives_{lives}, mutations_{mutations} {}
 
     // Every image there is.
     std::vector<ImageSpec> all() const;
-    // In an order in which every beginning has something of all classes, lives and moments.
+    // Orders the specs so that every prefix samples all classes, lives and moments.
     static void shuffle(std::vector<ImageSpec>& specs);
-    // Empty: the image cannot be made after all (the process that was to die had a broken rule and did not start).
+    // Returns nothing if a planted mistake kept the process that should crash from starting.
     std::optional<JournalImage> make(const ImageSpec& spec) const;
 
 private:
@@ -78,10 +78,10 @@ private:
     log::JournalMutations mutations_;
 };
 
-// In words what is wrong with a start on the image, and with the start after that. Empty: nothing.
+// The result of starting twice on an image. `violation` is empty if both starts behaved correctly.
 struct Verdict {
     std::string violation;
-    bool refused = false;  // rightly
+    bool refused = false;  // recovery correctly refused to start
 };
 Verdict judge(const JournalImage& image, const log::JournalMutations& mutations);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A start on an image, appends, a power cut that loses everything unsynced, and another start.
+// Judges an image: starts on it, appends, cuts the power so that all unsynced data is lost, and starts again.
 #include <algorithm>
 
 #include "tests/crash/journal_image.h"
@@ -8,11 +8,11 @@
 namespace millrace::crash {
 namespace {
 
-// Other than those of the lives (journal_life.cc).
+// These differ from the seeds and entry numbers in journal_life.cc.
 constexpr std::uint64_t kSeed = 1000;
 constexpr std::uint64_t kFirstNumberAfterwards = kSeed << 32;
 
-// As a process that then dies.
+// Replays a change into the page cache, as a process would just before it dies.
 Task<Result<void>> play(Disk& disk, CachedChange change) {
     const DiskEvent& event = change.event;
     if (event.kind == DiskEvent::Kind::kName && !event.from.empty()) {
@@ -47,14 +47,14 @@ Verdict judge_refusal(const Error& error, const JournalImage& image) {
     if (!names_one_of(error.detail(), image.damaged)) {
         return {"damage of " + image.damaged.front() + " is said to be elsewhere: " + error.to_string(), false};
     }
-    // What nothing proves durable nobody can place.
+    // The error must give an offset, unless a file is missing or the damage is in unproven data.
     if (!image.missing && image.losses.empty() && error.detail().find(" offset ") == std::string::npos) {
         return {"damage without an offset: " + error.to_string(), false};
     }
     return {{}, true};
 }
 
-// What was there, and one more entry in each log.
+// Appends one entry to each log, and sets `after` to the recovered contents plus that entry.
 std::string append_to_all(sim::World& world, JournalSession& session, const Bounds& before, Bounds& after) {
     for (const auto& [id, bounds] : before) {
         const FoundLog found = session.found(id);

@@ -44,7 +44,7 @@ public:
         return true;
     }
 
-    // The entries are on their way together.
+    // Appends the entries concurrently.
     void append(ContainerId id, const std::vector<std::size_t>& sizes) {
         auto left = std::make_shared<std::size_t>(sizes.size());
         for (const std::size_t size : sizes) {
@@ -76,7 +76,7 @@ public:
     void close() { session_->close(); }
 
     JournalLife end(std::string name) && {
-        // What closing writes is part of the life only where close() was called.
+        // Copy the trace first: shutdown writes belong to the life only if it called close().
         DiskTrace trace = trace_;
         session_.reset();
         std::vector<CrashPoint> points = crash_points(trace);
@@ -112,7 +112,7 @@ struct Crash {
     sim::SimDisk::Image image;
     Histories past;
 };
-// At the last moment at which something was not synced; all of that survives.
+// Crashes at the last moment with unsynced changes, and lets them all survive.
 Crash crash_with_unproven_tail(const JournalLife& life) {
     std::size_t at = life.points.size() - 1;
     while (life.points[at].unsynced.empty()) --at;

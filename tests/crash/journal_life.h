@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Short lives of a journal, played in the simulator and written down: what reached the disk in which order, and what
-// was promised when. They are small, so that every crash that a part of them may meet can be tried.
+// Records short runs ("lives") of a journal in the simulator: the order of disk operations and acknowledgements. The
+// runs are small enough to test every crash point.
 // Thread rule: one thread.
 #pragma once
 
@@ -20,20 +20,20 @@ struct JournalLife {
     std::string name;
     DiskTrace trace;
     Histories histories;
-    std::vector<CrashPoint> points;  // of the trace
+    std::vector<CrashPoint> points;  // the trace's crash points
 
     Bounds bounds_at(std::size_t point) const { return crash::bounds_at(histories, point); }
 };
 
-// The lives that images are made of:
-//   start     the first start of all: small entries, alone and together, a witness, an orderly end
-//   again     a start after a crash that left entries which nothing proves; more entries
-//   files     entries that fill files, truncations, files that get another life and are filled again
-//   recycled  a start after a crash in a file with a former life; more of the same
-// With a broken rule some start may fail; that life is left out.
+// The lives from which the images are built:
+//   start     a new journal: small entries, alone and batched, a witness, a clean shutdown
+//   again     a start after a crash that left unproven entries; more entries
+//   files     entries that fill files, truncations, files that are recycled and filled again
+//   recycled  a start after a crash in a recycled file; more of the same
+// A life is omitted if a planted mistake makes its start fail.
 std::vector<JournalLife> record_lives(const log::JournalMutations& mutations);
 
-// A start on this image and nothing more; its past is that of a crash. Empty when the start fails.
+// Records only the recovery from `image`. `past` is the history before the crash. Returns nothing if recovery fails.
 std::optional<JournalLife> record_start(const sim::SimDisk::Image& image, Histories past,
                                         const log::JournalMutations& mutations);
 

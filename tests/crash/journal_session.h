@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One process on a journal in the simulator: opens it, takes logs over, and compares what is there with what has to be.
+// A simulated process that opens a journal, takes its logs over, and compares their contents with the expected bounds.
 // Thread rule: the world's. Lifetime: the world and the runtime's disk outlive it.
 #pragma once
 
@@ -23,7 +23,7 @@ struct FoundLog {
     std::uint64_t epoch = 0;
 };
 
-// What damage of a batch that nothing proves durable may take from a log without a word (docs/formats/journal.md).
+// The data that a log may lose silently when an unproven batch is damaged (docs/formats/journal.md).
 struct Loss {
     std::uint64_t entries_from = UINT64_MAX;
     bool owner = false;
@@ -31,8 +31,7 @@ struct Loss {
 };
 using Losses = std::map<ContainerId, Loss>;
 
-// An entry whose body was damaged where it was durable: only its log knows, and only who reads it is told, with the
-// file.
+// A durable entry with a damaged body. Only reading that entry fails, with an error that names the file.
 struct UnreadableEntry {
     ContainerId log;
     std::uint64_t index = 0;
@@ -44,9 +43,9 @@ public:
     JournalSession(sim::World& world, Runtime runtime, const log::JournalMutations& mutations);
     ~JournalSession() { close(); }
 
-    // As Journal::open(), and as take_over() of each of these.
+    // Opens the journal and takes over each of `logs`.
     Result<void> open(const Bounds& logs);
-    // Reads everything. In words what is not within the bounds; empty: nothing.
+    // Reads all logs. Describes any violation of the bounds, or returns an empty string.
     std::string check(const Bounds& bounds, const Losses& losses = {},
                       const std::optional<UnreadableEntry>& unreadable = std::nullopt);
     // REQUIRES: opened.

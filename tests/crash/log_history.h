@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What was asked of a log, and answered, beside what its process did to the disk; and what a start after a crash at any
-// moment therefore has to find, and may find.
+// Records a log's requests and answers against the disk trace. From those it derives what recovery must find, and may
+// find, after a crash at any moment.
 // Thread rule: pure.
 #pragma once
 
@@ -15,35 +15,35 @@
 
 namespace millrace::crash {
 
-// An entry's body follows from these.
+// These values determine an entry's body.
 struct Body {
     std::uint64_t number = 0;
     std::size_t size = 0;
 };
-// Each eight bytes differ from all others of all entries, so that bytes in a wrong place show.
+// Every 8-byte word is unique across all entries, so tests detect misplaced bytes.
 ByteBuffer bytes_of(const Body& body);
 
 struct LogBounds {
-    std::uint64_t epoch = 0;                                // of the last owner that was told so
+    std::uint64_t epoch = 0;                                // of the last acknowledged takeover
     std::vector<Body> sent;                                 // entries 1, 2, ... in order
-    std::size_t promised = 0;                               // of `sent`
+    std::size_t promised = 0;                               // the prefix of `sent` that must survive
     std::uint64_t first = 1;                                // acknowledged
-    std::map<std::uint64_t, std::string> anchors{{1, ""}};  // of every first index that the log may have
+    std::map<std::uint64_t, std::string> anchors{{1, ""}};  // the anchor for each first index that the log may have
 };
 
 class LogHistory {
 public:
-    // Each with the number of disk events before it.
+    // `at` is the number of disk events so far.
     void sent(std::size_t at, Body body) { add(at, Kind::kSent).body = body; }
     void acknowledged(std::size_t at) { add(at, Kind::kAcknowledged); }
     void asked_to_truncate(std::size_t at, std::uint64_t first, std::string anchor);
     void truncated(std::size_t at, std::uint64_t first) { add(at, Kind::kTruncated).number = first; }
     void owned(std::size_t at, std::uint64_t epoch) { add(at, Kind::kOwned).number = epoch; }
-    // A start showed so many entries from `first` on: from then on it is these.
+    // Records that recovery found the entries [first, next). They must survive from then on.
     void found(std::size_t at, std::uint64_t first, std::uint64_t next);
 
     LogBounds at(std::size_t events) const;
-    // What was before the crash at that point, as the past of the next process.
+    // The history up to a crash after `events` disk events. The next process continues it.
     LogHistory past(std::size_t events) const;
 
 private:
