@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A bookie, as far as a ledger client can tell, and the messages between the two. Most are Apache's; one of Millrace's
-// own keeps every fence, refuses entries of a ledger whose header it lacks, and never says "no" after it may have lost
-// something.
+// Models a bookie as a ledger client sees it, and the messages between the two. Most bookies behave like Apache's. A
+// Millrace bookie is stricter: it keeps every fence, refuses entries of a ledger whose header it lacks, and never
+// denies an entry that it may have lost.
 #pragma once
 
 #include <array>
@@ -33,8 +33,8 @@ enum class Kind : std::uint8_t {
 
 struct Message {
     Kind kind = Kind::kAdd;
-    bool fence = false;  // of a read: fences the ledger first
-    bool last = false;   // of an answer: the read asked for the last entry
+    bool fence = false;  // reads only: fence the ledger first
+    bool last = false;   // answers only: the read asked for the last entry
     std::int8_t owner = 0;
     std::int8_t bookie = 0;
     std::int16_t connection = 0;
@@ -46,7 +46,7 @@ struct Message {
     bool is_request() const { return kind <= Kind::kRead; }
 };
 
-// What a bookie has of one ledger.
+// A bookie's copy of one ledger.
 struct Shelf {
     bool fenced = false;
     std::int8_t last = -1;
@@ -56,21 +56,21 @@ struct Shelf {
 class Bookie {
 public:
     bool up = true;
-    bool gone = false;  // for good
-    bool own = false;   // Millrace's
+    bool gone = false;  // permanently down
+    bool own = false;   // a Millrace bookie, not Apache's
 
     void start_run(int number, int ledgers_used);
     // Handles a request; answers go to `out`, at once or when the journal is synced.
     void receive(const Message& request, Random& random, std::vector<Message>& out);
     void sync(std::vector<Message>& out);
-    // Ends the process. Any prefix of what was not synced has reached the disk.
+    // Ends the process. A random prefix of the unsynced records survives.
     void crash(Random& random, int ledgers_used);
     // Ends the process, and empties the disk.
     void wipe(int ledgers_used);
     // Remembers what is on disk, and brings it back after a crash.
     void keep_state(int ledgers_used);
     void return_state(int ledgers_used);
-    // The state that it had before anybody fenced a ledger.
+    // Rolls the bookie back to its state before any fence.
     void forget_fences(int ledgers_used);
 
     bool holds(int ledger) const { return accepted_[ledger].last >= 0; }
@@ -89,10 +89,10 @@ private:
     struct JournalRecord {
         bool fence = false;
         bool answers = false;
-        Message answer;  // of an add: also what is stored
+        Message answer;  // for an add, also holds the entry to store
     };
     static void store(Shelf& shelf, const Message& add, bool keep_first);
-    // An own bookie refuses an add to a ledger whose original header it lacks, or may have lost.
+    // A Millrace bookie refuses an add to a ledger whose original header it lacks or may have lost.
     bool refuses(const Message& add) const;
     void make_durable(const JournalRecord& record);
     void suspect(int ledgers_used);
@@ -101,7 +101,7 @@ private:
     std::array<Shelf, kLedgers> durable_{};
     std::array<Shelf, kLedgers> kept_{};
     std::vector<JournalRecord> journal_;
-    LedgerSet suspect_;  // an own bookie notices that its disk returned with an older state
+    LedgerSet suspect_;  // ledgers that a Millrace bookie distrusts after a disk rollback
     int number_ = 0;
 };
 

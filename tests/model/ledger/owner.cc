@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a takeover and a writer have in common: multis of unknown outcome, and connections that break.
+// Code shared by takeover and writer: multis of unknown outcome, and connections that break.
 #include "tests/model/ledger/owner.h"
 
 #include <algorithm>
@@ -149,7 +149,7 @@ void Owner::not_applied(World& world) {
     if (purpose == Purpose::kClaim) return claim(world);
     if (purpose == Purpose::kPrepare) next_ = {};
     if (purpose != Purpose::kSwitch || state_ != State::kWriting) return;
-    // The same switch once more, or back to the old ledger. Then the next one is used up: its entries have values.
+    // Retry the switch, or return to the old ledger and abandon the next one, whose entry ids are used.
     if (world.random.chance(50)) return submit(world, Purpose::kSwitch);
     next_ = {};
     count_entries(world);
@@ -163,14 +163,14 @@ void Owner::refused(World& world) {
     if (!reaches_zookeeper(world)) return;  // it asks again later
     multi.purpose = Purpose::kNone;
     if (world.zookeeper.record.version != view_.version) return die();
-    // A tool changed the node of a ledger. One that it touched before its first use is never used.
+    // A tool changed a ledger's node. Abandon the next ledger if the tool touched it before its first use.
     if (next_.id >= 0 && world.zookeeper.znodes[next_.id].version != 0) next_ = {};
 }
 
 void Owner::fenced(World& world, int ledger) {
     if (!reaches_zookeeper(world)) return;
     if (world.zookeeper.record.epoch != epoch_) return die();
-    // A tool did it, or an own bookie that lacks the header. The owner goes on in another ledger.
+    // The cause is a tool, or a Millrace bookie that lacks the header. The owner rolls to another ledger.
     if (!world.tools && rules.bookies == Bookies::kApache)
         world.violate("a ledger was fenced, and nobody had replaced its owner");
     if (broken(Mistake::kFencedIsReplaced)) {

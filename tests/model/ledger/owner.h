@@ -23,7 +23,7 @@ struct WrittenLedger {
     Members trusted = 0;  // members whose acknowledgements count
     Members lost = 0;     // members that no longer have what they once confirmed
     bool fenced = false;  // by a tool of BookKeeper
-    // Of members that were reconnected: they still have their header, and their newest entry.
+    // Reconnected members that have shown their header, and those that have shown their newest entry.
     Members header_seen = 0;
     Members newest_seen = 0;
     std::array<std::int8_t, kBookies> newest{};  // newest entry that each member confirmed
@@ -42,7 +42,7 @@ struct WrittenLedger {
     bool full() const { return next >= kEntries; }
 };
 
-// What a takeover knows of the ledger that it has to end.
+// A takeover's knowledge of the ledger that it must end.
 struct Recovery {
     int ledger = -1;
     int first = 0;
@@ -66,7 +66,7 @@ public:
     explicit Owner(int number) : number_(number) {}
     // Raises the epoch in the log's record.
     void claim(World& world);
-    // Does one thing that it could do now.
+    // Performs one of the currently possible steps.
     void act(World& world);
     void receive(World& world, const Message& answer);
     void cut(int bookie) { links_[bookie].cut = true; }
@@ -93,7 +93,7 @@ private:
         std::int16_t number = 1;
         bool cut = false;
     };
-    // A question whether this owner still owns the log, answered by an entry that is sent again.
+    // A proof of ownership, made by resending an entry.
     struct Proof {
         int ticket = 0;
         int called_at = 0;
@@ -147,7 +147,7 @@ private:
     WrittenLedger current_, next_;
     bool copied_ = false;  // the entries to be moved are in next_
     Recovery recovery_;
-    int counted_ = -1;  // last index that counts
+    int counted_ = -1;  // last committed index
     int next_index_ = 0;
     Proof proof_;
 };

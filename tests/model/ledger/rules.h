@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What every part of the model shares: its sizes, the quorums, the planted mistakes, and the generator of random
-// numbers.
+// Definitions shared by the whole model: sizes, quorums, planted mistakes and the random number generator.
 #pragma once
 
 #include <bit>
@@ -22,7 +21,7 @@ using Members = std::uint8_t;
 constexpr Members member(int bookie) { return static_cast<Members>(1U << bookie); }
 constexpr int count(Members members) { return std::popcount(members); }
 
-// What bookies cannot promise. The model is clean without these, and shows the damage when one is switched on.
+// Faults that the protocol cannot fully tolerate. The model passes without them, and shows the damage that each causes.
 enum class Hole : std::uint8_t {
     kNone,
     kRollback,       // a disk returns with an older state
@@ -68,7 +67,7 @@ enum class Mistake : std::uint8_t {
     kSwitchEarly,
     kProofInSwitch,
     kAckOutOfOrder,
-    // Of Millrace's own bookies.
+    // Mistakes in Millrace's own bookies.
     kFencePassesAdd,
     kFenceVolatile,
     kAddWithoutHeader,
@@ -78,7 +77,7 @@ enum class Mistake : std::uint8_t {
     kMistakes
 };
 
-// Whose bookies a run has. Those of Millrace itself keep stronger promises than Apache's.
+// The kind of bookies in a run. Millrace's own give stronger guarantees than Apache's.
 enum class Bookies : std::uint8_t { kApache, kOwn, kMixed };
 
 struct Rules {
@@ -87,11 +86,11 @@ struct Rules {
     int ack_quorum = 2;
     Bookies bookies = Bookies::kApache;
     Hole hole = Hole::kNone;
-    bool only_ownership = false;  // nothing but the acts of replaced owners is a violation
-    bool first_cluster = false;  // without BookKeeper's tools; no entry counts while the outcome of a switch is unknown
+    bool only_ownership = false;  // report only violations by replaced owners
+    bool first_cluster = false;   // no BookKeeper tools, and no commits while a switch is undecided
     Mistake mistake = Mistake::kNone;
 };
-// By mistake: the runs that show it.
+// For each mistake, the settings that expose it.
 constexpr Rules kMistakes[] = {
     {.name = "none"},
     {.name = "old-acks-count"},

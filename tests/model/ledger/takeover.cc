@@ -45,7 +45,7 @@ void Owner::recovered(World& world, const Message& answer) {
             recovery_.fenced |= who;
             recovery_.original |= who;
         }
-        // Asked for the last entry or the header, a member that has nothing says nothing about the ledger.
+        // "Nothing" in reply to a read of the header or the last entry is no evidence.
         if (answer.entry > 0 && (recovery_.fenced & who)) recovery_.lacks[answer.entry] |= who;
         return;
     }
@@ -115,7 +115,7 @@ void Owner::copy_forward(World& world) {
         next_ = {};
         return;
     }
-    // Members that do not answer cost another ledger.
+    // Prepare another ledger if this one is unusable or has silent members.
     if (next_.id < 0 || next_.lost || next_.fenced || ((next_.members & silent()) && world.random.chance(4)))
         return prepare_another(world);
     if (!copied_) {

@@ -25,14 +25,14 @@ private:
     void read(World& world);
     void write(World& world);
     void close(World& world);
-    // A member that has not answered yet, or -1 when it does not answer now.
+    // Picks a member that has not answered yet. Returns -1 if that member is unavailable now.
     int next_member(World& world, Members answered) const;
     int coverage() const;
 
     State state_ = State::kIdle;
     int ledger_ = -1;
     int version_ = 0;
-    Members members_ = 0;  // members that it replaced are written only when it closes the ledger
+    Members members_ = 0;  // replacements reach the znode only when the ledger is closed
     Members answered_ = 0;
     int entry_ = 0;
     Copy copy_;

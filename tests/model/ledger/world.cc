@@ -131,7 +131,7 @@ void World::apply(Owner& owner) {
     for (int i = 0; i < kBookies; i++)
         if ((ledgers[used].members & ~ledgers[used].damaged & member(i)) && bookies[i].durable(used, 0) != kHeader + i)
             violate("a ledger is in use, and a member lacks its header");
-    // What counted is where the record says it is.
+    // Committed entries must be where the record says.
     for (int i = std::max(old.first_needed, shown_until - 2 * kWindow); i <= shown_until; i++) {
         const NamedLedger* place = zookeeper.record.find(i);
         if (place == nullptr || copies(*place, i, shown[i]) < rules.ack_quorum)
@@ -318,7 +318,7 @@ void World::watch_repair() {
     if (random.chance(50)) take_over();
 }
 
-// An own bookie deletes a ledger when the log's record, of whatever age, names a higher one and not this one.
+// A Millrace bookie deletes a ledger if any version of the log's record omits it and names a higher one.
 bool World::is_garbage(const LogRecord& record, int ledger) const {
     auto rank = [](int id) { return broken(Mistake::kIdsFall) ? id ^ 1 : id; };
     bool higher = false;
@@ -427,7 +427,7 @@ void World::step() {
     if (network.size() > 200) network.erase(network.begin(), network.begin() + 50);
 }
 
-// Lets one owner work without faults until everything that it appended counts.
+// Runs one owner without faults until all its appends are committed.
 bool World::settle(int owner, int entries_wanted) {
     Owner& chosen = owners[static_cast<std::size_t>(owner)];
     const int wanted = shown_until + entries_wanted;

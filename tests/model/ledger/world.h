@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One run of the model: the log's owners, bookies and ZooKeeper, what may go wrong, and what must hold.
+// One run of the model: the log's owners, bookies and ZooKeeper, with the faults and the invariants.
 #pragma once
 
 #include <array>
@@ -17,11 +17,11 @@ struct World {
     // Runs one seed. Afterwards `violation` is null when every rule held.
     void run(std::uint64_t seed);
 
-    // What owners use.
+    // Called by owners.
     int new_ledger(Members members);
     Members choose_members(Members unreachable);
     void apply(Owner& owner);
-    // An entry counts, or a takeover shows it: from now on it must never be lost.
+    // Records that an entry was committed or exposed by a takeover. From now on it must never be lost.
     void show(const Owner& owner, int index, int value, int sent_at);
     void proved(const Owner& owner, int called_at);
     // The value that readers find at an index; 0: none.
@@ -38,10 +38,10 @@ struct World {
         Members members = 0;
         Members damaged = 0;  // members whose disk was lost while it held some of the ledger
     };
-    // What may happen in this run, in percent unless noted.
+    // The fault rates of this run, in percent unless noted.
     struct Faults {
         int lost_messages = 0;
-        int lost_answers = 0;  // of ZooKeeper
+        int lost_answers = 0;  // ZooKeeper answers that are lost
         int crashes = 0;
         int cuts = 0;
         int deaths = 0;
@@ -49,8 +49,8 @@ struct World {
         int retreats = 0;  // a takeover gives up when another one was faster
         int takeovers = 0;
         int rolls = 0;
-        int outages = 0;  // of ZooKeeper
-        int losses = 0;   // disks in all
+        int outages = 0;  // ZooKeeper outages
+        int losses = 0;   // total number of disks to lose
     };
 
     Random random;
@@ -69,11 +69,11 @@ struct World {
     int next_nonce = 1;
     int next_ticket = 1;
     int now = 1;
-    std::array<std::int16_t, kIndexes> shown{};  // by index: the value that somebody was told
+    std::array<std::int16_t, kIndexes> shown{};  // by index: the value that an owner has exposed
     int shown_until = -1;
     const char* violation = nullptr;
     bool traced = false;
-    int rolled_back = -1;  // the bookie that a living owner has to find out about
+    int rolled_back = -1;  // the bookie whose rollback a living owner must detect
     int rolled_back_ledger = -1;
 
     // Over all runs.

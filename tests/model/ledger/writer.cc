@@ -70,7 +70,7 @@ void Owner::roll(World& world) {
         next_ = {};
         return;
     }
-    // Whatever counts must be in the next ledger, unless the old one keeps it.
+    // Every committed entry must be in the next ledger, unless the old one keeps it.
     bool complete = true;
     for (int index = next_.first; index <= counted_; index++)
         complete = complete && (next_.confirmed(next_.entry_of(index)) || broken(Mistake::kSwitchEarly));
@@ -95,7 +95,7 @@ void Owner::truncate(World& world) {
     submit(world, Purpose::kTruncate);
 }
 
-// Sends the newest entry once more. Whoever replaced this owner has fenced too many members for a quorum.
+// Resends the newest entry. A quorum proves ownership, because a successor would have fenced too many members.
 void Owner::prove(World& world) {
     if (multi.purpose == Purpose::kSwitch && !broken(Mistake::kProofInSwitch)) return;
     proof_ = {.ticket = world.next_ticket++, .called_at = world.now};

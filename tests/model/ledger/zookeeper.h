@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the log keeps in ZooKeeper: one record, and one znode for each ledger. Both change together, in one multi.
+// The log's state in ZooKeeper: one record, and one znode for each ledger. Both change together, in one multi.
 #pragma once
 
 #include <array>
@@ -26,7 +26,7 @@ struct NamedLedger {
 struct LogRecord {
     int version = 0;
     int epoch = 0;
-    int nonce = 0;         // of the multi that wrote it
+    int nonce = 0;         // identifies the multi that wrote the record
     int first_needed = 0;  // smaller indexes are truncated
     int highest = -1;      // highest ledger id so far
     int prepared = -1;     // ledger that exists and is not in use yet
