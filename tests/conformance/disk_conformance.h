@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What every Disk does, as a suite that each implementation runs. A harness offers:
+// The conformance suite that every implementation of Disk runs. A harness offers:
 //
 //     class Harness {
 //         Disk& disk();
@@ -141,7 +141,7 @@ TYPED_TEST_P(DiskConformance, LargeWritesArriveWhole) {
     ByteBuffer bytes(3 * 1024 * 1024 + 17);
     for (std::size_t i = 0; i < bytes.size(); ++i) bytes[i] = static_cast<std::byte>(i * 7 % 251);
     ASSERT_TRUE(this->write(*file, 12345, bytes).ok());
-    // A string this long would make an unreadable message.
+    // EXPECT_EQ would print both huge buffers.
     EXPECT_TRUE(this->read(*file, 12345, bytes.size() + 1).value() == bytes);
 }
 

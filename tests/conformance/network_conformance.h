@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What every Network does, as a suite that each implementation runs. A harness offers:
+// The conformance suite that every implementation of Network runs. A harness offers:
 //
 //     class Harness {
 //         Network& server();         // two processes, or one
@@ -78,7 +78,7 @@ protected:
         co_return all;
     }
     static ErrorCode code(const auto& result) { return result.ok() ? ErrorCode{} : result.error().code(); }
-    // Runs a test's coroutine; what it holds is destroyed there.
+    // Runs a test's coroutine, and destroys its captures on the executor.
     template <class F>
     void run(F start) {
         harness_.run([start = std::move(start)]() mutable -> Task<bool> {
@@ -121,7 +121,7 @@ TYPED_TEST_P(NetworkConformance, ManyBytesArriveWholeAndInOrder) {
         const auto received = co_await this->read_all(*pair.far);
         co_await gate.close();
         EXPECT_TRUE(received.ok());
-        // A string this long would make an unreadable message.
+        // EXPECT_EQ would print both huge strings.
         if (received.ok()) EXPECT_TRUE(*received == sent);
     });
 }
@@ -142,7 +142,7 @@ TYPED_TEST_P(NetworkConformance, AWriterWaitsForItsReader) {
             }
             pair.near->close();
         });
-        // One byte arrives, so the writer has begun; it cannot have got through.
+        // The first byte shows that the writer has started. It cannot have finished.
         EXPECT_TRUE((co_await this->read_exactly(*pair.far, 1)).ok());
         for (int turns = 0; turns < 1000; ++turns) co_await yield();
         EXPECT_LT(written, kParts);
@@ -185,7 +185,7 @@ TYPED_TEST_P(NetworkConformance, WhatWasWrittenBeforeTheCloseArrivesThenTheEnd) 
         EXPECT_TRUE((co_await this->write(*pair.near, "last words")).ok());
         pair.near->close();
         EXPECT_EQ((co_await this->read_all(*pair.far)).value(), "last words");
-        // And again.
+        // A second read also reports the end.
         EXPECT_EQ((co_await this->read_all(*pair.far)).value(), "");
     });
 }
@@ -224,7 +224,7 @@ TYPED_TEST_P(NetworkConformance, ClosingWithBytesUnreadBreaksThePeer) {
         EXPECT_TRUE((co_await this->write(*pair.near, "a")).ok());
         EXPECT_TRUE((co_await this->read_exactly(*pair.far, 1)).ok());
         EXPECT_TRUE((co_await this->write(*pair.near, std::string(1000, 'x'))).ok());
-        // Some of it has arrived, not all of it is read.
+        // Close with bytes left unread.
         EXPECT_TRUE((co_await this->read_exactly(*pair.far, 1)).ok());
         pair.far.reset();
         const auto rest = co_await this->read_all(*pair.near);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: controller and client meet nothing on gRPC that they were not tried with on simulated calls.
+// Goal: simulated calls behave like gRPC, so simulation results hold in production.
 // Method: one suite, run on both.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -300,7 +300,7 @@ TYPED_TEST(RpcConformance, FindsARestartedServer) {
     this->stop_server();
     EXPECT_FALSE(this->call(to, "/t.T/echo", "2").ok());
     ASSERT_TRUE(this->serve(at.port).ok());
-    // A channel may look again only now and then; nothing else ends this loop.
+    // A channel may back off before it reconnects. The loop has no other exit.
     Result<std::string> reply = this->call(to, "/t.T/echo", "3");
     while (!reply) {
         ASSERT_TRUE(reply.error().is(ErrorCode::kUnavailable)) << reply.error().to_string();

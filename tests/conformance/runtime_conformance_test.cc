@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: code that was tried on the simulated disk and network meets nothing else on the real ones.
+// Goal: the simulated disk and network behave like the real ones, so simulation results hold in production.
 // Method: one suite per seam, run on both.
 #include <stdlib.h>
 
