@@ -23,7 +23,7 @@ struct BatchRange {
 
     // One line of printable ASCII: "scope/stream:<epoch>.<number>@<begin>-<end>".
     std::string to_string() const;
-    // kInvalidArgument says what is wrong.
+    // kInvalidArgument: the text is malformed; the detail explains how.
     static Result<BatchRange> parse(std::string_view text);
     bool operator==(const BatchRange&) const = default;
 };

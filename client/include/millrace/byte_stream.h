@@ -67,7 +67,7 @@ public:
     virtual std::int64_t offset() const = 0;
     // kInvalidArgument: beyond the tail, or negative.
     virtual Result<void> seek(std::int64_t offset) = 0;
-    // Asks the server.
+    // Fetches the current head and tail from the server.
     virtual Result<ByteBounds> bounds() = 0;
 };
 

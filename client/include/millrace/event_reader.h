@@ -31,7 +31,7 @@ struct Position {
 
     // One line of printable ASCII: "scope/stream:<epoch>.<number>@<offset>,...".
     std::string to_string() const;
-    // kInvalidArgument says what is wrong.
+    // kInvalidArgument: the text is malformed; the detail explains how.
     static Result<Position> parse(std::string_view text);
     bool operator==(const Position&) const = default;
 };

@@ -88,7 +88,7 @@ struct GroupDescription {
     std::vector<Reader> readers;  // sorted by name
     std::vector<Segment> unassigned;
     std::vector<Stream> streams;    // in the order of config.streams
-    std::int64_t unread_bytes = 0;  // of all streams
+    std::int64_t unread_bytes = 0;  // the total for all streams
     std::vector<std::string> pending_checkpoints;
 };
 
