@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What each frame of the data port asks to be allowed, whether or not anybody checks. What changes a segment
-// needs kReadUpdate; why that is stricter than others are: docs/internals/decisions/0017-access.md. Constants.
+// The permission that each data-port frame requires when security is on. Every change to a segment needs kReadUpdate;
+// docs/internals/decisions/0017-access.md explains this strict rule. Constants.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ struct Access {
     Permission permission = Permission::kNone;
 };
 
-// Frames that only servers send ask for nothing: they are refused as such.
+// Frames that only servers send need no permission, because the session rejects them anyway.
 constexpr Access access_of(wire::FrameType type) {
     using enum wire::FrameType;
     constexpr Access kReads{Resource::kSegment, Permission::kRead};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Answers to requests that cannot be served: from what a container says to the frame that clients expect. Pure.
+// Maps a container's error status to the frame that clients expect. Pure.
 #pragma once
 
 #include <cstdint>
@@ -24,20 +24,20 @@ inline constexpr const char* kFullMessage =
 inline constexpr const char* kStoppedMessage =
     "the segment's container has closed here; ask the controller where it serves";
 
-// What was asked for, as far as answers repeat it. Lives as long as the request.
+// The fields of a request that its answer echoes. Valid as long as the request.
 struct Asked {
     wire::RequestId request = 0;
     const std::string& segment;
-    std::int64_t offset = -1;  // that the request names, or the number of an event
+    std::int64_t offset = -1;  // the requested offset, or an event number
 };
 
-// The frame that answers a request with this outcome. `start_offset`: of the segment, for kTruncated.
-// REQUIRES: kAlreadyExists, kNoSuchSegment, kSealed, kTruncated, kFull, or kInvalidArgument for a name that is none.
+// Builds the error reply for `status`. `start_offset` is the segment's start, used with kTruncated.
+// REQUIRES: kAlreadyExists, kNoSuchSegment, kSealed, kTruncated, kFull, or kInvalidArgument for an illegal name.
 ByteBuffer error_frame(container::Status status, const Asked& asked, std::int64_t start_offset = 0);
 
 wire::ErrorMessage error_message(wire::RequestId request, const std::string& segment, std::string text,
                                  std::int32_t code);
-// Why no segment can have this name.
+// The error text for an illegal segment name.
 std::string illegal_name(const std::string& segment);
 
 }  // namespace millrace::segmentstore

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Small appends of one writer that were received together. They are stored as one, which costs little more than one of
-// them would: a writer that sends each event as a block of its own is served almost like one that gathers them. Nothing
-// is waited for: a run ends with what is there. Thread rule: the session's.
+// Merges small appends of one writer that arrived together into one append. A writer that sends each event in its own
+// block then costs little more than one that batches. A run never waits for more appends.
+// Thread rule: the session's executor.
 #pragma once
 
 #include <cstddef>
@@ -19,9 +19,9 @@ namespace millrace::segmentstore {
 
 class AppendRun {
 public:
-    // A larger append gains nothing from company.
+    // Larger appends gain nothing from merging.
     static constexpr std::size_t kSmallBelow = 4 * 1024;
-    // Little enough to be copied by the container, so that the memory can be used again at once.
+    // Small enough that the container copies the data, so the run can reuse its buffer immediately.
     static constexpr std::size_t kBytesMax = 32 * 1024;
     static_assert(kBytesMax < container::Container::kCopiedBelow);
 
@@ -31,7 +31,7 @@ public:
     }
 
     bool empty() const { return writer_ == nullptr; }
-    // Whether the append may join. An event number that does not rise is the container's to refuse.
+    // Whether the append may join. One whose event number does not rise stays out, so the container can reject it.
     bool takes(const SessionWriter& writer, const wire::Append& append) const {
         return writer_.get() == &writer && may_hold(append) && append.event_number > events_.last &&
                append.event_count <= std::numeric_limits<std::int32_t>::max() - events_.count &&
@@ -56,12 +56,12 @@ public:
     }
     void clear() {
         writer_ = nullptr;
-        // Connections are many, and idle most of the time.
+        // Free a large buffer: there are many connections, and most are idle.
         if (data_.capacity() > kSmallBelow) data_ = ByteBuffer{};
         data_.clear();
     }
 
-    // REQUIRES of all below: not empty.
+    // REQUIRES for all accessors below: !empty().
     const std::shared_ptr<SessionWriter>& writer() const { return writer_; }
     const container::EventNumbers& events() const { return events_; }
     wire::RequestId first_request() const { return first_request_; }

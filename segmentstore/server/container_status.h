@@ -12,7 +12,7 @@ namespace millrace::segmentstore {
 struct ContainerStatus {
     bool wanted = false;  // it serves here, or the store tries to open it
     bool serving = false;
-    bool halted = false;   // by damage
+    bool halted = false;   // stopped because its data is damaged
     bool failing = false;  // the last attempt to open it failed, and another follows
     // Since when a takeover or a commit has waited for the log's servers.
     std::optional<MonotonicTime> waiting_since;

@@ -41,7 +41,7 @@ Task<void> HeldRequests::serve(ContainerId place) {
     fewer_.notify_all();
 }
 
-// All conditions hold together when this returns true: whatever suspended, they are looked at again.
+// Rechecks every condition after each wait, so all of them hold when it returns true.
 Task<bool> HeldRequests::wait_for_turn(ContainerId place, const Request& request) {
     Clock& clock = shared_.runtime.clock;
     const Throttle& throttle = shared_.throttle;
@@ -61,14 +61,14 @@ Task<bool> HeldRequests::wait_for_turn(ContainerId place, const Request& request
             continue;
         }
         if (throttle.may_handle(request.type, *container)) co_return true;
-        // Others that share the connection must get on.
+        // Refuse the request, so that a stuck container does not block the others on this connection.
         if (are_too_many() && throttle.is_stuck(*container)) co_return false;
         if (!std::exchange(throttled, true)) shared_.metrics.throttled.add();
         if (clock.now() >= next_passes) {
             if (throttle.may_pass(*container)) co_return true;
             next_passes = clock.now() + kThrottledRequestEvery;
         }
-        // Some of what holds back ends by time alone, without a word.
+        // Some throttling conditions expire without a notification, so poll as well.
         const MonotonicTime look = std::min(next_passes, clock.now() + kThrottledLookEvery);
         const MonotonicTime refuses = throttle.refuses_from(*container).value_or(look);
         co_await shared_.credits.changed().wait_until(clock, std::min(look, refuses));
@@ -88,7 +88,7 @@ void HeldRequests::stop() {
     stopped_ = true;
     fewer_.notify_all();
     if (requests_.empty()) return;
-    // They wait for signals that all connections share.
+    // Wake the held requests, which wait on signals that all connections share.
     shared_.credits.changed().notify_all();
     shared_.containers.changed().notify_all();
 }

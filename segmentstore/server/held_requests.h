@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests of one connection that wait: for their container to open, or until its log has room. Each container's
-// requests wait in their order, and never for those of another container. Thread rule: the shard's executor. Lifetime:
-// the gate must have closed before destruction.
+// Holds a connection's requests while their container opens or its log has no room. Each container has its own FIFO
+// queue, so it never delays another.
+// Thread rule: the shard's executor. Lifetime: the gate must have closed before destruction.
 #pragma once
 
 #include <chrono>
@@ -18,11 +18,11 @@
 
 namespace millrace::segmentstore {
 
-// The room that a connection has for replies.
+// Back-pressure from a connection's unsent replies.
 class ReplyRoom {
 public:
     virtual bool replies_have_room() const = 0;
-    // Waits for it. An error: the connection is over.
+    // Waits until more replies fit. Fails if the connection has ended.
     virtual Task<Result<void>> room_for_replies() = 0;
 
 protected:
@@ -31,15 +31,14 @@ protected:
 
 class HeldRequests {
 public:
-    // Of the requests that wait for room, one still gets through this often.
+    // One throttled request still gets through at this interval.
     static constexpr std::chrono::seconds kThrottledRequestEvery{4};
     static constexpr std::chrono::seconds kThrottledLookEvery{1};
     // How long requests wait for a container that opens.
     static constexpr std::chrono::seconds kOpeningLimit{30};
-    // Requests that wait are taken from the connection, so that those behind them are seen, up to so many bytes of
-    // them.
+    // The session keeps reading until it holds this many bytes of requests, so that it can serve the ones behind them.
     static constexpr std::size_t kBytesMax = 1024 * 1024;
-    // While all connections together have more than this, each may have a little only.
+    // While all connections together hold more than this, each may hold only kLittle.
     static constexpr std::size_t kAllBytesMax = 256 * 1024 * 1024;
     static constexpr std::size_t kLittle = 16 * 1024;
 
@@ -50,7 +49,7 @@ public:
     HeldRequests(SessionShared& shared, ReplyRoom& replies, Gate& gate)
         : shared_{shared}, replies_{replies}, gate_{gate} {}
 
-    // Whether a request has to wait for those that are held, or has to be held itself.
+    // Whether a request must be held, either for its own sake or to stay behind earlier ones.
     bool has_to_wait(wire::FrameType type, ContainerId place) const;
     void hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer);
 
@@ -60,7 +59,7 @@ public:
     Task<void> wait_until_fewer();
     Task<void> wait_until_empty();
 
-    // Forgets all, and answers no more.
+    // Drops all held requests without answering them.
     void stop();
 
 private:
@@ -83,7 +82,7 @@ private:
     SessionShared& shared_;
     ReplyRoom& replies_;
     Gate& gate_;
-    std::map<ContainerId, std::deque<Request>> requests_;  // while some are served, even if it was the last
+    std::map<ContainerId, std::deque<Request>> requests_;  // a queue stays, even if empty, while it is being served
     std::size_t bytes_ = 0;
     bool stopped_ = false;
     Signal fewer_;

@@ -7,7 +7,7 @@
 namespace millrace::segmentstore {
 
 void LateAnswers::add(UniqueFunction<void()> answer, bool turns_away) {
-    // So many at once come from no loop.
+    // This many pending answers cannot come from a retry loop, so skip the delay.
     if (answers_.size() >= kAnswersMax) return answer();
     const MonotonicTime now = shared_.runtime.clock.now();
     shared_.late_until = std::min(std::max(now + kLate, shared_.late_until + kLateEach), now + kLateMax);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Answers for clients that would come back at once, with something that cannot be served now. Each goes a second late.
-// Of many at a time each goes a little later than the one before, so that their clients do not come back together.
+// Delays refusals by a second, because clients would otherwise retry in a tight loop. Simultaneous answers are
+// staggered, so that their clients do not all retry together.
 // Thread rule: the shard's executor. Lifetime: the gate must have closed before destruction.
 #pragma once
 
@@ -21,7 +21,7 @@ public:
     static constexpr std::chrono::seconds kLate{1};
     static constexpr std::chrono::milliseconds kLateEach{1};
     static constexpr std::chrono::seconds kLateMax{10};
-    static constexpr std::size_t kAnswersMax = 1000;  // of one connection
+    static constexpr std::size_t kAnswersMax = 1000;  // per connection
 
     // Its coroutine runs in `gate`.
     LateAnswers(SessionShared& shared, Gate& gate) : shared_{shared}, gate_{gate} {}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// On whose behalf requests come: what stands behind the delegation token that each of them carries.
+// The identity behind a request's delegation token.
 // Thread rule: any thread; implementations are immutable.
 #pragma once
 
@@ -18,19 +18,19 @@ class Principal {
 public:
     virtual ~Principal() = default;
     virtual bool may(Permission permission, std::string_view segment) const = 0;
-    // Until when that holds; empty: for ever.
+    // When the permissions expire. Empty if they never do.
     virtual std::optional<WallTime> expires() const = 0;
 };
 
 class TokenVerifier {
 public:
     virtual ~TokenVerifier() = default;
-    // Whom `token` stands for, expired or not. Clients send an empty one where the controller gave them none.
+    // Returns the token's principal, even if it has expired. A client without a token sends an empty one.
     // Errors: kUnauthenticated; its detail never shows the token.
     virtual Result<std::shared_ptr<const Principal>> verify(std::string_view token) const = 0;
 };
 
-// Security is off: every token stands for somebody who may do everything.
+// The verifier for a server without security: every token grants every permission.
 const TokenVerifier& accept_everybody();
 
 }  // namespace millrace::segmentstore

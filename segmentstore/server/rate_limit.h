@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Log lines about what strangers can cause as often as they like: some each period, the rest counted.
+// Rate-limits log lines that peers can trigger at will. Allows a few lines per period and counts the rest.
 // Thread rule: one executor.
 #pragma once
 
@@ -19,7 +19,7 @@ public:
 
     explicit RateLimit(const Clock& clock) : clock_{clock} {}
 
-    // Whether to write a line now; then how many were dropped since the last one.
+    // Returns nothing if the caller should drop the line; otherwise the number of lines dropped since the last one.
     std::optional<std::uint64_t> line() {
         const MonotonicTime now = clock_.now();
         if (!period_began_ || now - *period_began_ >= kPeriod) {

@@ -30,7 +30,7 @@ void ReplyQueue::add_reply(container::Dependency depends_on, ByteBuffer frame, s
 }
 
 void ReplyQueue::add(Item item) {
-    // Order is kept even where a later reply depends on less.
+    // Inherit the previous reply's dependency, so that replies stay in order.
     if (!items_.empty()) item.depends_on = both(item.depends_on, items_.back().depends_on);
     bytes_ += item.bytes();
     items_.push_back(std::move(item));
@@ -60,7 +60,7 @@ ReplyQueue::Then ReplyQueue::collect(ByteBuffer& out) {
     return then;
 }
 
-// Once a writer is set up again, nothing is acknowledged on its earlier set-up: the answer to the new one says it all.
+// A new set-up cancels the acknowledgements of the old one, because its reply carries the last event number.
 bool ReplyQueue::owned(const SessionWriter& writer) const { return container_->owns(writer.handle); }
 
 void ReplyQueue::write_ready(ByteBuffer& out) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The replies of one connection that wait for one container's log: in order, each leaving when what
-// it depends on is settled. Acknowledgements of one writer that become ready together leave as one.
+// Queues a connection's replies that wait for one container's log. Replies leave in order as their dependencies settle.
+// Acknowledgements for one writer that become ready together merge into one.
 // Thread rule: the shard's executor.
 #pragma once
 
@@ -24,16 +24,16 @@ class ReplyQueue;
 // One set-up of a writer on a connection.
 struct SessionWriter {
     std::shared_ptr<const wire::AppendWriter> set_up;
-    ContainerId place;            // its segment's container, wherever that serves
+    ContainerId place;            // the segment's container, which may run on another store
     ContainerHandle container;    // empty until the set-up was handled, and once the container has closed
-    ReplyQueue* queue = nullptr;  // of the same
+    ReplyQueue* queue = nullptr;  // that container's reply queue
     container::WriterHandle handle;
-    std::int64_t acknowledged = kNoEventNumber;  // what the client knows
+    std::int64_t acknowledged = kNoEventNumber;  // the last event number reported to the client
     // After an error its appends are dropped until it is set up again.
     bool failed = false;
-    bool missing = false;  // its segment was, at the set-up
+    bool missing = false;  // the segment did not exist at set-up
 
-    // Ready and not yet written, while replies are collected.
+    // The merged acknowledgement that collect() has yet to write.
     bool ready = false;
     std::int64_t ready_number = 0;
     std::int64_t ready_length = 0;
@@ -44,16 +44,15 @@ class ReplyQueue {
 public:
     explicit ReplyQueue(ContainerHandle container) : container_{std::move(container)} {}
 
-    // What collecting found at the end of the queue.
+    // Whether the connection stays open after collect().
     enum class Then : std::uint8_t { kGoOn, kClose };
 
-    // Acknowledgements of a writer that are ready together become one, unless `alone`: the request is waited for by its
-    // id.
+    // Queues an acknowledgement. `alone` prevents merging, for a client that waits for this request id.
     void add_ack(container::Dependency depends_on, std::shared_ptr<SessionWriter> writer, std::int64_t event_number,
                  std::int64_t length_after, wire::RequestId request, bool alone = false);
-    // `writer` is set for errors that concern a writer: they follow its acknowledgements, and are
-    // dropped like these when it has been set up elsewhere. `segment` and `request` say what to answer
-    // should it never become ready, and `set_up` which writer this reply sets up: it fails then.
+    // Queues any other reply. Set `writer` for a writer's error: the error follows the writer's acknowledgements, and
+    // is dropped with them if the writer was set up elsewhere. If the reply never becomes ready, give_up() returns
+    // `segment` and `request` and fails `set_up`, the writer that this reply sets up.
     void add_reply(container::Dependency depends_on, ByteBuffer frame, std::shared_ptr<SessionWriter> writer,
                    bool close_after, std::string segment, wire::RequestId request,
                    std::shared_ptr<SessionWriter> set_up = nullptr);
@@ -62,30 +61,30 @@ public:
     Then collect(ByteBuffer& out);
 
     struct GivenUp {
-        std::shared_ptr<SessionWriter> writer;  // empty: the request was no writer's
-        std::string segment;                    // then
+        std::shared_ptr<SessionWriter> writer;  // null if the request did not come from a writer
+        std::string segment;                    // used if `writer` is null
         wire::RequestId request = 0;
-        bool set_up = false;  // what waited was the answer to the writer's set-up
+        bool set_up = false;  // the dropped reply answered the writer's set-up
     };
-    // Forgets everything that waits, and returns the requests that need another answer. Writers have failed, and are
-    // returned once each.
+    // Drops all queued replies, marks their writers as failed, and returns the requests that still need an answer. A
+    // writer's acknowledgements need at most one answer together.
     std::vector<GivenUp> give_up();
 
     bool empty() const { return items_.empty(); }
     std::size_t size() const { return items_.size(); }
-    // Of what waits, and of the newest of it. REQUIRES for newest_bytes(): not empty.
+    // The size of all queued replies, and of the newest one. REQUIRES for newest_bytes(): not empty.
     std::size_t bytes() const { return bytes_; }
     std::size_t newest_bytes() const { return items_.back().bytes(); }
-    // Empty when it has closed since.
+    // Empty once the container has closed.
     const ContainerHandle& container() const { return container_; }
     // REQUIRES: empty(), !listening.
     void set_container(ContainerHandle container) { container_ = std::move(container); }
 
-    // Whether the container tells the session about its commits.
+    // Whether the session is subscribed to the container's commits.
     bool listening = false;
 
 private:
-    // Of replies that are no acknowledgement.
+    // A reply other than an acknowledgement.
     struct Frame {
         ByteBuffer bytes;
         std::string segment;

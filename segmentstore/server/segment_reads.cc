@@ -103,7 +103,7 @@ Task<bool> SegmentReads::wait_for_room() {
     const MonotonicTime limit = clock.now() + kRoomLimit;
     while (!have_room() && !stopped_) {
         if (clock.now() >= limit) {
-            // While nothing is received, nobody notices that the peer is gone.
+            // The session is not reading from the connection, so it would not notice a dead peer.
             connection_.shut({ErrorCode::kTimedOut, std::to_string(waiting_.size()) + " reads of " +
                                                         connection_.peer() +
                                                         " wait, and too many on all connections for another"});

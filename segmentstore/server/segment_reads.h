@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads of one connection, until they can be answered. They wait without a coroutine, since a client may wait at the
-// ends of all segments that it knows. What becomes readable is answered in that order, and what memory does not have is
-// read back one by one, beside the others. Both wait for a peer that does not take its replies, so that it costs a
-// bounded amount of memory. Thread rule: the shard's executor. Lifetime: the gate must have closed, and clear() was
-// called, before destruction.
+// A connection's pending reads. They wait without a coroutine, because a client may wait at the end of every segment it
+// knows. One task answers reads in the order they become readable; another loads cache misses one at a time. Both pause
+// while the peer is not reading its replies, which bounds memory use.
+// Thread rule: the shard's executor. Lifetime: close the gate and call clear() before destruction.
 #pragma once
 
 #include <chrono>
@@ -22,7 +21,7 @@ namespace millrace::segmentstore {
 
 class ReadAnswers {
 public:
-    // Answers a read, unless the outcome is kNotYet or kNotCached. Whether it did.
+    // Answers a read. Returns false, without answering, for kNotYet and kNotCached.
     virtual bool answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) = 0;
 
 protected:
@@ -31,9 +30,9 @@ protected:
 
 class SegmentReads {
 public:
-    // Reads that a connection may have waiting however many there are on others.
+    // A connection may always have this many waiting reads, regardless of the store-wide limit.
     static constexpr std::size_t kWaitingAlways = 100;
-    // A connection that waits for so long for others to have fewer ends.
+    // A connection closes after waiting this long for room under the store-wide limit.
     static constexpr std::chrono::seconds kRoomLimit{60};
     static constexpr std::chrono::seconds kRoomLookEvery{1};
     // Data is read for a reply only when no more than this is unsent.
@@ -50,7 +49,7 @@ public:
     bool have_room() const {
         return waiting_.size() < kWaitingAlways || shared_.waiting_reads < shared_.waiting_reads_max;
     }
-    // False: there was none for kRoomLimit, and the connection is over.
+    // Closes the connection and returns false after kRoomLimit without room.
     Task<bool> wait_for_room();
 
     // Ends wait_for_room().
@@ -66,7 +65,7 @@ private:
               cursor{std::move(its_cursor)},
               limit{its_limit},
               request{its_request} {}
-        ~Read() { unlink(); }  // before the segment may go
+        ~Read() { unlink(); }  // unlink before releasing the segment
         void on_readable() override;
 
         SegmentReads& reads;
@@ -77,13 +76,13 @@ private:
         std::list<Read>::iterator place;
     };
 
-    // From readable_ to where it waits for what it lacks.
+    // Moves a read from readable_ to waiting_ or uncached_.
     void put_by(Read& read, container::ReadStatus status);
     bool answer(const Read& read, container::ReadOutcome& outcome);
     void answer_soon();
     Task<void> answer_readable();
     Task<void> read_back();
-    // The first of them was answered.
+    // Removes the first read after it has been answered.
     void forget_first(std::list<Read>& reads);
 
     SessionShared& shared_;
@@ -91,8 +90,8 @@ private:
     ReadAnswers& answers_;
     Gate& gate_;
     std::list<Read> waiting_;   // at the ends of their segments
-    std::list<Read> readable_;  // have something to be answered; oldest first
-    std::list<Read> uncached_;  // with something that memory does not have; oldest first
+    std::list<Read> readable_;  // ready to be answered; oldest first
+    std::list<Read> uncached_;  // cache misses; oldest first
     bool answering_ = false;
     bool reading_back_ = false;
     bool stopped_ = false;

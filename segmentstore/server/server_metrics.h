@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the store's face counts. Bounded labels only.
+// Metrics of the store's data port. Every label has a bounded set of values.
 #pragma once
 
 #include <array>
@@ -27,7 +27,7 @@ struct ServerMetrics {
     telemetry::ErrorCounters errors{"millrace_segmentstore_errors_total",
                                     "Errors that closed a connection or stopped the store, by error code"};
 
-    // Shows what the transport has counted since the last call.
+    // Adds the transport's counts since the last call to the metrics.
     void count(const transport::ConnectionResources& connections);
 
 private:

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Who may: tokens, and owners that may have been replaced.
+// Tests tokens, and the ownership checks of replaceable owners.
 #include "segmentstore/server/session_fixture.h"
 
 namespace millrace::segmentstore {
@@ -62,7 +62,7 @@ TEST_F(SessionTest, RequestsNeedATokenThatAllowsThem) {
     }
     refused(wire::ReadSegment{segment, 0, 100, "expired " + reads, kRequest}, 1);
 
-    // What a refused writer sends behind its set-up is dropped, and its connection lives.
+    // The session drops a refused writer's appends and keeps the connection open.
     send(c, append(1, "dropped"));
     send(c, wire::GetStreamSegmentInfo{kRequest, segment, reads});
     EXPECT_EQ(take_one<wire::StreamSegmentInfo>(c).write_offset, 0);
@@ -86,7 +86,7 @@ TEST_F(SessionTest, ATokenIsVerifiedWhenItChanges) {
     EXPECT_EQ(tokens.verified, 3);
 }
 
-// Of a container whose log somebody else may take over.
+// Sessions on a container whose log another owner may take over.
 class SharedSessionTest : public SessionTest {
 protected:
     SharedSessionTest() : SessionTest{false} {}

@@ -204,7 +204,7 @@ TEST_F(SessionTest, AWriterThatWasSetUpElsewhereIsNeverAcknowledgedHereAgain) {
     EXPECT_TRUE(taken(before).empty());
     Connected& after = connect();
     send(after, setup());
-    EXPECT_TRUE(taken(after).empty());  // what it will say is not durable yet
+    EXPECT_TRUE(taken(after).empty());  // the state that the reply will report is not durable yet
     send(before, append(3, "c"));
     log_.hold(false);
     EXPECT_EQ(take_one<wire::AppendSetup>(after).last_event_number, 2);
@@ -230,15 +230,14 @@ TEST_F(SessionTest, ConditionalAppendsAreStoredOnlyWhereTheSegmentEndsThere) {
     EXPECT_EQ(ack.event_number, 1);
     EXPECT_EQ(ack.request_id, 0x0000000100000008);
     EXPECT_EQ(ack.current_segment_write_offset, 11);
-    // Not there: the writer goes on.
+    // The offset does not match, but the writer may continue.
     arrive(c,
            "00000059 0000002f 112233445566778899aabbccddeeff00 0000000000000002 000000000000000a 00000003 616263 "
            "0000000100000009");
     const auto failed = take_one<wire::ConditionalCheckFailed>(c);
     EXPECT_EQ(failed.event_number, 2);
     EXPECT_EQ(failed.request_id, 0x0000000100000009);
-    // A block of several writes has the number of the last, and all of them have failed: those behind the last one
-    // stored.
+    // A block carries the number of its last write. All writes after the last stored one have failed.
     arrive(c,
            "00000059 0000002f 112233445566778899aabbccddeeff00 0000000000000007 000000000000000a 00000003 616263 "
            "0000000100000009");
@@ -249,7 +248,7 @@ TEST_F(SessionTest, ConditionalAppendsAreStoredOnlyWhereTheSegmentEndsThere) {
            "00000059 0000002f 00000000000000000000000000000001 0000000000000007 000000000000000a 00000003 616263 "
            "0000000100000009");
     EXPECT_EQ(take_one<wire::ConditionalCheckFailed>(new_one).event_number, 0);
-    // A single event is told by its own number.
+    // The reply for a single event carries its own number.
     arrive(c,
            "00000005 00000037 112233445566778899aabbccddeeff00 0000000000000007 0000000000000000 "
            "00000000 00000003 616263 0000000100000008 00000000");
@@ -287,7 +286,7 @@ TEST_F(SessionTest, ConditionalAppendsDoNotComeInsideAnAppendBlock) {
     EXPECT_TRUE(c.ended);
 }
 
-// Small appends that arrive together are stored as one, and nobody can tell but by their cost.
+// Small appends that arrive together are stored as one. Clients see no difference except in cost.
 class AppendRunTest : public SessionTest {
 protected:
     AppendRunTest() {
@@ -346,7 +345,7 @@ TEST_F(AppendRunTest, ARunThatBeginsTooLowIsRefusedAsAWhole) {
     (void)take_one<wire::DataAppended>(c_);
     Connected& again = connect();
     set_up(again);
-    // What comes after the refused one must not be stored, although its number would do.
+    // An append after the refused one must not be stored, even with a valid number.
     send(again, append(7, "twice"), append(8, "eight"));
     EXPECT_EQ(take_one<wire::InvalidEventNumber>(again).event_number, 7);
     EXPECT_EQ(stored(), "seven");
@@ -363,7 +362,7 @@ TEST_F(AppendRunTest, EndsWithAnyOtherRequest) {
     EXPECT_EQ(std::get<wire::StreamSegmentInfo>(messages[1]).write_offset, 6);
     EXPECT_EQ(std::get<wire::DataAppended>(messages[2]).event_number, 3);
 
-    // A condition is about the length behind all that came before.
+    // A condition applies to the length after all earlier appends.
     const wire::ConditionalAppend conditional{kWriter, 6, 13, Bytes::copy_of("\0\0\0\0\0\0\0\1x"sv), kRequest};
     send(c_, append(4, "4"), append(5, "5"), conditional, append(7, "7"));
     EXPECT_EQ(taken(c_).size(), 3u);

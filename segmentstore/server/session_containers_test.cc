@@ -42,7 +42,7 @@ protected:
         EXPECT_EQ(std::get<wire::DataAppended>(messages[0]).event_number, number);
         EXPECT_FALSE(c.ended);
     }
-    // Of all messages, which must be WrongHost.
+    // Returns the request ids of all replies, which must be WrongHost.
     std::vector<wire::RequestId> refused(Connected& c) {
         std::vector<wire::RequestId> requests;
         for (const auto& message : taken(c)) {
@@ -122,7 +122,7 @@ TEST_F(TwoContainersTest, ALittleMemoryWaitsForAContainerThatOpens) {
     const std::size_t refused_at_once = refused(c).size();
     EXPECT_GT(refused_at_once, kRequests / 2u);
     EXPECT_LT(refused_at_once, kRequests - 1000u);
-    // Many connections together may have less each.
+    // The per-connection limit drops when all connections together hold too much.
     shared_->held_bytes += HeldRequests::kAllBytesMax;
     Connected& late = connect();
     late.peer->arrive(requests.view().first(requests.size() / 10));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One connection against one container whose log the test holds and releases, byte for byte.
+// A fixture for byte-exact tests of one connection and one container. The test controls when the log commits.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -80,7 +80,7 @@ protected:
         EXPECT_TRUE(recovered.ok());
         return container;
     }
-    // A segment of that container.
+    // Returns a segment name that maps to this container.
     std::string name_in(std::uint32_t container) const {
         for (int number = 0;; ++number) {
             const std::string name = "s/t/" + std::to_string(number) + ".#epoch.0";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Clients that cannot be served now and would come back at once: they hear of it late, or by the end of their
+// Slows down clients that cannot be served now and would retry immediately: the session delays its answer or closes the
 // connection.
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What all sessions of a store share.
+// State that all sessions of a store share.
 // Thread rule: the shard's executor. Lifetime: outlives the sessions.
 #pragma once
 
@@ -27,32 +27,32 @@ struct SessionShared {
     container::AdmissionCredits& credits;
     const Throttle& throttle;
     ServerMetrics& metrics;
-    // A connection ended because of what its peer sent or did not read.
+    // Reports a connection that closed because its peer sent bad input or stopped reading.
     std::function<void(const std::string& peer, const Error& reason)> report_bad_peer;
 
     // Committed bytes could not be read.
     std::function<void(const Error& reason)> report_bad_read;
 
     std::size_t waiting_reads = 0;
-    // Absent where a test needs none.
+    // May be null in tests.
     transport::ConnectionResources* connections = nullptr;
 
-    // As SegmentStoreOptions say.
+    // See SegmentStoreOptions.
     std::size_t send_queue_bytes = SegmentStoreOptions{}.send_queue_bytes;
     std::chrono::nanoseconds first_frame_limit = SegmentStoreOptions{}.first_frame_limit;
     std::chrono::nanoseconds incomplete_limit = SegmentStoreOptions{}.incomplete_limit;
     std::chrono::nanoseconds stall_limit = SegmentStoreOptions{}.stall_limit;
 
-    // Who the delegation tokens of requests stand for.
+    // Verifies the delegation tokens of requests.
     const TokenVerifier* tokens = &accept_everybody();
 
-    // Beyond so many, connections that have some wait with the next. One is some 200 bytes.
+    // The store-wide limit on waiting reads; see SegmentReads::kWaitingAlways. Each read takes about 200 bytes.
     std::size_t waiting_reads_max = 500'000;
-    // When the last of the late answers goes.
+    // When the last delayed answer is due.
     MonotonicTime late_until{};
-    std::size_t held_bytes = 0;  // of the requests that all connections hold
+    std::size_t held_bytes = 0;  // the size of the held requests of all connections
 
-    // Whether clients should look for the container at another store. Never so outside a cluster.
+    // Whether clients should look for the container at another store. Always false outside a cluster.
     std::function<bool(ContainerId)> is_elsewhere = [](ContainerId) { return false; };
 };
 

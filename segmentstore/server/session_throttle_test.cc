@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What does not fit: peers that do not read, writers that are held back, full disks.
+// Tests back-pressure: peers that do not read, throttled writers and full disks.
 #include "segmentstore/server/session_fixture.h"
 
 namespace millrace::segmentstore {
@@ -63,7 +63,7 @@ TEST_F(SessionTest, AFullDiskEndsWritersLateAndKeepsReadsGoing) {
     EXPECT_EQ(std::get<wire::SegmentRead>(messages[0]).data, Bytes::copy_of("kept"));
     EXPECT_EQ(std::get<wire::StreamSegmentInfo>(messages[1]).write_offset, 4);
     EXPECT_EQ(std::get<wire::ErrorMessage>(messages[2]).request_id, 4);
-    // Those who set up again wait longer and longer when they get no answer.
+    // A client that retries its set-up backs off only if it gets no answer.
     Connected& again = connect();
     send(again, setup());
     EXPECT_TRUE(taken(again).empty());
@@ -140,7 +140,7 @@ TEST_F(SessionTest, AFullDiskRefusesNewAppendsAfterAMomentAndWaitingSetUpsLater)
     EXPECT_EQ(stored(), "one");
 }
 
-// Where a connection has other users they keep it, and writers hear why they have to begin anew.
+// A shared connection stays open, and its writers get an error that makes them set up again.
 TEST_F(SessionTest, AFullDiskLeavesSharedConnectionsAlone) {
     create_segment();
     create_segment("s/t/1.#epoch.0");
@@ -213,7 +213,7 @@ TEST_F(HaltedContainerTest, ItsWritersWaitLongerAndLonger) {
     const std::string halted = name_in(1);
     const std::string good = name_in(0);
     create_segment(good);
-    // Without an answer, for some clients take any other than the expected one for a reason to ask at once.
+    // No reply, because some clients retry immediately after any unexpected one.
     Connected& alone = connect();
     send(alone, setup(kWriter, halted));
     EXPECT_TRUE(taken(alone).empty());
@@ -318,7 +318,7 @@ TEST_F(SessionTest, HeldRequestsAreBounded) {
     log_.hold(true);
     for (int i = 1; i <= 40; ++i) send(c, append(i, std::string(100'000, 'x')));
     send(c, wire::KeepAlive{});
-    // Twenty or so are admitted or held; what is behind them is not looked at.
+    // The session admits or holds about twenty requests and reads no further.
     EXPECT_TRUE(taken(c).empty());
     log_.hold(false);
     world_.run_for(1s);

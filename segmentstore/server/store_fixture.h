@@ -32,7 +32,7 @@ public:
         auto stream = co_await runtime.network.connect(endpoint, Deadline::after(runtime.clock, 10s));
         if (!stream) co_return nullptr;
         auto client = std::make_unique<TestClient>();
-        // A store whose disk is full may take nothing for minutes.
+        // A store with a full disk may stop reading for minutes.
         client->connection = std::make_unique<transport::Connection>(
             runtime, std::move(stream).value(),
             transport::ConnectionOptions{.write_limit = std::chrono::nanoseconds{0}});
@@ -84,7 +84,7 @@ inline wire::AppendBlockEnd block(WriterId writer, std::int64_t number, std::int
     return {writer, static_cast<std::int32_t>(data.size()), Bytes::copy_of(data), count, number, 7};
 }
 
-// Reads to the end of what is there.
+// Reads the segment up to its current length.
 inline Task<std::string> read_all(TestClient& client, std::string segment) {
     const auto info = co_await client.call<wire::StreamSegmentInfo>(wire::GetStreamSegmentInfo{1, segment, ""});
     std::string all;

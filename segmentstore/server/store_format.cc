@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::string_view kFormatMagic = "mr-store";
 constexpr std::size_t kFormatBytes = 8 + 4 + 4 + 16 + 16 + 4;
-// Before it named the journal.
+// The format version that did not yet record the journal.
 constexpr std::uint32_t kFormatWithoutJournal = 2;
 constexpr const char* kFormatName = "segmentstore.format";
 
@@ -74,7 +74,7 @@ Result<StoreFormat> decode_store_format(ByteView bytes) {
 
 namespace {
 
-// Of a directory that is not formatted: the storage too is made, or was by a start that did not come to its end.
+// Creates the storage for an unformatted directory, or opens the one that an interrupted start created.
 Task<Result<std::unique_ptr<storage::FileStorage>>> new_storage(Runtime runtime, std::string root) {
     auto storage = co_await storage::FileStorage::open(runtime, root);
     if (!storage && storage.error().is(ErrorCode::kNotFound)) {

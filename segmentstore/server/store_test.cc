@@ -38,7 +38,7 @@ TEST(StoreFormat, RefusesAnotherCountANewerVersionAndDamage) {
         EXPECT_FALSE(decode_store_format(damaged.view()).ok());
     }
     for (std::size_t size = 0; size < good.size(); ++size) {
-        ByteBuffer cut;  // of its own size: a step beyond it is seen
+        ByteBuffer cut;  // sized exactly, so the sanitizer catches overruns
         cut.append(good.view().first(size));
         cut.shrink_to_fit();
         EXPECT_FALSE(decode_store_format(cut.view()).ok());
@@ -166,7 +166,7 @@ TEST_F(SimStore, ServesAndKeepsWhatItAcknowledgedThroughACrash) {
     });
 }
 
-// Long-term storage lies on the same disk here: nothing but space helps.
+// Long-term storage shares the disk here, so tiering cannot free space.
 TEST_F(SimStore, HoldsWritersBackWhileTheDiskIsFullAndTakesDeletions) {
     ASSERT_TRUE(start().ok());
     constexpr int kAppends = 200;
@@ -203,7 +203,7 @@ TEST_F(SimStore, HoldsWritersBackWhileTheDiskIsFullAndTakesDeletions) {
     EXPECT_EQ(store_->health(), SegmentStore::Health::kServing);
 }
 
-// Together they take several times what the journal has left: each file has to be free again before its turn comes.
+// The truncations need several times the journal's remaining space, so each file must be freed in time for reuse.
 TEST_F(SimStore, TakesTruncationsWithoutEndWhileTheDiskIsFull) {
     ASSERT_TRUE(start().ok());
     constexpr std::int64_t kTruncations = 8000;

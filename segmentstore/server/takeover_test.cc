@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Stores on logs and a storage that several processes share: what a second one does to the first, and what clients see.
+// Stores that share logs and storage: how a takeover affects the old owner and its clients.
 #include <gtest/gtest.h>
 
 #include <map>

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decides whether what adds to a log may be handled now, or has to wait until memory and disk have room for it. On a
-// disk that stays full it is refused instead; what frees space goes on for longer.
+// Decides whether a request that writes to a log may run now or must wait for memory or disk space. If the disk stays
+// full, the store refuses such requests; it keeps accepting those that free space for longer.
 //
-// All containers share one budget of admitted bytes. Where each has a log of its own, one log that commits nothing must
-// not use the budget up and stop the writers of all others. So a container may have as much as is still free, and an
-// eighth of the budget at most once its oldest entry has waited for a second.
+// All containers share one budget of admitted bytes. When each has its own log, one stalled log must not exhaust the
+// budget and block all other writers. So a container may hold only as many bytes as are still free, and at most an
+// eighth of the budget once its oldest entry has waited for a second.
 // Thread rule: one executor. Lifetime: directory and credits outlive it.
 #pragma once
 
@@ -28,7 +28,7 @@ public:
     // Clients drop a connection that answers no keep-alive for ten seconds.
     static constexpr std::chrono::seconds kStuckAfter{5};
     static constexpr std::size_t kStalledShare = 8;
-    // However little is free, a container may have this part of the budget.
+    // A container may always use 1 / kLeastShare of the budget.
     static constexpr std::size_t kLeastShare = 256;
 
     // `logs_share_a_journal`: then they are full together, and stall together.
@@ -36,22 +36,22 @@ public:
              bool logs_share_a_journal)
         : clock_{clock}, containers_{containers}, credits_{credits}, logs_share_a_journal_{logs_share_a_journal} {}
 
-    // Whether there is room for what a request of this type adds to the container's log, if it adds anything.
+    // Whether a request of this type can be handled now: it writes nothing, the log has room, or it will be refused
+    // anyway.
     bool may_handle(wire::FrameType type, const container::Container& container) const;
-    // Whether there is a little room although may_handle() says no: waiting requests get through now and then.
+    // Whether the reserve can admit an occasional throttled request although may_handle() is false.
     bool may_pass(const container::Container& container) const;
-    // Whether memory and disk take what frees space in the end.
+    // Whether memory and disk have room for an operation that eventually frees space.
     bool may_free() const { return credits_.reserve_available() || credits_.available_to_free(); }
 
-    // When appends that wait for a full disk will be refused, because it has been full for too long; empty: it is not
-    // full.
+    // When the store starts to refuse appends if the disk stays full. Empty if the disk is not full.
     std::optional<MonotonicTime> refuses_from(const container::Container& container) const;
     // Whether the container has more than its share while its log commits nothing.
     bool is_stalled(const container::Container& container) const { return stalls_for(container, kStalledAfter); }
-    // Whether that has gone on for so long that its writers should not keep a connection from others any longer.
+    // Whether the stall has lasted so long that the container's writers must stop blocking a shared connection.
     bool is_stuck(const container::Container& container) const { return stalls_for(container, kStuckAfter); }
 
-    // Whether one container's room says something about the others'.
+    // Whether all containers run out of room together.
     bool is_common() const { return logs_share_a_journal_; }
 
 private:

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests that the protocol has and this server does not offer: they are answered, not punished.
-// Pure.
+// Protocol requests that this server does not implement. They get an error reply, and the connection stays open. Pure.
 #pragma once
 
 #include <optional>
@@ -17,7 +16,7 @@ struct UnsupportedRequest {
     wire::RequestId request_id = 0;
 };
 
-// Empty when the code is no request that we know, or its request id cannot be found.
+// Empty if the frame is not a known request or has no readable request id.
 std::optional<UnsupportedRequest> unsupported_request(const transport::FrameView& frame);
 
 }  // namespace millrace::segmentstore
