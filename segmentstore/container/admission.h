@@ -33,11 +33,11 @@ public:
     void hold_back_while(std::function<bool()> condition) { held_back_ = std::move(condition); }
 
     bool available() const { return taken_ < bytes_max_ && log_takes(1) && !(held_back_ && held_back_()); }
-    // A throttled connection may still send a frame now and then, from this much more.
+    // Extra credit that lets a throttled connection still send an occasional frame.
     static constexpr std::size_t kReserveBytes = 16 * 1024 * 1024;
     bool reserve_available() const { return taken_ < bytes_max_ + kReserveBytes && log_takes(2); }
-    // For small operations that free space in the end, such as deletions: they may use all but the last part, which
-    // tiering needs to give anything back.
+    // Admits small operations that eventually free space, such as deletions. They may use all but the last part of the
+    // log, which tiering needs in order to free anything.
     bool available_to_free() const {
         return taken_ < bytes_max_ &&
                std::all_of(
@@ -58,7 +58,7 @@ public:
     std::size_t taken() const { return taken_; }
     std::size_t bytes_max() const { return bytes_max_; }
 
-    // Containers that are full, or have stopped ever. While there are none, nobody needs to look at each.
+    // The number of containers that are full or have ever stopped. While it is 0, callers need not check each one.
     std::size_t troubled() const { return troubled_; }
     void change_troubled(bool troubled) {
         MR_CHECK(troubled || troubled_ > 0);
@@ -77,7 +77,7 @@ private:
 
     static constexpr std::uint64_t kForTiering = 1024 * 1024;
 
-    // More than is taken, and than this part of what is kept back.
+    // Whether every log has room for the admitted bytes plus `kept_back / part`.
     bool log_takes(std::uint64_t part) const {
         return std::all_of(limits_.begin(), limits_.end(),
                            [&](const Limit& limit) { return limit.room() > taken_ + limit.kept_back / part; });

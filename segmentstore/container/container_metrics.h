@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a container counts.
+// A container's metrics.
 #pragma once
 
 #include "common/model/ids.h"
@@ -21,7 +21,7 @@ struct ContainerMetrics {
     telemetry::Gauge& full;
     telemetry::Counter& tiered_bytes;
     telemetry::Counter& tiering_failures;
-    telemetry::Gauge& untiered_bytes;  // of the log, and so with all that an entry carries
+    telemetry::Gauge& untiered_bytes;  // log bytes, including entry overhead
 };
 
 }  // namespace millrace::container

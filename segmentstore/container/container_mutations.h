@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Rules of a container that tests break, one at a time, to see that the simulator notices.
+// Planted defects. Tests break one container rule at a time to prove that the simulator notices.
 #pragma once
 
 namespace millrace::container {
@@ -10,12 +10,12 @@ struct ContainerMutations {
     bool reply_without_waiting = false;         // outcomes depend on nothing, so replies run ahead of the log
     bool answer_without_proof = false;          // an owner that may have been replaced answers from memory
     bool truncate_at_snapshot = false;          // the log begins where the snapshot was taken, not at its cursor
-    bool remove_before_anchor = false;          // the last snapshot goes before the log names the new one
+    bool remove_before_anchor = false;          // removes the old snapshot before the log names the new one
     bool show_before_last_entry = false;        // an operation counts as committed when its first entry is
-    bool snapshot_admitted_attributes = false;  // event numbers are kept whose appends may never be
+    bool snapshot_admitted_attributes = false;  // snapshots include event numbers of uncommitted appends
     bool keep_credits = false;                  // a stopped container keeps the credits of uncommitted operations
-    bool ignore_first_of_epoch = false;         // what an owner left unfinished is continued by the next
-    bool forget_late_objects = false;           // what a replaced owner may still write is looked for only once
+    bool ignore_first_of_epoch = false;         // replay continues an unfinished operation across owners
+    bool forget_late_objects = false;           // looks for a replaced owner's late objects only once
 };
 
 }  // namespace millrace::container

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: whatever a container answered, it still says after any crash: events in order, once, at the
-// offsets given, with the writers' numbers; what it did not answer is there wholly or not at all.
+// Goal: a container's answers stay true after any crash: event order, uniqueness, offsets and writers' numbers. An
+// unanswered operation survives completely or not at all.
 // Method: ContainerWorkload by seed, on the real journal with torn and lost writes, full disks and
 // I/O errors. The checker itself is tried on a container with one rule broken.
 #include <gtest/gtest.h>
@@ -23,7 +23,7 @@ const bool kQuiet = [] {
 
 class ContainerCrash : public sim::SeededTest {
 protected:
-    // Its disks fail now and then.
+    // The workload's disks sometimes fail.
     ContainerCrash() { expect_error_lines("journal failed"); }
 };
 
@@ -77,7 +77,7 @@ TEST(ContainerWorkloadTest, ReachesWhatItIsMeantToReach) {
         EXPECT_GT(gaps.crashed[step], 0u) << "after step " << step;
 }
 
-// The first seed whose run finds fault; 0 when none does.
+// The first seed that finds a violation, or 0.
 std::uint64_t seed_that_catches(ContainerMutations mutations) {
     for (std::uint64_t seed = 1; seed <= 100; ++seed) {
         ContainerWorkload workload{seed, mutations};

@@ -92,7 +92,7 @@ TEST_F(ContainerTest, ExactlyOnceThroughReconnects) {
     EXPECT_EQ(empty.length_after, 11);
     settle();
     EXPECT_EQ(container->setup_append(kName, writer_id(2)).last_event_number, 1);
-    // An old handle that is released takes nothing away from the newer one.
+    // Releasing an old handle does not affect the newer one.
     container->release(first.handle);
     EXPECT_TRUE(container->owns(second.handle));
     ASSERT_TRUE(crash().ok());
@@ -110,7 +110,7 @@ TEST_F(ContainerTest, AConditionalAppendNeedsTheLengthAndThenOnlyUsesItsNumber) 
     EXPECT_EQ(late.status, Status::kConditionFailed);
     EXPECT_EQ(late.length_after, 4);
     EXPECT_EQ(late.depends_on, container->admitted());  // a refusal may not run ahead of the log either
-    // The number was not used up, and comes before the condition.
+    // The refusal did not consume the event number, which is checked before the condition.
     EXPECT_EQ(container->append(writer, EventNumbers::of_one_append(1, 1), data, 0).status,
               Status::kInvalidEventNumber);
     EXPECT_EQ(container->append(writer, EventNumbers::of_one_append(2, 1), data, 4).status, Status::kOk);
@@ -131,7 +131,7 @@ TEST_F(ContainerTest, ATruncationHidesWhatIsBeforeItForEver) {
     EXPECT_EQ(truncated.status, Status::kOk);
     EXPECT_EQ(container->info(kName).start_offset, 35);
     ASSERT_TRUE(commits(truncated.depends_on));
-    // Again is fine and costs nothing; back is not.
+    // Repeating a truncation is free; moving it backwards fails.
     const Lsn before = container->admitted();
     EXPECT_EQ(container->truncate(kName, 35).status, Status::kOk);
     EXPECT_EQ(container->admitted(), before);
@@ -144,7 +144,7 @@ TEST_F(ContainerTest, ATruncationHidesWhatIsBeforeItForEver) {
     EXPECT_EQ(gone.start_offset, 35);
     EXPECT_EQ(read_all(35).size(), 65u);
     const Outcome sealed = container->seal(kName);
-    EXPECT_EQ(container->truncate(kName, 100).status, Status::kOk);  // sealed, and all of it
+    EXPECT_EQ(container->truncate(kName, 100).status, Status::kOk);  // a sealed segment can be truncated completely
     ASSERT_TRUE(commits(container->admitted()));
     EXPECT_EQ(sealed.status, Status::kOk);
 
@@ -693,7 +693,7 @@ TEST_F(SharedContainerTest, ProvesWhatItTellsFromMemory) {
     };
     settle();
     for (const Dependency& fact : facts) EXPECT_FALSE(container->settled(fact));
-    // One check for all of them; what is committed needs none.
+    // They share one ownership check. A committed append needs none.
     EXPECT_TRUE(commits(append(setup.handle, 2, "b").depends_on));
     EXPECT_EQ(as_text(read(0).data.view()), "ab");
     log->hold_confirmations(false);
@@ -845,7 +845,7 @@ TEST_F(ContainerTest, AReaderOfALogThatIsOutOfReachComesAgain) {
     EXPECT_TRUE(nothing.data.empty());
     EXPECT_FALSE(nothing.at_tail || nothing.end_of_segment);
     EXPECT_GE(world.clock().now() - asked, Container::kReadPatience);
-    // A short absence is not noticed.
+    // A short outage does not fail a read.
     const auto patient = start_read(0);
     world.run_for(500ms);
     EXPECT_FALSE(patient->outcome);

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A container that moves its bytes to long-term storage, step by step. Crashes between any two of the steps are the
-// simulated workload's business.
+// Tests a container's tiering step by step. The simulated workload covers crashes between the steps.
 #include <gtest/gtest.h>
 
 #include "segmentstore/container/testing/container_fixture.h"
@@ -86,7 +85,7 @@ TEST_F(ContainerTieringTest, WhatTheCacheWillNotKeepMovesBeforeItsWindowIsFull) 
     ASSERT_TRUE(snapshots(1));
     EXPECT_EQ(container->counts().windows, 1u);
     EXPECT_EQ(log->reads(), replay_reads) << "all of it came from memory";
-    // What others gather counts, and the least of all has time.
+    // Other containers' untiered bytes count too, but the container with the fewest may wait.
     expected.clear();
     cache.pace().change_untiered(0, 4 * share);
     for (int i = 0; i < 3; ++i) add(piece);
@@ -124,14 +123,14 @@ TEST(DataCache, OfWhatIsInLongTermStorageTheOldestGoes) {
     cache.keep_read(key(1), block);
     for (std::int64_t i = 0; i < blocks - 1; ++i) segment.append(i * size, block);
     segment.moved_before(2 * size);
-    // It is full. What was read before those blocks moved goes first, what was read after them stays.
+    // The cache is full. It evicts data read before those blocks were tiered, and keeps data read afterwards.
     cache.keep_read(key(2), block);
     EXPECT_FALSE(cache.has_read(key(1)));
     EXPECT_EQ(segment.find(0, 1).size(), 1u);
     for (std::int64_t i = blocks - 1; i < blocks + 1; ++i) segment.append(i * size, block);
     EXPECT_TRUE(cache.has_read(key(2)));
     EXPECT_TRUE(segment.find(size, 1).empty());
-    // What has not moved would have to be read from the log.
+    // Evicting untiered data would force a read from the log.
     segment.append((blocks + 1) * size, block);
     EXPECT_FALSE(cache.has_read(key(2)));
     EXPECT_EQ(segment.find(2 * size, 1).size(), 1u);
@@ -150,7 +149,7 @@ TEST(DataCache, GivesUpWhatHasMovedBeforeWhatIsOlder) {
     EXPECT_EQ(waits.find(0, 1).size(), 1u);
     EXPECT_TRUE(moves.find(0, 1).empty() && moves.find(size, 1).empty());
     EXPECT_EQ(moves.find(2 * size, 1).size(), 1u);
-    // Nothing has moved: the oldest goes.
+    // With nothing tiered, the cache evicts the oldest block.
     waits.append(3 * size, block);
     EXPECT_TRUE(waits.find(0, 1).empty());
     EXPECT_EQ(moves.find(2 * size, 1).size(), 1u);
@@ -166,7 +165,7 @@ TEST_F(ContainerTieringTest, WhatIsOldEnoughGoesThoughItIsLittle) {
     EXPECT_EQ(container->counts().windows, 0u);
     world.run_for(2min);
     EXPECT_EQ(container->counts().windows, 1u);
-    // And then nothing, however long nobody writes.
+    // An idle container takes no further snapshots.
     const std::uint64_t snapshots_then = container->counts().snapshots;
     world.run_for(5h);
     EXPECT_EQ(container->counts().windows, 1u);
@@ -179,7 +178,7 @@ TEST_F(ContainerTieringTest, WhenTheLogNeedsRoomItMovesWhateverThereIs) {
     container->tier_now();
     ASSERT_TRUE(snapshots(1));
     EXPECT_GT(disk.first, before);
-    // What tiering itself has written since keeps the log as well, and goes when it is asked for again.
+    // Tiering's own operations also hold back log truncation, until room is requested again.
     const log::Index after = disk.first;
     world.run_for(10min);
     EXPECT_EQ(disk.first, after);

@@ -10,7 +10,7 @@ namespace millrace::container {
 namespace {
 
 constexpr std::uint8_t kFirstOfEpoch = 1;
-// The header of the operation under way is not whole yet.
+// The current operation's header is still incomplete.
 constexpr std::size_t kUnknownLength = SIZE_MAX;
 
 }  // namespace
@@ -98,7 +98,7 @@ Result<void> OperationAssembler::feed_entry(log::Index index, ByteView body, std
             MR_TRY(const OperationHeader operation, decode_operation_header(body.subspan(at)));
             expected_ = operation.total_bytes;
             take = std::min(rest, expected_);
-            if (take == expected_) {  // wholly here: no copy
+            if (take == expected_) {  // the operation lies wholly in this entry, so it needs no copy
                 ReplayedOperation whole;
                 MR_TRY(whole.decoded, decode_operation(body.subspan(at, take)));
                 whole.data_bytes = take - whole.decoded.data_begin;
@@ -111,7 +111,7 @@ Result<void> OperationAssembler::feed_entry(log::Index index, ByteView body, std
         } else if (expected_ == 0) {  // cut inside its header, at the end of the entry
             expected_ = kUnknownLength;
             take = rest;
-        } else {  // goes on here
+        } else {  // an operation continues from the previous entry
             ByteView more = body.subspan(at, continuing_end - at);
             take = more.size();
             if (expected_ == kUnknownLength) {

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How operations are cut into log entries (docs/formats/container.md). An operation exists iff all
-// its bytes are committed; the first entry of an epoch starts a new operation, and what was
-// unfinished before it is void. Pure.
+// Splits operations into log entries (docs/formats/container.md). An operation exists only if all its bytes are
+// committed. The first entry of an epoch starts a new operation and voids any unfinished one. Pure.
 #pragma once
 
 #include <cstdint>
@@ -23,14 +22,14 @@ inline constexpr std::size_t kMaxEntryBytes = log::DurableLog::kMaxEntryBytes;
 
 struct EntryHeader {
     bool first_of_epoch = false;
-    std::uint32_t continuing_bytes = 0;  // of the operation that began in an earlier entry
+    std::uint32_t continuing_bytes = 0;  // bytes that belong to an operation from an earlier entry
 };
 
 void encode_entry_header(const EntryHeader& header, ByteBuffer& out);
 // kCorrupt; kUnsupported for a newer format.
 Result<EntryHeader> decode_entry_header(ByteView body);
 
-// Where the parts of one operation lie: consecutive, all but the last reaching the end of their entry.
+// One part of an operation. Parts lie in consecutive entries, and all but the last extend to the end of their entry.
 struct OperationPart {
     log::Index entry;
     std::uint32_t position = 0;  // in the entry's body
@@ -53,7 +52,7 @@ public:
     explicit OperationAssembler(bool inside_epoch = false, ContainerMutations mutations = {})
         : mutations_{mutations}, any_entry_{inside_epoch} {}
 
-    // The operations that end in this entry, appended to `out`. Errors name the entry.
+    // Appends the operations that end in this entry to `out`. Errors name the entry.
     Result<void> feed(log::Index index, ByteView body, std::vector<ReplayedOperation>& out);
 
     bool inside_operation() const { return expected_ > 0; }
@@ -64,8 +63,8 @@ private:
     Result<void> feed_entry(log::Index index, ByteView body, std::vector<ReplayedOperation>& out);
 
     const ContainerMutations mutations_;
-    ByteBuffer partial_;                // of the operation that continues in the next entry
-    std::vector<OperationPart> parts_;  // of the same
+    ByteBuffer partial_;                // the start of an operation that continues in the next entry
+    std::vector<OperationPart> parts_;  // where that operation lies so far
     std::size_t expected_ = 0;          // its total length; kUnknownLength before its header is whole
     bool any_entry_ = false;
     std::uint64_t void_operations_ = 0;

@@ -29,11 +29,11 @@ Task<Result<Bytes>> ExtentLoader::load(const TieredMap& map, TieredExtent extent
     if (!kept.empty()) co_return kept;
     if (mine) co_await run(extent, load, std::nullopt);
     while (!load->result) co_await load->done.wait();
-    (void)cache_.find_read(key_of(extent));  // used now, if it was read ahead
+    (void)cache_.find_read(key_of(extent));  // marks a prefetched extent as used
     co_return *load->result;
 }
 
-// Whether the extent is the first one, or a reader has just had the one before it.
+// Detects sequential reading: the extent is the first one, or its predecessor was read recently.
 bool ExtentLoader::is_read_on(const TieredMap& map, const TieredExtent& extent) const {
     const TieredExtent* before = map.find(extent.offset - 1);
     return before == nullptr || cache_.has_read(key_of(*before));
@@ -64,7 +64,7 @@ Task<void> ExtentLoader::run(TieredExtent extent, std::shared_ptr<Load> load,
     load->result = co_await tiering::read_extent(*storage_, object, stored);
     if (*load->result) {
         Bytes& body = load->result->value();
-        // A small slice would keep the blocks of the disk around it in memory, which the cache does not count.
+        // A small slice would pin the whole disk buffer, and the cache does not count that memory.
         if (body.size() < kCopiedBelow) body = Bytes::copy_of(body.view());
         cache_.keep_read(key_of(extent), body, std::move(share));
     }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads extents of long-term storage and checks them. Readers that want the same extent at the same time share one
-// read, and the cache keeps it for the next. When a reader goes on from one extent to the next, the following ones are
-// read ahead, so that the disk works while replies are sent. Thread rule: the container's executor. Lifetime: `gate` is
-// closed before destruction; cache and storage outlive it.
+// Reads and verifies extents from long-term storage. Concurrent readers of an extent share one read, and the cache
+// keeps the result. Sequential reads trigger read-ahead, so the disk works while replies are sent.
+// Thread rule: the container's executor. Lifetime: `gate` is closed before destruction; cache and storage outlive it.
 #pragma once
 
 #include <map>
@@ -31,11 +30,11 @@ public:
     ExtentLoader(const ExtentLoader&) = delete;
     ExtentLoader& operator=(const ExtentLoader&) = delete;
 
-    // The bytes of `extent`, which is one of `map`; the map is looked at before the first suspension only. Called
-    // inside the gate. Errors as tiering::read_extent(); kUnavailable without a storage.
+    // Loads `extent`, which belongs to `map`. Uses the map only before the first suspension. Call it inside the gate.
+    // Errors as tiering::read_extent(); kUnavailable without a storage.
     Task<Result<Bytes>> load(const TieredMap& map, TieredExtent extent);
 
-    // How far ahead of a reader. The number of extents is limited as well, because each may be an object of its own.
+    // Read-ahead limits. The number of extents is limited too, because each may lie in a separate object.
     static constexpr std::size_t kAheadBytes = 3 * 1024 * 1024;
     static constexpr std::size_t kAheadExtents = 8;
 

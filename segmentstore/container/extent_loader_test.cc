@@ -40,7 +40,7 @@ protected:
     }
 
     const TieredExtent& extent(std::size_t number) const { return map.extents()[number]; }
-    // Begins to load it, and answers where the result will be.
+    // Starts loading the extent and returns the slot for its result.
     std::shared_ptr<std::optional<Result<Bytes>>> begin(std::size_t number) {
         auto result = std::make_shared<std::optional<Result<Bytes>>>();
         gate.spawn(node.runtime().executor, [this, number, result]() -> Task<void> {
@@ -103,7 +103,7 @@ TEST_F(ExtentLoaderTest, TheReaderComesBeforeWhatIsReadAheadAndSharesIt) {
 TEST_F(ExtentLoaderTest, WhatIsReadAheadOfManyIsBounded) {
     storage.hold_reads(true);
     for (std::size_t i = 0; i < kExtents / 4; ++i) {
-        // Each begins where somebody has read before.
+        // Each reader starts next to a cached extent, which triggers read-ahead.
         cache.keep_read({kContainer, kObject.epoch, kObject.sequence, extent(4 * i).position},
                         Bytes::copy_of(as_bytes("x")));
     }

@@ -30,7 +30,7 @@ const Extent* ExtentMap::find(std::int64_t offset) const {
 void ExtentMap::drop_before(std::int64_t offset) {
     while (!chunks_.empty() && chunks_.front().back().end() <= offset) chunks_.pop_front();
     if (chunks_.empty()) return;
-    // Of the first chunk, once it is worth the move.
+    // Trim the first chunk only when at least half of it is obsolete, to amortize the move.
     std::vector<Extent>& first = chunks_.front();
     const auto kept = std::find_if(first.begin(), first.end(), [&](const Extent& e) { return e.end() > offset; });
     if (2 * (kept - first.begin()) >= static_cast<std::ptrdiff_t>(first.size())) first.erase(first.begin(), kept);

@@ -13,9 +13,9 @@
 
 namespace millrace::container {
 
-// `length` bytes of a segment from `offset`, in entry `entry`. A run starts at the operation at
-// `position` of the entry's body and may go on in later operations of the same entry; raw bytes lie
-// at `position` themselves (the tail of an operation that began in an earlier entry).
+// Locates `length` bytes of a segment, starting at `offset`, in log entry `entry`. For a run, `position` points to the
+// first of one or more operations in the entry's body. For a raw extent, it points to the data itself: the tail of an
+// operation that began in an earlier entry.
 struct Extent {
     static constexpr std::uint32_t kRawBit = 0x8000'0000;
 
@@ -45,17 +45,17 @@ public:
     std::int64_t end() const { return end_; }
     bool empty() const { return chunks_.empty(); }
     std::size_t size() const;
-    // Forgets what lies wholly before `offset`, or at least most of it.
+    // Drops extents that lie wholly before `offset`. Some of them may remain.
     void drop_before(std::int64_t offset);
     void clear() { chunks_ = {}; }
-    // Forgets everything; what comes next starts at `offset`.
+    // Drops all extents. The next one must start at `offset`.
     void restart_at(std::int64_t offset) {
         chunks_.clear();
         end_ = offset;
     }
-    // Where the bytes of entries from `entry` on begin: end() when there are none. Entries never fall.
+    // The offset of the first byte in `entry` or a later entry; end() if there is none. Extents are in entry order.
     std::int64_t begin_of(log::Index entry) const;
-    // The first byte that is here; end() when nothing is.
+    // The first mapped offset; end() if the map is empty.
     std::int64_t begin() const { return chunks_.empty() ? end_ : chunks_.front().front().offset; }
 
 private:

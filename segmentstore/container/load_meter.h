@@ -17,7 +17,7 @@ class LoadMeter {
 public:
     explicit LoadMeter(const SegmentTable& table) : table_{table} {}
 
-    // After the table has applied the change.
+    // Call this after the table has applied the change.
     void note(const TableChange& change, std::int32_t events);
     // Visits the segments that have changed since the last call. With `roll_call`, also the idle ones that can scale.
     // False: this is the first call, so the meter has measured nothing yet.

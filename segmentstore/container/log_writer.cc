@@ -37,7 +37,7 @@ Task<void> LogWriter::close() {
 void LogWriter::add(Lsn lsn, ByteView head, std::span<const Bytes> data, std::vector<OperationPart>& parts,
                     Fifo<Bytes>& held) {
     MR_CHECK(!failed_ && parts.empty());
-    // The rest of the last operation that was cut lies in the open entry, or that was closed uncut since.
+    // Force a boundary between operations. The open entry, if any, holds the rest of the last split operation.
     if (cut_entries_ >= kMaxCutEntries && entries_.back().state == State::kOpen) close_entry(entries_.back());
     std::size_t left = head.size();
     for (const Bytes& piece : data) left += piece.size();
@@ -126,7 +126,7 @@ void LogWriter::close_entry(Entry& entry) {
 LogWriter::Entry* LogWriter::next_to_send() {
     if (failed_ || entries_.empty()) return nullptr;
     if (full_) {
-        // One at a time, oldest first, so that order holds whatever the log refuses.
+        // Send one entry at a time, oldest first, so that a refusal cannot reorder them.
         if (sending_ > 0 || !retry_due_) return nullptr;
         retry_due_ = false;
         MR_CHECK(entries_.front().state == State::kReady);
@@ -134,7 +134,7 @@ LogWriter::Entry* LogWriter::next_to_send() {
     }
     if (sending_ >= kMaxInFlight || sending_ >= entries_.size()) return nullptr;
     if (sending_ > 0 && events_.refusing && events_.refusing()) return nullptr;
-    Entry& entry = entries_[sending_];  // those in flight are the oldest, and a done one leaves at once
+    Entry& entry = entries_[sending_];  // the first `sending_` entries are in flight
     if (entry.state == State::kOpen) {
         if (sending_ >= kMaxSmallInFlight) return nullptr;
         close_entry(entry);

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Packs operations into log entries and keeps the log busy. An entry is closed when the log has nothing else to write
-// (for latency) or when it is full (for throughput); several are in flight. When the disk is full, entries stay queued
-// in order and are tried again. Any other failure is final. Thread rule: the container's executor. Lifetime: close()
-// must have completed before destruction.
+// Packs operations into log entries and keeps several entries in flight. The writer closes an entry when the log is
+// idle (for latency) or when the entry is full (for throughput). While the disk is full, it retries the queued entries
+// in order. Any other failure is permanent.
+// Thread rule: the container's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -34,8 +34,8 @@ public:
     // written, one queued behind it. More would only make more, smaller entries.
     static constexpr std::size_t kMaxSmallInFlight = 2;
     static constexpr std::chrono::milliseconds kFullRetry{200};
-    // After this many full entries that each end inside an operation, the next operation begins in an entry of its own:
-    // windows can end only where no operation is under way, and a busy log needs such places, too.
+    // After this many consecutive entries that end inside an operation, the next operation starts a new entry. A
+    // tiering window can end only at an entry boundary between operations, so even a busy log needs some.
     static constexpr std::size_t kMaxCutEntries = 4;
 
     // Called from the writer's coroutines, never inside add().
@@ -56,11 +56,11 @@ public:
     // Commits what was added, unless the log fails or is full; then stops.
     Task<void> close();
 
-    // Smaller pieces of data are copied, so that a run of them is one piece and keeps nothing else in memory.
+    // The writer copies smaller pieces, so that they merge into one and do not pin their receive buffers.
     static constexpr std::size_t kCopiedBelow = 64 * 1024;
 
-    // Queues one operation: its head, then its data. Where the parts will lie is appended to `parts`, the data as they
-    // are held in memory until then to `held`. REQUIRES: LSNs rise; `parts` is empty; not stopped().
+    // Queues one operation: its head, then its data. Appends its future log locations to `parts`, and the buffers that
+    // hold its data until the commit to `held`. REQUIRES: LSNs rise; `parts` is empty; not stopped().
     void add(Lsn lsn, ByteView head, std::span<const Bytes> data, std::vector<OperationPart>& parts, Fifo<Bytes>& held);
 
     bool full() const { return full_; }
@@ -81,7 +81,7 @@ private:
 
     // The entry that is being filled; a new one starts with `continuing_bytes` of the operation under way.
     Entry& open_entry(std::size_t continuing_bytes);
-    // Into the chunk; where the copy lies is appended to `held`, if that is wanted.
+    // Copies `bytes` into the chunk. Appends the copy to `held` unless that is null.
     void copy_in(Entry& entry, ByteView bytes, Fifo<Bytes>* held);
     void close_run(Entry& entry);
     void close_entry(Entry& entry);
@@ -102,12 +102,12 @@ private:
     log::Index next_index_;
     Lsn last_committed_;
     bool first_of_epoch_ = true;
-    std::size_t cut_entries_ = 0;  // closed one after the other, each inside an operation
+    std::size_t cut_entries_ = 0;  // consecutive entries that ended inside an operation
     std::size_t sending_ = 0;
 
     std::shared_ptr<std::byte[]> chunk_;
     std::size_t chunk_used_ = kChunkBytes;
-    std::size_t run_begin_ = 0;  // the bytes of chunk_ that the open entry has not yet as a piece
+    std::size_t run_begin_ = 0;  // the range of chunk_ not yet added to the open entry
     std::size_t run_end_ = 0;
 
     bool full_ = false;

@@ -9,12 +9,12 @@ namespace millrace::container {
 
 void ObjectTable::plan(ObjectId id, bool snapshot, Lsn lsn) {
     if (snapshot) {
-        // Each snapshot replaces those before it; it counts only once it is anchored, and so do their deaths.
+        // A snapshot makes all earlier ones dead. That takes effect only once it is anchored.
         for (auto& [other, object] : objects_) {
             if (object.snapshot && object.dead_since == Lsn{}) object.dead_since = lsn;
         }
     } else {
-        // One at a time: what this owner planned before and did not write has failed.
+        // An owner writes one data object at a time, so its earlier unwritten objects have failed.
         for (auto& [other, object] : objects_) {
             const bool failed = other.epoch == id.epoch && !object.snapshot && !object.written;
             if (failed && object.dead_since == Lsn{}) object.dead_since = lsn;

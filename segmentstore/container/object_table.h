@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The objects of a container in long-term storage: which are planned, how many extents of each are in use, and since
-// which operation nothing refers to them any more. Such a dead object may be removed once the anchored snapshot is
-// newer than that operation. Only committed operations change the table, so every replay builds the same one. Pure.
+// Tracks a container's objects in long-term storage: whether each is planned or written, how many of its extents are in
+// use, and which operation dropped the last reference to it. A dead object may be removed once the anchored snapshot
+// covers that operation. Only committed operations change the table, so every replay builds the same one. Pure.
 #pragma once
 
 #include <cstdint>
@@ -19,17 +19,17 @@ public:
     struct Object {
         ObjectId id;
         bool snapshot = false;
-        bool written = false;            // not only planned
+        bool written = false;            // false while it is only planned
         std::uint64_t live_extents = 0;  // of segment data
         Lsn dead_since;                  // Lsn{}: alive
         bool operator==(const Object&) const = default;
     };
 
-    // An owner is about to write it.
+    // Records that an owner is about to write the object.
     void plan(ObjectId id, bool snapshot, Lsn lsn);
     // The object is written, and `live_extents` of its extents are in use. REQUIRES: planned.
     void written(ObjectId id, std::uint64_t live_extents, Lsn lsn);
-    // A window was tiered that needed no object: one that was planned for it will not be written.
+    // Records that a window needed no object, so an object planned for it will never be written.
     void none_written(Lsn lsn);
     // One extent is no longer in use. Unknown objects are ignored: they were removed.
     void release(ObjectId id, Lsn lsn);
@@ -40,7 +40,7 @@ public:
     std::vector<ObjectId> dead(Lsn anchored_lsn, ObjectId anchored) const;
     // Whether a snapshot newer than the one of `anchored_lsn` would prove more of them dead.
     bool awaits_proof(Lsn anchored_lsn) const;
-    // It is removed from storage.
+    // Call this after removing the object from storage.
     void forget(ObjectId id) { objects_.erase(id); }
     void put(Object object) { objects_[object.id] = object; }
 

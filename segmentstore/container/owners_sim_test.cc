@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: a container that changes its owner keeps what any of them answered, whatever the one before still does.
+// Goal: a container preserves every owner's answers across takeovers, whatever a replaced owner still does.
 // Method: OwnersWorkload by seed. The checker itself is tried on containers and logs with one rule broken.
 #include <gtest/gtest.h>
 
@@ -75,7 +75,7 @@ TEST(OwnersWorkloadTest, ReachesEveryGapBetweenTheStepsOfTiering) {
     EXPECT_GT(sum.from_snapshots, 50u);
 }
 
-// The first seed whose run finds fault; 0 when none does.
+// The first seed that finds a violation, or 0.
 std::uint64_t owners_seed_that_catches(OwnersMutations mutations) {
     for (std::uint64_t seed = 1; seed <= 300; ++seed) {
         OwnersWorkload workload{seed, mutations};

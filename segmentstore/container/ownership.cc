@@ -32,7 +32,7 @@ Task<void> Ownership::check_loop() {
     for (;;) {
         while (!closed_ && asked_ <= passed_) co_await work_.wait();
         if (closed_) co_return;
-        // This check proves nothing about what is answered from here on.
+        // Answers given from here on need a later check.
         begun_ = next(begun_);
         const OwnershipCheck check = begun_;
         const Result<void> confirmed = co_await log_.confirm_ownership();
@@ -43,7 +43,7 @@ Task<void> Ownership::check_loop() {
             continue;
         }
         if (!confirmed.error().is(ErrorCode::kUnavailable)) co_return events_.lost(confirmed.error());
-        // The next check has another number, and proves what this one should have.
+        // Retry with a new check, which also covers this one's waiters.
         asked_ = next(begun_);
         const MonotonicTime again = clock_.now() + kRetry;
         while (!closed_ && clock_.now() < again) co_await work_.wait_until(clock_, again);

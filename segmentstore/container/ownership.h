@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Proves that a container's owner was not replaced, before it sends answers from memory: a new owner may have changed
-// the facts since. All answers that need proof while one check is under way share the next one. Thread rule: the
-// container's executor. Lifetime: close() must have completed before destruction; the log outlives it.
+// Proves that a container's owner still owns the log before it answers from memory, because a new owner may have
+// changed the state. All answers that need proof while a check is running share the next check.
+// Thread rule: the container's executor. Lifetime: close() must have completed before destruction; the log outlives it.
 #pragma once
 
 #include <chrono>
@@ -36,7 +36,7 @@ public:
     void start(const Executor& executor);
     Task<void> close();
 
-    // The check that proves what is known now: one that has not begun yet.
+    // Requests a check. It starts after this call, because an earlier check cannot vouch for the current state.
     OwnershipCheck ask();
     bool passed(OwnershipCheck check) const { return check <= passed_; }
 

@@ -25,9 +25,9 @@ namespace millrace::container {
 
 class Reader {
 public:
-    // A read of log entries that are out of reach is repeated for this long.
+    // How long a read retries while the log is unreachable.
     static constexpr std::chrono::seconds kPatience{2};
-    // While readers wait at the end of a segment, an owner that can be replaced asks this often whether it was.
+    // While readers wait at the end of a segment, a replaceable owner checks its ownership at this interval.
     static constexpr std::chrono::seconds kProofEvery{2};
 
     // What a container reads from. All of it lives until the gate is closed.
@@ -60,7 +60,7 @@ public:
     Task<ReadOutcome> read_back_once(ReadCursor& cursor, std::size_t length, bool& log_unavailable);
     Task<ReadOutcome> read(std::string name, std::int64_t offset, std::size_t length, ReadWait& wait);
 
-    // The container has ended: no timer runs any more.
+    // Stops the periodic ownership checks when the container ends.
     void stop_proofs();
     // From now on every read answers kStopped.
     void close() { closed_ = true; }
@@ -69,10 +69,9 @@ private:
     struct Reply;
 
     ReadOutcome no_segment() const;
-    // What to answer when the reader was closed, or the bytes deleted or truncated; nothing when the cursor is still
-    // good.
+    // The outcome if the reader has closed or the bytes were deleted or truncated. Empty if the cursor is still valid.
     std::optional<ReadOutcome> overtaken(const ReadCursor& cursor) const;
-    // Adds bytes from the place where the reply's next byte lies.
+    // Extends the reply from whichever source holds its next byte.
     Task<Result<void>> load_next(const Segment& segment, Reply& reply, bool& log_unavailable);
     Task<Result<Bytes>> load_entry(log::Index index);
     void prove_while_read(const std::shared_ptr<Segment>& segment);

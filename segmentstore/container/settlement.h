@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decides when an outcome may be sent to a client: what it depends on must be committed and, if it was answered from
-// memory, this owner must have proved since that no other one has taken the log over. Keeps the callers that wait.
+// Decides when an outcome is settled, which means that a client may see it. The operations it depends on must be
+// committed. An answer from memory also needs a later proof that this owner still owns the log.
 // Thread rule: the container's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -22,7 +22,7 @@
 
 namespace millrace::container {
 
-// Pauses between the attempts to reach a log that is out of reach: they double up to a second.
+// Backoff for an unreachable log: the pause doubles up to one second.
 class LogRetry {
 public:
     std::chrono::nanoseconds next_pause() {
@@ -46,9 +46,9 @@ public:
     void start_proofs(const Executor& executor, log::DurableLog& log, std::function<void(Error)> on_lost);
     Task<void> close();
 
-    // What the outcome of the operation `lsn` depends on.
+    // The dependency for the outcome of operation `lsn`.
     Dependency done(Lsn lsn) const { return mutations_.reply_without_waiting ? Lsn{} : lsn; }
-    // What an answer from memory depends on that was true after the operation `lsn`.
+    // The dependency for an answer from memory that reflects the state after operation `lsn`.
     Dependency fact(Lsn lsn) const {
         const bool alone = !ownership_ || mutations_.answer_without_proof;
         return {done(lsn).lsn, alone ? OwnershipCheck{} : ownership_->ask()};
@@ -56,16 +56,16 @@ public:
     bool settled(const Dependency& on) const {
         return on.lsn <= table_.committed() && (on.check == OwnershipCheck{} || ownership_->passed(on.check));
     }
-    // Completes when it is settled, or with false when the container ends first.
+    // Waits until `on` is settled. Returns false if the container ends first.
     Task<bool> wait_settled(Dependency on);
-    // Completes when it is proven that no other owner had taken the log over when this was called; false as above.
+    // Waits for proof that this owner held the log at the time of the call. Returns false if the container ends first.
     Task<bool> prove_ownership() { return wait_settled(fact(Lsn{})); }
     bool needs_proof() const { return ownership_ != nullptr; }
 
     // See Container.
     void add_listener(CommitListener& listener);
     void remove_listener(CommitListener& listener) { std::erase(listeners_, &listener); }
-    // More is settled.
+    // Notifies waiters and listeners that more dependencies are settled.
     void notify_settled();
     void notify_full();
     // Nothing more will be committed.

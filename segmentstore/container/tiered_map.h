@@ -39,12 +39,12 @@ public:
     const TieredExtent* find(std::int64_t offset) const;
     // Where the last extent ends, also when it was dropped; 0 for a segment that was never tiered.
     std::int64_t end() const { return end_; }
-    // Takes out what lies wholly before `offset`.
+    // Removes and returns the extents that lie wholly before `offset`.
     std::vector<TieredExtent> drop_before(std::int64_t offset);
     std::vector<TieredExtent> drop_all() { return drop_before(end_); }
 
     const std::deque<TieredExtent>& extents() const { return extents_; }
-    // For a snapshot: what end() was when nothing of it is left.
+    // Restores end() from a snapshot, which may have no extents left.
     void set_end(std::int64_t end) { end_ = end; }
 
 private:

@@ -222,7 +222,7 @@ TEST(Snapshot, OneFormOfEachIsAccepted) {
     for (const std::size_t at : {std::size_t{0}, kSealedAt, written_at, written_at - 1}) {
         ByteBuffer other;
         other.append(body.view());
-        other[at] = at == 0 ? std::byte{0} : std::byte{2};  // the version, or what is true or false
+        other[at] = at == 0 ? std::byte{0} : std::byte{2};  // the version or a boolean field
         EXPECT_EQ(decode_snapshot(other.view()).error().code(), ErrorCode::kCorrupt) << at;
     }
 }

@@ -23,7 +23,7 @@ public:
 
     // The segment has grown to `length`.
     void note(std::int64_t time_ms, std::int64_t length);
-    // Every byte stored at or after `time_ms` lies behind the result.
+    // Every byte stored at or after `time_ms` lies at or after the returned offset.
     std::int64_t offset_at(std::int64_t time_ms, std::int64_t now_ms) const;
 
     // Forgets the marks of truncated bytes.
@@ -33,7 +33,7 @@ public:
     std::size_t bytes() const { return packed_.size(); }
 
     std::string encode() const;
-    // Empty: these are not the marks of a segment of this length.
+    // Returns nothing if the bytes are not a valid index for a segment of this length.
     static std::optional<TimeIndex> decode(std::string_view bytes, std::int64_t length);
     bool operator==(const TimeIndex&) const = default;
 

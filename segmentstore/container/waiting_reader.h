@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads that wait at the end of a segment. A client may wait at the ends of tens of thousands of segments, so a waiting
-// read costs a few fields and no coroutine, and a commit looks only at the reads that it can answer. Thread rule: the
-// container's executor.
+// Reads that wait at the end of a segment. A client may wait on tens of thousands of segments, so a waiting read costs
+// a few fields and no coroutine, and a commit visits only the reads that it can answer.
+// Thread rule: the container's executor.
 #pragma once
 
 #include <cstdint>
@@ -18,11 +18,11 @@ public:
     WaitingReader(const WaitingReader&) = delete;
     WaitingReader& operator=(const WaitingReader&) = delete;
 
-    // The read can be answered, and does not wait any more. Called in the middle of a commit, so only take a note.
+    // The read has stopped waiting and can be answered. This runs in the middle of a commit, so defer the real work.
     virtual void on_readable() = 0;
 
 protected:
-    ~WaitingReader() = default;  // and waits no more
+    ~WaitingReader() = default;  // ends the wait
 
 private:
     friend class WaitingReaders;
@@ -32,12 +32,12 @@ private:
 class WaitingReaders {
 public:
     bool empty() const { return readers_.empty(); }
-    // REQUIRES: it does not wait.
+    // REQUIRES: `reader` is not already waiting.
     void add(WaitingReader& reader, std::int64_t offset) {
         reader.offset_ = offset;
         readers_.insert(reader);
     }
-    // Those that wait for a byte before `end`.
+    // Wakes the readers that wait for a byte before `end`.
     void wake_before(std::int64_t end) {
         while (!readers_.empty() && readers_.begin()->offset_ < end) wake_first();
     }

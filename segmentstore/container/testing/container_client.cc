@@ -41,7 +41,7 @@ ContainerClient::ContainerClient(Executor executor, Clock& clock, Random& random
 std::string ContainerClient::name_of(std::size_t name) { return "scope/stream/" + std::to_string(name) + ".#epoch.0"; }
 
 std::string ContainerClient::next_data(std::size_t size) {
-    // Cut from a longer text, as making every byte anew would take most of a run's time.
+    // Slice a pregenerated text, because generating every byte would dominate the run time.
     constexpr std::size_t kTextBytes = 4 * 1024 * 1024;
     static const std::string text = [] {
         std::string made(kTextBytes, '\0');
@@ -277,7 +277,7 @@ void ContainerClient::append() {
     const Session& session = sessions_[index];
     const ModelSegment* const segment = find(session.name);
     const bool same = segment != nullptr && segment->incarnation == session.incarnation;
-    // Set-ups of an earlier incarnation are current for that one until a later set-up of the same one.
+    // Only a later set-up on the same incarnation of the segment supersedes this one.
     const bool overtaken = std::any_of(sessions_.begin() + static_cast<std::ptrdiff_t>(index) + 1, sessions_.end(),
                                        [&](const Session& other) {
                                            return other.name == session.name && other.writer == session.writer &&
@@ -318,7 +318,7 @@ void ContainerClient::append() {
             judge_.violation("append: length after differs");
         }
     }
-    // That a set-up was overtaken is known here only, and depends on nothing.
+    // A superseded set-up is known only in memory, so the answer has no dependency.
     if (!overtaken) answer(outcome.depends_on, same ? model_.newest(session.name) : 0);
 }
 

@@ -38,7 +38,7 @@ public:
     static constexpr std::size_t kWriters = 3;
     static constexpr std::size_t kAttributes = 2;
 
-    // So that no two segments and no two appends of a test are alike.
+    // Makes every segment and every append of a test unique.
     struct Supply {
         std::int32_t last_incarnation = 0;
         std::uint64_t data_made = 0;
@@ -56,11 +56,11 @@ public:
     ContainerClient(Executor executor, Clock& clock, Random& random, Container& container, ContainerModel& model,
                     Supply& supply, ContainerJudge& judge, Options options);
 
-    // Asks for something.
+    // Makes one random request.
     void step();
     // Compares all segments with the model. Ends early when the container stops.
     Task<void> check();
-    // The container's process is dead: what it answers from here on reaches nobody.
+    // Marks the container's process as dead, so that its later answers are ignored.
     void die() { dead_ = true; }
     Task<void> close();
 
@@ -68,7 +68,7 @@ public:
     static std::string name_of(std::size_t name);
 
 private:
-    // A set-up, perhaps overtaken, perhaps of a segment that is gone.
+    // A writer's set-up. It may have been superseded, or its segment deleted.
     struct Session {
         std::size_t name = 0;
         std::size_t writer = 0;
@@ -79,11 +79,11 @@ private:
     std::string next_data(std::size_t size);
     std::size_t random_size();
     ModelSegment* find(std::size_t name);
-    // Compares the statuses; whether the container answered, and as expected.
+    // Returns whether the container answered with the expected status.
     bool expect(const std::string& what, Status status, Status expected);
     // Notes the operation that was just admitted.
     void admitted(ModelOperation operation);
-    // The outcome may leave when `depends_on` is settled; then `fact` must be so for ever.
+    // Reports the answer once `depends_on` is settled. From then on, operations up to `fact` must never be lost.
     void answer(Dependency depends_on, std::uint64_t fact);
     Task<void> check_segment(std::size_t name);
 

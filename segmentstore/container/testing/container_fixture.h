@@ -50,7 +50,7 @@ protected:
         container.reset();
         log.reset();
     }
-    // The owner dies; of what it had not been told is durable, `survivors` entries are.
+    // Crashes the owner. `survivors` of its unacknowledged entries reach the disk.
     Result<void> crash(std::size_t survivors = 0) {
         const std::vector<Bytes> unacknowledged = log->unacknowledged();
         const std::vector<Bytes> durable = disk.entries;
@@ -113,7 +113,7 @@ protected:
     sim::World world{1};
     log::FakeLogDisk disk;
     AdmissionCredits credits{64 * 1024 * 1024};
-    // One per process; handles of a dead one still point into theirs.
+    // One cache per process. Old ones stay alive, because a dead process's handles still point into them.
     std::vector<std::unique_ptr<DataCache>> caches;
     ContainerOptions options{ContainerId{5}};
     std::unique_ptr<log::FakeLog> log;

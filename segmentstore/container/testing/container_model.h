@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: a container as simple as can be: the list of its operations in LSN order, and what follows from them.
+// A minimal reference model of a container: its operations in LSN order, and the state that they produce.
 #pragma once
 
 #include <cstdint>
@@ -37,10 +37,10 @@ struct ModelSegment {
 };
 
 struct ContainerModel {
-    std::vector<ModelOperation> operations;  // by LSN; the container's own have some too
+    std::vector<ModelOperation> operations;  // by LSN, including the container's internal operations
     std::map<std::size_t, ModelSegment> segments;
     std::map<std::size_t, std::uint64_t> deleted_at;  // LSN of a name's last deletion
-    std::uint64_t must_survive = 0;                   // LSN: what was answered
+    std::uint64_t must_survive = 0;                   // the highest LSN that an answer depended on
 
     void apply(ModelOperation operation, std::uint64_t lsn);
     // The container came back with the operations up to this LSN.

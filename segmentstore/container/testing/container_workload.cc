@@ -42,7 +42,7 @@ void ContainerWorkload::violation(std::string what) {
 std::string ContainerWorkload::run() {
     const std::uint64_t lives = world_.random().between(3, 7);
     for (std::uint64_t i = 0; i <= lives && violation_.empty(); ++i) {
-        const bool peace = i == lives;  // in the end, it must come up and serve
+        const bool peace = i == lives;  // the last run has no faults and must succeed
         sim::DiskFaults& faults = node_->disk().faults();
         faults = {};
         if (!peace && eio_one_in_ != 0 && world_.random().one_in(eio_one_in_)) {
@@ -96,7 +96,7 @@ ContainerWorkload::LifePtr ContainerWorkload::start() {
             return life;
         }
         end(life);
-        // A fault or a full disk at the start: the operator does something about it.
+        // Startup failed on a fault or a full disk, so repair it as an operator would.
         node_->disk().faults() = {};
         node_->disk().options().capacity_bytes += 8 * kWorkloadMiB;
         node_->kill();

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: two containers on a journal on a simulated machine that crashes, driven at random and
-// compared step by step with a model that is as simple as can be: the list of operations in LSN
-// order. What was answered must survive; what survives must be exactly a prefix of that list.
+// Drives two containers at random, on a journal on a simulated machine that crashes, and compares each step with a
+// model: the list of operations in LSN order. Every answered operation must survive, and the survivors must form a
+// prefix of that list.
 // Thread rule: the world's thread.
 #pragma once
 
@@ -49,7 +49,7 @@ private:
         Judge(ContainerWorkload& workload, ContainerModel& model) : workload_{workload}, model_{model} {}
         void violation(std::string what) override { workload_.violation(std::move(what)); }
         void answered(std::uint64_t fact, bool) override { model_.must_survive = std::max(model_.must_survive, fact); }
-        void read_failed(const Error&) override {}  // disks fail
+        void read_failed(const Error&) override {}  // expected, because the simulated disks fail
 
     private:
         ContainerWorkload& workload_;
@@ -63,7 +63,7 @@ private:
         std::vector<std::unique_ptr<log::DurableLog>> logs;
         std::vector<std::unique_ptr<Container>> containers;
         std::vector<std::uint64_t> recovered;                   // LSN that each container came back with
-        std::vector<std::unique_ptr<ContainerClient>> clients;  // one a container
+        std::vector<std::unique_ptr<ContainerClient>> clients;  // one per container
         bool failed = false;
         bool dead = false;
     };

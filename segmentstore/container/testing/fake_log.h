@@ -21,8 +21,8 @@ struct FakeLogDisk {
     Index first{1};
     Bytes anchor;
     bool exclusive = true;
-    bool fenced = false;       // every owner, from its beginning
-    bool unavailable = false;  // likewise
+    bool fenced = false;       // every owner starts out fenced
+    bool unavailable = false;  // every owner starts with the log unavailable
 };
 
 class FakeLog final : public DurableLog {
@@ -42,8 +42,8 @@ public:
     void set_full(bool full) { full_ = full; }
     // While set, nothing can be read or truncated.
     void set_unavailable(bool unavailable) { unavailable_ = unavailable; }
-    // As the journal does on a full disk: everything that waits is refused now, and its callers learn
-    // of it a moment later. Later appends would succeed.
+    // Refuses all waiting appends now and notifies their callers a moment later, as the journal does on a full disk.
+    // Later appends succeed.
     void refuse_waiting() {
         refused_before_ = next_ticket_ = last_ticket_;
         waiting_.clear();
@@ -58,7 +58,7 @@ public:
     std::size_t waiting() const { return waiting_.size(); }
     std::size_t appends() const { return appends_; }
     std::size_t reads() const { return reads_; }
-    std::size_t truncations() const { return truncations_; }  // asked for
+    std::size_t truncations() const { return truncations_; }  // counts requests
     // Bodies of appends that were not completed, in order: what a crash may or may not leave.
     std::vector<Bytes> unacknowledged() const { return waiting_; }
 

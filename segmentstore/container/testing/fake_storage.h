@@ -27,20 +27,20 @@ public:
         changed_.notify_all();
     }
     std::size_t reads_under_way() const { return reads_under_way_; }
-    // Begun, ever.
+    // The total number of reads started.
     std::size_t reads() const { return reads_; }
     // After `after` more objects, the next `objects` fail when they are finished.
     void refuse(int objects, int after = 0) {
         refuse_ = objects;
         accept_ = after;
     }
-    // So many objects are there in the end, though it is said that they failed.
+    // The next `objects` objects are stored but report a failure.
     void deny(int objects) { deny_ = objects; }
     // Stores an object that another owner has written.
     void put(ObjectName name, Bytes bytes) { objects_[name] = std::move(bytes); }
-    // While set, nothing can be made.
+    // While set, creating an object fails.
     void away(bool is_away) { away_ = is_away; }
-    // Objects of more bytes do not fit.
+    // Objects larger than `bytes` fail for lack of space.
     void room(std::size_t bytes) { room_ = bytes; }
     std::size_t tried() const { return tried_; }
     const std::map<ObjectName, Bytes>& objects() const { return objects_; }

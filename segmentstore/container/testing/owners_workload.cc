@@ -54,7 +54,7 @@ public:
     ContainerModel model;
     std::unique_ptr<Container> container;
     std::unique_ptr<ContainerClient> client;
-    std::optional<std::uint64_t> history_end;  // LSN: what its successor found
+    std::optional<std::uint64_t> history_end;  // the last LSN that its successor recovered
     bool recovered = false;
     bool working = false;
     bool stop_working = false;
@@ -164,7 +164,7 @@ Task<void> OwnersWorkload::open(OwnerPtr owner) {
     co_await owner->client->check();
 }
 
-// The world as the new owner found it, compared with what those before it have said.
+// Compares the state that the new owner recovered with the answers of earlier owners.
 void OwnersWorkload::succeed(Owner& owner) {
     const std::uint64_t survivors = owner.container->committed().number();
     if (newest_) {
@@ -341,7 +341,7 @@ void OwnersWorkload::finish(OwnerPtr owner) {
     if (const std::string left = garbage(*owner); !left.empty())
         violation("object " + left + " is of no use and stays");
     end(owner);
-    // And once more, from what lies there.
+    // Recover once more from the final state.
     if (const OwnerPtr last = open_on(other(owner->node), false)) end(last);
 }
 

@@ -44,7 +44,7 @@ public:
         std::uint64_t zombies = 0;  // owners that lived on after they had been replaced
         std::uint64_t windows = 0;
         std::uint64_t snapshots = 0;
-        std::uint64_t from_snapshots = 0;  // owners that began with one
+        std::uint64_t from_snapshots = 0;  // owners that recovered from a snapshot
         TieringGaps gaps;
     };
     const Counts& counts() const { return counts_; }
@@ -59,7 +59,7 @@ private:
     void violation(std::string what);
     std::chrono::microseconds some_time(std::uint64_t microseconds_max);
 
-    // Becomes the owner, or not: `recovered` says.
+    // Attempts a takeover, and sets `recovered` if it succeeds.
     Task<void> open(OwnerPtr owner);
     void succeed(Owner& owner);
     // Null after a violation.
@@ -84,8 +84,8 @@ private:
     std::optional<log::SharedLog> log_;
     std::optional<storage::SharedStorage> storage_;
     ContainerClient::Supply supply_;
-    std::vector<OwnerPtr> owners_;  // that were not ended
-    OwnerPtr newest_;               // that came up
+    std::vector<OwnerPtr> owners_;  // those not yet ended
+    OwnerPtr newest_;               // the last owner that recovered
     std::string violation_;
     Counts counts_;
 };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: which gaps between the steps of tiering owners died in, or were replaced in.
+// Test coverage: counts the crashes and takeovers after each tiering step.
 #pragma once
 
 #include <array>
@@ -13,11 +13,11 @@ namespace millrace::container {
 struct TieringGaps {
     static constexpr std::size_t kSteps = 8;  // of TieringStep
 
-    // By the step that was the last to be done.
+    // Indexed by the last completed step.
     std::array<std::uint64_t, kSteps> crashed{};
     std::array<std::uint64_t, kSteps> replaced{};
 
-    // Probes as well, so call it in a step of a simulated world.
+    // Also fires a probe, so call it within a step of a simulated world.
     void note_crash(TieringStep after);
     void note_replacement(TieringStep after);
     TieringGaps& operator+=(const TieringGaps& other);
