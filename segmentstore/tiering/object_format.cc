@@ -24,7 +24,7 @@ void pad_with_checksum(ByteBuffer& out, std::size_t bytes) {
     while (out.size() < bytes) writer.u8(0);
 }
 
-// Of a block that starts with a magic number and a version and has its checksum after `fields` bytes.
+// Validates a block that starts with a magic number and a version, and has its checksum after `fields` bytes.
 Result<void> check_block(ByteView bytes, std::size_t size, std::size_t fields, std::string_view magic,
                          std::string_view what) {
     if (bytes.size() != size || as_text(bytes.first(magic.size())) != magic) {
@@ -36,7 +36,7 @@ Result<void> check_block(ByteView bytes, std::size_t size, std::size_t fields, s
     if (checksum.u32() != crc32c(bytes.first(fields))) {
         return object_corrupt("the " + std::string{what} + " of the object fails its checksum");
     }
-    // After the checksum: a flipped bit is not a newer version.
+    // Check the version after the checksum, so that a flipped bit is not mistaken for a newer version.
     if (version != kObjectVersion) {
         return Error{ErrorCode::kUnsupported, "the object has version " + std::to_string(version) +
                                                   ", this program reads version " + std::to_string(kObjectVersion)};

@@ -20,7 +20,7 @@ inline constexpr std::size_t kObjectHeaderBytes = 64;
 inline constexpr std::size_t kObjectTrailerBytes = 64;
 // An extent is read whole, because its checksum covers it whole.
 inline constexpr std::size_t kMaxExtentBytes = 1024 * 1024;
-// What a footer may have, so that a damaged trailer never makes a reader take much memory.
+// Limits the memory that a damaged trailer can make a reader allocate.
 inline constexpr std::size_t kMaxFooterBytes = 256 * 1024 * 1024;
 
 enum class ObjectKind : std::uint8_t { kData = 1, kSnapshot = 2 };
@@ -70,7 +70,7 @@ struct ObjectTrailer {
 ByteBuffer encode_object_end(const ObjectFooter& footer, std::uint64_t footer_begin);
 // `bytes` has kObjectTrailerBytes.
 Result<ObjectTrailer> decode_object_trailer(ByteView bytes);
-// kCorrupt: whatever does not fit the trailer or contradicts itself.
+// kCorrupt: the footer is inconsistent or does not match the trailer.
 Result<ObjectFooter> decode_object_footer(ByteView bytes, const ObjectTrailer& trailer);
 
 }  // namespace millrace::tiering

@@ -80,7 +80,7 @@ TEST(ObjectFormat, FootersThatContradictThemselvesAreRefused) {
     EXPECT_TRUE(refused({{segment}, {{7, -1, 64, 2, 1}}}, 66));  // before the segment's start
     EXPECT_TRUE(refused({{segment}, {{7, 0, 65, 2, 1}}}, 67));   // a gap
     EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 2, 1}}}, 67));   // the footer elsewhere
-    EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 0, 1}}}, 64));   // nothing
+    EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 0, 1}}}, 64));   // an empty extent
     EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 1024 * 1024 + 1, 1}}}, 64 + 1024 * 1024 + 1));
     EXPECT_TRUE(refused({{segment, {7, "twice"}}, {{7, 0, 64, 2, 1}}}, 66));
 }

@@ -36,7 +36,7 @@ Task<Result<void>> DataObjectWriter::add(std::uint64_t segment, std::string name
     for (const Bytes& piece : pieces) {
         for (std::size_t at = 0; at < piece.size();) {
             std::vector<StoredExtent>& extents = footer_.extents;
-            // Bytes that go on where the last extent ends belong to it, up to its bound.
+            // Contiguous bytes extend the last extent, up to its size limit.
             const bool follows = !extents.empty() && extents.back().segment == segment &&
                                  extents.back().offset + extents.back().length == offset &&
                                  extents.back().length < kMaxExtentBytes;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes one object of segment data: header, extents as they are given, footer. And reads it back, checked.
+// Writes an object of segment data (header, extents, footer), and reads it back with checksum verification.
 // Thread rule: the container's executor. Lifetime: the storage outlives both.
 #pragma once
 
@@ -20,11 +20,11 @@ public:
                                                                   storage::ObjectName name,
                                                                   storage::Claim claim = storage::Claim::kOrdinary);
 
-    // Adds bytes of a segment that follow one another from `offset`; any number of them. Segments come in the order of
-    // their keys, the bytes of one in the order of their offsets.
+    // Adds any number of contiguous bytes of a segment, starting at `offset`. Call it in order of segment key, then
+    // offset.
     Task<Result<void>> add(std::uint64_t segment, std::string name, std::int64_t offset, std::vector<Bytes> pieces);
     Task<Result<void>> hand_over() { return writer_->hand_over(); }
-    // Durable on return. The footer is what was stored.
+    // Makes the object durable and returns its footer.
     Task<Result<ObjectFooter>> finish();
 
     std::uint64_t size() const { return writer_->size(); }
@@ -38,7 +38,7 @@ private:
 
 // The bytes of one extent. kCorrupt names object and position; otherwise as ObjectStorage::read().
 Task<Result<Bytes>> read_extent(storage::ObjectStorage& storage, storage::ObjectName object, StoredExtent extent);
-// What the object says of itself. kCorrupt, kUnsupported name the object.
+// Reads and verifies the footer. kCorrupt and kUnsupported name the object.
 Task<Result<ObjectFooter>> read_footer(storage::ObjectStorage& storage, storage::ObjectName object);
 
 }  // namespace millrace::tiering

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decides over all containers of a process when bytes move to long-term storage, and how fast: before the cache has to
-// give up bytes that have not moved (they would have to be read from the log again), and in bursts that leave the disk
-// to others. "Untiered" bytes are committed and not yet in long-term storage. Thread rule: one executor. Lifetime:
-// outlives its moves.
+// Paces tiering for all containers of a process. "Untiered" bytes are committed but not yet in long-term storage. They
+// should move before the cache evicts them, or tiering must reread them from the log. They move in bursts, with pauses
+// that leave the disk to other work.
+// Thread rule: one executor. Lifetime: outlives its moves.
 #pragma once
 
 #include <chrono>
@@ -17,7 +17,7 @@ class Pace {
 public:
     // Below this, a container's bytes are not worth a move before their window is full.
     static constexpr std::uint64_t kMinMoved = 2 * 1024 * 1024;
-    // A storage that took nothing for this long is no reason to throttle writers.
+    // Throttling ends when the storage has made no progress for this long.
     static constexpr std::chrono::seconds kProgressWithin{2};
     // All untiered bytes should move within this time, unless they are urgent.
     static constexpr std::chrono::milliseconds kEvenlyWithin{250};
@@ -56,7 +56,7 @@ public:
             pace_.moved_bytes_ += bytes;
             pace_.progress_at_ = now;
         }
-        // There is no time for pauses: half of the cache was untiered, and not less than an eighth since.
+        // Whether to skip pauses. Turns true when half of the cache is untiered, and false again below an eighth.
         bool is_urgent() const { return pace_.urgent_; }
         // How long to wait after `bytes` when it is not urgent.
         std::chrono::nanoseconds pause(std::size_t bytes) const;

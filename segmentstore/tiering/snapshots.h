@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Snapshots of a container's state in long-term storage (docs/formats/snapshot.md). A snapshot counts once the log has
-// been truncated with an anchor that names it. It also proves that objects are dead, and those are removed then. Thread
-// rule: the container's executor.
+// Snapshots of a container's state in long-term storage (docs/formats/snapshot.md). A snapshot takes effect once the
+// log is truncated with an anchor that names it. The objects that it proves dead can then be removed.
+// Thread rule: the container's executor.
 #pragma once
 
 #include <optional>
@@ -28,13 +28,13 @@ public:
     // Fills the table from the snapshot that the log names. kCorrupt: there should be one, and it is lost or damaged.
     Task<Result<void>> load();
 
-    // Stores a snapshot and truncates the log to the table's cursor. Once kUnavailable says that the log cannot be
-    // truncated now, the next call tries that again with the same snapshot. `newest_end` is for a planted defect only.
+    // Stores a snapshot and truncates the log to the table's cursor. If truncation fails with kUnavailable, the next
+    // call retries it with the same snapshot. Only a planted defect uses `newest_end`.
     Task<Result<void>> take(const container::LogPosition& newest_end);
-    // Whether take() was told to come again.
+    // Whether a stored snapshot waits for take() to retry the truncation.
     bool unanchored() const { return unanchored_.has_value(); }
 
-    // Removes some of the objects that the anchored snapshot proves dead; whether there are more.
+    // Removes some of the objects that the anchored snapshot proves dead. Returns whether more remain.
     Task<Result<bool>> remove_dead();
     // Whether a new snapshot would prove more objects dead.
     bool awaits_proof() const { return table_.objects().awaits_proof(anchored_lsn()); }
@@ -42,7 +42,7 @@ public:
     const std::optional<container::Anchor>& anchored() const { return anchored_; }
     container::Lsn anchored_lsn() const { return anchored_ ? anchored_->lsn : container::Lsn{}; }
 
-    // A replaced owner may write objects until `end`: what it had planned is removed once now, and once more then.
+    // A replaced owner may still write its planned objects until `end`, so they are removed now and again at `end`.
     void expect_late_objects_until(MonotonicTime end) { late_objects_end_ = end; }
     // When such objects have to be removed again.
     std::optional<MonotonicTime> late_removal() const {

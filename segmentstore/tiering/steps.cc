@@ -3,8 +3,8 @@
 
 namespace millrace::tiering {
 
-// The time between two steps is short. A simulation makes it long now and then, so that crashes and new owners come in
-// between.
+// Steps normally follow each other quickly. A simulation sometimes lingers, so that crashes and takeovers land between
+// them.
 Task<Result<void>> Steps::reached(TieringStep step, bool linger) {
     constexpr std::chrono::milliseconds kLinger{20};
     last_ = step;
@@ -13,7 +13,7 @@ Task<Result<void>> Steps::reached(TieringStep step, bool linger) {
     co_return ok();
 }
 
-// While the storage is away, every attempt uses the same name: otherwise the log would fill with plans.
+// Retries reuse the name. Otherwise a storage outage would fill the log with plans.
 Task<Result<container::ObjectId>> Steps::Plan::make(OwnerEpoch epoch) {
     if (planned_) co_return *planned_;
     const container::ObjectId id{epoch, steps_.next_sequence_++};

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the mover of windows and the snapshots have in common: the container whose log they append to, the objects that
-// they have planned, and how far they have come. Thread rule: the container's executor. Lifetime: container and log
-// outlive everything here.
+// State that the mover and the snapshots share: their container, their planned objects and their current step.
+// Thread rule: the container's executor. Lifetime: container and log outlive everything here.
 #pragma once
 
 #include <chrono>
@@ -20,7 +19,7 @@
 
 namespace millrace::tiering {
 
-// How far a container has come with a window. Each step is durable before the next begins.
+// The steps of tiering one window. Each step is durable before the next begins.
 enum class TieringStep : std::uint8_t {
     kIdle,
     kDataPlanned,      // the log names the object of a window
@@ -32,16 +31,16 @@ enum class TieringStep : std::uint8_t {
     kRemoving,         // some of the objects that the snapshot proves dead are removed
 };
 
-// When segments' bytes move from the log to long-term storage, and snapshots with them.
+// Controls when segment data moves from the log to long-term storage, and with it when snapshots are taken.
 struct TieringOptions {
     // A window is closed at this many bytes of operations. 4 KiB .. 1 GiB.
     std::uint64_t window_bytes = 64ull * 1024 * 1024;
-    // The longest time that bytes wait, however few they are.
+    // The longest time that data waits for its window to fill.
     std::chrono::nanoseconds max_age = std::chrono::minutes{5};
     // A replaced owner may still write an object that it had planned. Such objects are looked for again after this
     // time; one that appears even later is garbage that nobody removes.
     std::chrono::nanoseconds late_objects = std::chrono::minutes{10};
-    // The first pause after a failure. Each further failure makes it longer by as much, up to thirty times.
+    // The first pause after a failure. The pause grows linearly with each failure, up to thirty times this value.
     std::chrono::nanoseconds retry = std::chrono::seconds{1};
     // A storage that has not answered for this long is reported as trouble.
     std::chrono::nanoseconds stuck_after = std::chrono::seconds{30};
@@ -85,9 +84,9 @@ public:
     // An object that the log names and that certainly does not exist yet, so that it can still be written.
     class Plan {
     public:
-        // Commits the name of a new object to the log, unless the last one was not used.
+        // Commits the name of a new object to the log, or reuses the last name if it is still unused.
         Task<Result<container::ObjectId>> make(OwnerEpoch epoch);
-        // It may exist from now on, or is not needed any more.
+        // Call this once the object may exist or is no longer needed.
         void use_up() { planned_.reset(); }
 
     private:
@@ -105,7 +104,7 @@ private:
     const ContainerId id_;
     Clock& clock_;
     TieringStep last_ = TieringStep::kIdle;
-    std::uint64_t next_sequence_ = 1;  // of the objects of this owner
+    std::uint64_t next_sequence_ = 1;  // numbers this owner's objects
 };
 
 }  // namespace millrace::tiering

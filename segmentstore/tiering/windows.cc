@@ -33,14 +33,14 @@ void Windows::move_cursor(container::LogPosition cursor, MonotonicTime now) {
         cursor_bytes_ = ends_.front().bytes;
         ends_.pop_front();
     }
-    // Only tiering itself has written since.
+    // Drop ends that add only tiering's own operations.
     while (!ends_.empty() && ends_.front().bytes == cursor_bytes_) ends_.pop_front();
     waiting_since_ = now;
 }
 
 std::optional<Windows::End> Windows::due(bool room_needed, MonotonicTime now) const {
     const std::uint64_t waiting = ends_.empty() ? 0 : ends_.back().bytes - cursor_bytes_;
-    // Even if there are only operations of tiering itself: they, too, keep the log from being truncated.
+    // Close a window even if it holds only tiering's own operations, because they too prevent log truncation.
     if (room_needed && waiting < options_.window_bytes && newest_.position.index > cursor_.index) return newest_;
     if (ends_.empty()) return std::nullopt;
     if (waiting < options_.window_bytes && !pace_.should_move(waiting) && now < waiting_since_ + options_.max_age) {

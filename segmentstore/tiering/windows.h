@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The ends that the next window of a container's log can have: places where no operation is under way.
+// Tracks where the next tiering window can end: the entry boundaries of the log that no operation crosses.
 // Thread rule: the container's executor.
 #pragma once
 
@@ -19,23 +19,24 @@ class Windows {
 public:
     struct End {
         container::LogPosition position;
-        std::uint64_t bytes = 0;  // of all operations on segments before it, ever
+        std::uint64_t bytes = 0;  // the cumulative size of all segment operations before it
     };
 
     Windows(const TieringOptions& options, const Pace& pace) : options_{options}, pace_{pace} {}
 
-    // All operations before `position`, with `bytes` in all, are committed. False: there is nothing to move.
+    // Records that all operations before `position`, `bytes` in total, are committed. Returns false if there is nothing
+    // to move.
     bool add_end(container::LogPosition position, std::uint64_t bytes, MonotonicTime now);
     // During replay every end is kept, because any of them may be the cursor of a later operation.
     void replay_ended() { replaying_ = false; }
-    // What lies before the cursor is in long-term storage.
+    // Records that all data before `cursor` is in long-term storage.
     void move_cursor(container::LogPosition cursor, MonotonicTime now);
-    // From here on it is, according to a snapshot.
+    // Restores the cursor from a snapshot.
     void begin_at(container::LogPosition cursor) { cursor_ = cursor; }
 
     // The end of the next window when it is time for one. `room_needed`: the log needs room, so any window will do.
     std::optional<End> due(bool room_needed, MonotonicTime now) const;
-    // This end stays until the cursor has moved there.
+    // Pins this end until the cursor reaches it.
     void keep(const End& end) { under_way_ = end.position; }
 
     const container::LogPosition& cursor() const { return cursor_; }
