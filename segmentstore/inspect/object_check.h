@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One object of long-term storage against its own checksums, whatever the log says of it.
+// Verifies one object in long-term storage against its own checksums, without consulting the log.
 #pragma once
 
 #include <cstdint>
@@ -18,9 +18,9 @@ struct CheckedObject {
     tiering::ObjectFooter footer;  // of a data object
 };
 
-// Its header and what its end says.
+// Reads the object's header and, for a data object, its footer.
 Task<Result<CheckedObject>> look_at_object(storage::ObjectStorage& storage, storage::ObjectName name);
-// The same, and reads every byte. kCorrupt, kUnsupported name the object.
+// Like look_at_object(), but verifies every byte. kCorrupt and kUnsupported name the object.
 Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storage::ObjectName name);
 
 }  // namespace millrace::inspect

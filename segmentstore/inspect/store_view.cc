@@ -10,7 +10,7 @@ namespace millrace::inspect {
 
 namespace {
 
-// Nothing is admitted, and little is read.
+// A view admits no appends and reads little.
 constexpr std::size_t kCreditBytes = 1;
 constexpr std::size_t kCacheBytes = 8 * 1024 * 1024;
 
@@ -19,7 +19,7 @@ constexpr std::size_t kCacheBytes = 8 * 1024 * 1024;
 StoreView::StoreView() : credits_{kCreditBytes}, cache_{kCacheBytes} {}
 
 StoreView::~StoreView() {
-    // Containers go before their logs, and all before what they share.
+    // Destroy the containers before their logs and the shared resources.
     for (Slot& slot : slots_) slot.container.reset();
 }
 

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A segment store's data directory, for looking at: journal, containers and long-term storage, read the way a start
-// reads them. Nothing is written. Of a store that runs meanwhile the view is of the moment it was opened, and what it
-// leads to may be gone since.
+// A read-only view of a segment store's journal, containers and long-term storage, loaded as at startup. If the store
+// is running, the view shows the moment it was opened, and the files it refers to may disappear.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -30,25 +29,25 @@ struct StorePlace {
 class StoreView {
 public:
     // Errors: kNotFound (not a data directory, no storage), kFailedPrecondition (another store's storage), those of
-    // JournalView::open. What is wrong with one container is told by trouble().
+    // JournalView::open. trouble() reports the errors of individual containers.
     static Task<Result<std::unique_ptr<StoreView>>> open(Runtime runtime, StorePlace place);
     ~StoreView();
     Task<void> close();
 
     // Whether no container has trouble.
     bool whole() const;
-    // Takes the containers that have trouble here and none there. A store that runs removes snapshots while a view
-    // reads them, but hardly that of the same container each time. REQUIRES: `other` is a view of the same place.
+    // Adopts the containers that failed to load here but loaded in `other`. A running store may remove a snapshot while
+    // a view reads it, but rarely for the same container twice. REQUIRES: `other` is a view of the same place.
     void complete_from(std::unique_ptr<StoreView> other);
 
-    // Numbers 0 to so many - 1.
+    // Containers are numbered from 0.
     std::uint32_t container_count() const { return static_cast<std::uint32_t>(slots_.size()); }
     // nullptr: it was never opened by a store, or has trouble.
     const container::Container* container(ContainerId id) const;
     const log::DurableLog* log(ContainerId id) const;
     const std::optional<Error>& trouble(ContainerId id) const { return slots_.at(id.number()).trouble; }
     storage::FileStorage& storage() { return *storage_; }
-    // Where the journal's last write was cut off; empty: nowhere.
+    // Describes where the journal's last write was torn. Empty if it is intact.
     const std::string& torn() const { return journal_->torn(); }
 
 private:
@@ -64,7 +63,7 @@ private:
     container::DataCache cache_;
     std::unique_ptr<storage::FileStorage> storage_;
     std::unique_ptr<log::JournalView> journal_;
-    std::vector<std::unique_ptr<StoreView>> others_;  // what containers that were taken from them share
+    std::vector<std::unique_ptr<StoreView>> others_;  // keeps the resources of adopted containers alive
     std::vector<Slot> slots_;
 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Everything that a store has on disk, against its checksums and against what refers to it.
+// Verifies the checksums and cross-references of everything that a store has on disk.
 #pragma once
 
 #include <cstdint>
@@ -15,13 +15,13 @@
 namespace millrace::inspect {
 
 struct VerifyReport {
-    // Whether the journal could be read, so that what is not said to be damaged is not.
+    // Whether the journal was readable. If not, the list of damage is incomplete.
     bool looked_at_all = false;
-    // What cannot be trusted, or is missing: names file or object, and offset.
+    // Corrupt or missing data. Each line names the file or object and the offset.
     std::vector<std::string> damage;
-    // What this user may not read: nothing is known about it.
+    // Files that this user has no permission to read.
     std::vector<std::string> unchecked;
-    // Nothing is lost, but somebody may want to know.
+    // Findings that involve no data loss.
     std::vector<std::string> remarks;
     std::uint64_t containers = 0;
     std::uint64_t segments = 0;
@@ -30,13 +30,13 @@ struct VerifyReport {
     std::uint64_t object_bytes = 0;
 
     bool clean() const { return damage.empty(); }
-    // Reading something ended in `error`.
+    // Records a failed read.
     void add(const Error& error, std::string_view where = {});
-    // What another part of the same directory is like.
+    // Merges the report on another part of the same directory.
     void append(VerifyReport other);
 };
 
-// Goes on after damage, as far as something is left to look at. Reads all of the journal and of long-term storage.
+// Reads the whole journal and all of long-term storage. Continues past damage where it can.
 Task<VerifyReport> verify(Runtime runtime, StorePlace place);
 
 }  // namespace millrace::inspect

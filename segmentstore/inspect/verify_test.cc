@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A small store is written, closed, damaged in one place, and looked at.
+// Each test writes a small store, damages it in one place, and verifies it.
 #include "segmentstore/inspect/verify.h"
 
 #include <gmock/gmock.h>
