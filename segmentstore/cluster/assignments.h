@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Opens and closes a store's containers as the cluster's map says, and reports which ones it serves or cannot serve.
-// A container that the map assigns elsewhere stays open until the new owner serves it: that node may never get so far.
+// Opens and closes a store's containers to match the cluster's map, and reports which ones it serves or cannot serve. A
+// reassigned container stays open until its new owner serves it, because the takeover may fail.
 // Thread rule: one executor. Lifetime: store and view outlive it.
 #pragma once
 
@@ -23,13 +23,13 @@ public:
     // after this time, which doubles as well.
     static constexpr std::chrono::seconds kReopenAfter{10};
 
-    // The store's situation apart from single containers.
+    // Conditions that affect the whole store.
     struct Conditions {
         bool leaving = false;
         // False while too few bookies are registered: then no other node would do better.
         bool cluster_has_bookies = true;
         bool lacks_storage = false;  // the store takes no further containers
-        bool lost_storage = false;   // for so long that it gives its own up, too
+        bool lost_storage = false;   // storage has been missing so long that the store gives up its containers
     };
 
     Assignments(Clock& clock, SegmentStore& store, const cluster::View& view, cluster::NodeId node);

@@ -54,7 +54,7 @@ Task<Result<void>> ClusterStore::may_claim(ContainerId container) {
 }
 
 Task<Result<void>> ClusterStore::check_storage() {
-    // Before the call, because a call to a lost file server may never return.
+    // Start the timer first, because a call to a lost file server may never return.
     if (!storage_missing_since_) storage_missing_since_ = runtime_.clock.now();
     Result<void> mounted = co_await check_storage_();
     if (mounted) storage_missing_since_.reset();

@@ -31,7 +31,7 @@ struct ClusterStoreOptions {
 class ClusterStore {
 public:
     static constexpr std::chrono::seconds kCheckEvery{5};
-    // Writing goes on without the shared storage, so a node keeps its containers through a short outage.
+    // Appends work without the shared storage, so a node keeps its containers through a short outage.
     static constexpr std::chrono::minutes kStoragePatience{5};
 
     ClusterStore(Runtime runtime, metadata::Sessions& sessions, cluster::View& view, cluster::NodeId node)
@@ -53,7 +53,7 @@ private:
     Task<void> watch_storage();
     Task<void> watch_isolation();
     Task<bool> is_isolated();
-    // False: the store closes.
+    // Returns false if the store is closing.
     Task<bool> wait_for_next_check();
 
     const Runtime runtime_;
