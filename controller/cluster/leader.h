@@ -2,8 +2,8 @@
 //
 // The work that only one controller of a cluster does: it places containers, finishes the workflows of dead
 // controllers, runs retention and writes watermarks. The leader writes in the session that holds its registration, so
-// ZooKeeper refuses every write of a deposed leader. Its term ends with that session. Thread rule: one executor.
-// Lifetime: close() must have completed before destruction; the arguments outlive it.
+// ZooKeeper refuses every write of a deposed leader. Its term ends with that session.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction; the arguments outlive it.
 #pragma once
 
 #include <chrono>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Tracks since when each node is registered or missing, and judges from that. Every controller does this, so that a new
-// leader need not start counting when it takes office. Pure; one thread.
+// Tracks how long each node has been registered or missing, and classifies it as gone, stable or crashing. Every
+// controller does this, so that a new leader need not restart the timers. Pure; one thread.
 #pragma once
 
 #include <chrono>
@@ -28,7 +28,7 @@ public:
 
     explicit NodeTimers(FailoverTimes times) : times_{times} {}
 
-    // `current_for`: how long this process has heard ZooKeeper without a break.
+    // `current_for`: how long this process has been in uninterrupted contact with ZooKeeper.
     NodeVerdicts judge(const cluster::ClusterState& state, MonotonicTime now, std::chrono::nanoseconds current_for);
 
 private:

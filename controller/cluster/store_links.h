@@ -45,7 +45,7 @@ private:
                           Attempts attempts = Attempts::kUntilDeadline);
     Task<Result<void>> create_in_session(Segments& store, std::string segment, segments::CreateOptions options,
                                          Deadline deadline);
-    // Null: the node is no registered store.
+    // Returns null if the node is not a registered store.
     std::shared_ptr<Link> link_to(cluster::NodeId node);
     Task<void> close_stale_links();
 

@@ -17,7 +17,7 @@ constexpr std::int64_t ms(std::chrono::milliseconds duration) { return duration.
 
 constexpr std::int64_t kRecordEveryMs = ms(std::chrono::minutes{10});
 constexpr std::int64_t kEvenForMs = ms(std::chrono::hours{1});
-// What is less than this time servers correct all the time, and it makes no difference to anybody.
+// Ignore smaller jumps: time servers make such corrections routinely, and they do not matter for retention.
 constexpr std::int64_t kJumpMs = ms(std::chrono::seconds{10});
 // 2025-01-01: machines without a battery start in 1970, or when their system was built.
 constexpr std::int64_t kBeforeThisProgramMs = 1'735'689'600'000;
@@ -38,7 +38,7 @@ Task<Result<void>> AgeClock::look() {
     seen_wall_ms_ = wall;
     bool record = now_.time_ms() - recorded_ms_ >= kRecordEveryMs;
     if (std::abs(jumped) >= kJumpMs) {
-        // Both clocks are cut to milliseconds, so that a jump can look shorter by one.
+        // Round, because both clocks are truncated to milliseconds and a jump can appear 1 ms shorter.
         MR_LOG_WARN("the wall clock jumped", {"by_seconds", std::lround(static_cast<double>(jumped) / 1000)},
                     {"retention", "no event gets older or younger by it"});
         even_since_ms_ = uptime;
@@ -52,7 +52,7 @@ Task<Result<void>> AgeClock::look() {
     }
     if (!record) co_return ok();
     const std::int64_t recorded = now_.time_ms();
-    // Retention goes on without, and the next look tries again.
+    // A failed write does not stop retention; the next look() retries it.
     if (co_await store_.update_age_clock(now_)) recorded_ms_ = recorded;
     co_return ok();
 }
@@ -63,8 +63,8 @@ void AgeClock::stamp(records::RetentionCutRecord& cut) const {
 }
 
 bool AgeClock::from_future(const records::RetentionCutRecord& cut) const {
-    // After a power failure this clock goes on from where it was recorded, and may be behind cuts that it stamped
-    // itself.
+    // Check only cuts of older versions (run 0). After a power failure this clock resumes from its last persisted
+    // value, so its own cuts may legitimately be ahead of it.
     return cut.run() == 0 && cut.time_ms() > running_ms();
 }
 
@@ -97,18 +97,18 @@ Task<Result<void>> AgeClock::begin() {
     const std::string boot = clock_.boot_id();
     if (now_.run() != 0 && !boot.empty() && now_.boot_id() == boot && now_.uptime_ms() <= uptime) {
         recorded_ms_ = now_.time_ms();
-        // A jump ahead while no server ran is noticed now. One back was noticed before, if a server ran since.
+        // Report a forward jump that happened while no server ran. A backward jump may have been reported already.
         seen_wall_ms_ = std::min(now_.wall_ms(), wall - (uptime - now_.uptime_ms()));
     } else {
         if (now_.run() == 0) {
-            // The latest cut that there is tells when a server was last seen to run.
+            // The newest cut shows when a server last ran.
             MR_CO_TRY(const records::RetentionCutRecord latest, co_await store_.latest_retention_cut(wall));
             now_.set_run(latest.run());
             now_.set_time_ms(latest.time_ms());
             now_.set_wall_ms(latest.time_ms());
         }
         now_.set_run(now_.run() + 1);
-        if (now_.time_ms() == 0) {  // nothing is there that could have aged
+        if (now_.time_ms() == 0) {  // no cuts exist yet, so the downtime does not matter
             now_.set_time_ms(wall);
             now_.set_wall_ms(wall);
         } else if (now_.unmeasured_run() == 0) {
@@ -137,7 +137,7 @@ void AgeClock::measure(std::int64_t wall_ms) {
         MR_LOG_WARN("the wall clock does not say for how long no server ran: events have not aged meanwhile");
     }
     if (now_.off_size() > kOffTimesMax) {
-        // Cuts that were taken between the two count as younger than they are.
+        // Merge the two oldest downtimes. Cuts taken between them then appear younger than they are, which is safe.
         now_.mutable_off(0)->set_off_ms(now_.off(0).off_ms() + now_.off(1).off_ms());
         now_.mutable_off()->DeleteSubrange(1, 1);
     }

@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The clock by which events age. The wall clock is wrong now and then, for a second or for a year, and right again
-// afterwards: events that it makes old would be lost, and events that it makes young would stay. So:
+// The clock that measures the age of events. The wall clock can be wrong by a second or by a year, which would delete
+// events too early or keep them too long. So:
 //
-// - While the machine runs, events age by its uptime, which nobody sets. They age on while the server is down or the
-//   machine is suspended: that is why it is CLOCK_BOOTTIME and not CLOCK_MONOTONIC. A wall clock that jumps changes
-//   nothing.
-// - For how long the machine was off only the wall clock can say. It is believed once it has gone evenly for an hour,
-// and
-//   counted from the latest time that it ever showed. Until then the events of before have not aged meanwhile; nor have
-//   they when it shows an earlier time than that, or when that was a time before this program existed.
-// - A place that was recorded in the future, by an older version of this program, counts as recorded now.
+// - While the machine runs, events age by its uptime, and jumps of the wall clock have no effect. The clock uses
+//   CLOCK_BOOTTIME rather than CLOCK_MONOTONIC, so events also age while the machine is suspended, as they do while the
+//   server is down.
+// - Only the wall clock can tell how long the machine was off. Once it has run for an hour without a jump, the downtime
+//   is measured from the latest time it ever showed. Until then the downtime counts as zero. It also counts as zero if
+//   the clock has gone backwards, or if that latest time predates this program.
+// - A cut that an older version recorded with a future time counts as recorded now.
 //
-// So events may stay longer than their policy asks for, by as long as the machine was off, and retention never stops.
-// They go too early only when the wall clock was behind all the time that the machine ran before, or is ahead for more
-// than an hour after it was started. Thread rule: one executor. Lifetime: store and runtime outlive it and its calls.
+// Events may therefore outlive their policy by the machine's downtime, but retention never stops. They are deleted
+// early only if the wall clock was behind during all earlier runs, or stays ahead for more than an hour after a start.
+// Thread rule: one executor. Lifetime: store and runtime outlive it and its calls.
 #pragma once
 
 #include <algorithm>
@@ -29,27 +28,27 @@ class AgeClock {
 public:
     AgeClock(Runtime runtime, store::StreamStore& store) : clock_{runtime.clock}, store_{store} {}
 
-    // Looks at the machine's clocks, and records what they say every ten minutes. To be called at least as often, one
-    // call at a time, and before the others.
+    // Samples the machine's clocks, and persists a sample every ten minutes. Call it at least that often, one call at a
+    // time, and before any other method.
     Task<Result<void>> look();
-    // The cut is taken now.
+    // Stamps the cut with the current time.
     void stamp(records::RetentionCutRecord& cut) const;
-    // Such a cut has a time that cannot be.
+    // Whether an older version stamped the cut with a time in the future.
     bool from_future(const records::RetentionCutRecord& cut) const;
-    // In ms; the age of a cut is the difference. Never falls while the machine runs.
+    // A cut's age is now_ms() - time_ms(cut). now_ms() never decreases while the machine runs.
     std::int64_t now_ms() const;
     std::int64_t time_ms(const records::RetentionCutRecord& cut) const;
 
 private:
     Task<Result<void>> begin();
-    // The wall clock is believed: the machine was off for as long as it says.
+    // Measures the machine's downtime, once the wall clock can be trusted.
     void measure(std::int64_t wall_ms);
 
-    // Without the time that the machine was off.
+    // The clock's value, excluding the machine's downtime.
     std::int64_t running_ms() const;
     std::int64_t off_ms_until(std::uint32_t run) const;
     std::int64_t uptime_ms() const { return clock_.uptime().count(); }
-    // Not before 1970: 0 stands for nothing.
+    // At least 1, because 0 means "unset".
     std::int64_t wall_ms() const { return std::max<std::int64_t>(clock_.wall_now().time_since_epoch().count(), 1); }
 
     Clock& clock_;
@@ -57,8 +56,8 @@ private:
     bool begun_ = false;
     records::AgeClockRecord now_;     // as of the last look
     std::int64_t seen_wall_ms_ = 0;   // at the last look
-    std::int64_t even_since_ms_ = 0;  // the uptime when the wall clock jumped last, or was first looked at
-    std::int64_t recorded_ms_ = 0;    // what this clock showed when it was recorded
+    std::int64_t even_since_ms_ = 0;  // the uptime at the wall clock's last jump, or at the first sample
+    std::int64_t recorded_ms_ = 0;    // this clock's value when it was last persisted
 };
 
 }  // namespace millrace::controller::retention

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Retention by time while the wall clock is wrong: no event goes before it is as old as the policy says, and every one
-// goes.
+// Time-based retention with a wrong wall clock: no event is deleted early, and every event is deleted eventually.
 #include "controller/retention/age_clock.h"
 
 #include <gtest/gtest.h>
@@ -15,7 +14,7 @@ using namespace std::chrono_literals;
 
 constexpr auto kDay = 24h;
 constexpr std::chrono::milliseconds kWeek = 7 * kDay;
-// What a machine without a battery is behind by when it starts.
+// How far the clock of a machine without a battery lags at boot.
 constexpr std::chrono::milliseconds kSince1970 = 55 * 365 * kDay;
 
 class Aging : public RetentionRounds {
@@ -51,9 +50,10 @@ protected:
         round();
     }
     std::int64_t gone(const StreamName& name) { return segment(name, 0).start; }
-    // Whatever happened before: what is written now goes in its time, and not before.
+    // Checks that new events expire on time, whatever happened before.
     void expect_right_from_now_on() {
-        // Places lie a 64th of what stays from each other: one for what was written before, and now one is due.
+        // Cuts lie 1/64 of the retention time apart. Record one for the earlier events, then wait until the next is
+        // due.
         for (int i = 0; i < 2; ++i) pass(kWeek / 64);
         const std::int64_t before = segment(minute_, 0).length;
         write_both();
@@ -106,7 +106,7 @@ TEST_F(Aging, AMachineMayGetItsTimeFromTheNetworkLater) {
     jump(kSince1970);
     EXPECT_EQ(gone(week_), 0);
     EXPECT_EQ(gone(minute_), 0);
-    // Again, and now there are events of before. The clock tells in the end for how long it was off.
+    // Repeat with existing events. The wall clock eventually reveals the downtime.
     for (const auto off : {6 * kDay, 2 * kDay}) {
         cluster_.node().jump_wall_clock(-kSince1970);
         start_machine_after(off);
@@ -135,7 +135,7 @@ TEST_F(Aging, AMachineThatNeverGotTheTimeSaysNothingOfHowLongItWasOff) {
 TEST_F(Aging, EventsAgeWhileTheMachineIsOff) {
     begin();
     start_machine_after(kWeek);
-    // The clock is ahead for a moment: nobody believes it yet.
+    // The wall clock is briefly ahead, before it is trusted.
     cluster_.node().jump_wall_clock(kWeek);
     write_both();
     jump(-kWeek);
@@ -204,7 +204,7 @@ TEST_F(Aging, AMachineThatIsNeverOnForLongStillGetsRidOfItsEvents) {
     EXPECT_EQ(gone(week_), 100);
 }
 
-// Sets as they were before there was a clock of their own: wall time, and what a wrong clock made of it.
+// Retention sets from before the age clock existed. They hold wall times, which may be wrong.
 class AgingOfOldPlaces : public Aging {
 protected:
     // The last places were recorded while the wall clock was ahead, the first before.

@@ -50,7 +50,7 @@ void thin_out(const AgeClock& clock, const RetentionPolicy& policy, std::vector<
     }
 }
 
-// Whether there were any.
+// Restamps cuts whose time lies in the future. Returns whether there were any.
 bool bring_back_from_future(const AgeClock& clock, std::vector<RetentionCutRecord>& cuts) {
     bool any = false;
     for (RetentionCutRecord& cut : cuts) {
@@ -85,7 +85,7 @@ Task<Result<Keeper::KeptFor>> Keeper::keep(StreamName name) {
     const auto shared = std::make_shared<const store::StoredStream>(std::move(*stream));
     Result<KeptFor> kept = co_await keep_listed(name, std::move(*set), shared, subscribers);
     if (kept || !kept.error().is(ErrorCode::kNotFound)) co_return kept;
-    // Segments that a change has taken away under us are no failure.
+    // Missing segments are not an error if the stream has changed or was deleted meanwhile.
     const Result<store::StoredStream> now = co_await store_.load(name);
     if (now ? now->version != version : now.error().is(ErrorCode::kNotFound)) co_return KeptFor{};
     co_return kept;
@@ -97,7 +97,7 @@ Task<Result<Keeper::KeptFor>> Keeper::keep_listed(StreamName name, store::Stored
     const std::uint64_t nonce = stream->record.nonce();
     auto cuts = std::make_shared<Cuts>();
     std::vector<records::SubscriberCutRecord> readers;
-    // After a race of a deletion with us a new stream may find cuts of the old one.
+    // After a race with a deletion, the cuts may belong to an earlier stream of this name.
     if (set.record.stream() == nonce) {
         cuts->assign(set.record.cuts().begin(), set.record.cuts().end());
         readers = store::present_readers(set.record, subscribers->of(name));
@@ -110,22 +110,22 @@ Task<Result<Keeper::KeptFor>> Keeper::keep_listed(StreamName name, store::Stored
         cuts->empty() ? std::nullopt : std::optional<RetentionCutRecord>{cuts->back()};
     const std::optional<CutMark> newest_mark = newest ? std::optional{mark_of(age_clock_, *newest)} : std::nullopt;
     CutMark end{.time_ms = age_clock_.now_ms(), .bytes = newest ? newest->bytes() : 0};
-    // By time a stream that is written to need not be looked at most of the time.
+    // A time policy needs the tail only when a new cut is due.
     bool recorded = false;
     if (policy.by == RetentionPolicy::By::kSize || stream::worth_a_cut(policy, newest_mark, end)) {
         MR_CO_TRY(Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, newest));
         if (tail.lies_before_since) {
-            // As after a restart from a copy that was made in the midst of work. At a place behind the end no
-            // truncation would ever succeed, and what readers have read there is not what will be written there.
+            // This happens after restoring a backup of a running server. Discard the cuts: a truncation beyond the tail
+            // would never succeed, and the subscribers' positions there refer to lost data.
             MR_LOG_WARN("stream is shorter than it was: its retention begins anew", {"stream", name.to_string()});
             const Result<void> begun =
                 co_await store_.update_retention(name, std::move(set), store::no_cuts(stream->record));
             if (!begun && !meant_another(begun.error())) co_return begun.error();
             co_return KeptFor{};
         }
-        // Not before the answers came: what they count was written by now.
+        // Read the clock after the replies arrive, so that all counted bytes were written before this time.
         end = {.time_ms = age_clock_.now_ms(), .bytes = tail.bytes};
-        // While nothing is written the newest cut stays the end's, with the time since when nothing was.
+        // An idle stream keeps its newest cut, whose time shows how long it has been idle.
         const bool moved = !newest || !same_place(newest->cut(), tail.cut);
         if (moved && stream::worth_a_cut(policy, newest_mark, end)) {
             RetentionCutRecord& cut = cuts->emplace_back();
@@ -197,8 +197,7 @@ Task<Result<Keeper::Read>> Keeper::read_by_all(StreamName name, store::SharedStr
         std::size_t read = 0;
         if (at.segments_size() > 0) {
             const Result<stream::Cut> cut = co_await store::find_cut(store_, name, stream, at);
-            // A cut that the stream does not have is one of an earlier stream of the name: nothing was read of this
-            // one.
+            // An invalid cut belongs to an earlier stream of this name, so the group has read nothing of this one.
             if (!cut && !cut.error().is(ErrorCode::kInvalidArgument)) co_return cut.error();
             if (cut) {
                 MR_CO_TRY(read, co_await count(name, stream, cuts,
@@ -212,15 +211,15 @@ Task<Result<Keeper::Read>> Keeper::read_by_all(StreamName name, store::SharedStr
 
 Task<Result<void>> Keeper::begin_truncation(StreamName name, std::uint64_t nonce, RetentionPolicy policy,
                                             records::StreamCutRecord cut, metadata::Version subscribers) {
-    // Looked at again: others ran while the segment store was asked.
+    // Reload the stream, which may have changed during the calls to the segment store.
     Result<store::StoredStream> stream = co_await store_.load(name);
     if (!stream) {
         if (stream.error().is(ErrorCode::kNotFound)) co_return ok();
         co_return std::move(stream).error();
     }
     const StreamRecord& record = stream->record;
-    // Whatever is going on, the next period comes.
-    // Who was told that more stays from now on has it.
+    // Leave a changed or busy stream to the next period. In particular, once a policy update has been acknowledged, the
+    // old policy must not start a truncation.
     if (record.nonce() != nonce || !store::has_retention(record) || *store::retention_policy(record.config()) != policy)
         co_return ok();
     if (record.state() != StreamRecord::ACTIVE || record.intent_case() != StreamRecord::INTENT_NOT_SET) co_return ok();

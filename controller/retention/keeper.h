@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Retention of one stream: records a cut at its end when the stream has got on enough, and begins a truncation at a
-// recorded cut when the policy says so. What subscribers have not read stays, up to the policy's upper limit. The
-// truncation itself is the workflow that every truncation is (controller/workflow). A crash between any two steps
-// leaves what the next call goes on from: cuts that the head has passed are found by that. Thread rule: one executor.
-// Lifetime: store, segments, engine and clock outlive it and its calls.
+// Applies one stream's retention policy. The keeper records a cut at the tail when the stream has advanced enough, and
+// starts the ordinary truncation workflow (controller/workflow) at a recorded cut. It keeps events that subscribers
+// have not read, up to the policy's upper limit. A crash between steps is harmless: the next call finds obsolete cuts
+// by comparing them with the head.
+// Thread rule: one executor. Lifetime: store, segments, engine and clock outlive it and its calls.
 #pragma once
 
 #include <cstddef>
@@ -23,7 +23,7 @@
 
 namespace millrace::controller::retention {
 
-// Cuts of one stream, and segments named in all of them: what a record has room for.
+// Limits that keep a stream's record small enough: the number of cuts, and of segments in all cuts together.
 inline constexpr std::size_t kCutsMax = 128;
 inline constexpr std::size_t kCutSegmentsMax = 30'000;
 
@@ -33,18 +33,17 @@ public:
            const AgeClock& age_clock)
         : runtime_{runtime}, store_{store}, segments_{segments}, engine_{engine}, age_clock_{age_clock} {}
 
-    // A reader group for which events stay that would go otherwise.
+    // The reader group, if any, that holds truncation back.
     using KeptFor = std::optional<stream::ReaderGroupName>;
 
-    // A stream that is gone, has no policy any more, or was changed meanwhile is none of its business until the next
-    // time.
+    // Skips a stream that was deleted, has lost its policy, or changes during the call.
     Task<Result<KeptFor>> keep(StreamName name);
 
 private:
     using Cuts = std::vector<records::RetentionCutRecord>;
     using SharedSubscribers = std::shared_ptr<const store::Subscribers>;
 
-    // Cuts before which all subscribers have read everything, and the one that has read least.
+    // The number of cuts that all subscribers have passed, and the slowest subscriber.
     struct Read {
         std::size_t cuts = 0;
         KeptFor slowest;
@@ -52,14 +51,14 @@ private:
 
     Task<Result<KeptFor>> keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
                                       SharedSubscribers subscribers);
-    // How many of the cuts it is true for: the first ones.
+    // Counts the cuts that satisfy `is_true`. They must form a prefix of the list.
     Task<Result<std::size_t>> count(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
                                     std::function<bool(const stream::Cut&)> is_true);
     Task<Result<std::size_t>> before_head(StreamName name, store::SharedStream stream,
                                           std::shared_ptr<const Cuts> cuts);
     Task<Result<Read>> read_by_all(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
                                    std::vector<records::SubscriberCutRecord> readers, SharedSubscribers subscribers);
-    // Unless the policy or the subscribers changed.
+    // Does nothing if the policy or the subscribers have changed.
     Task<Result<void>> begin_truncation(StreamName name, std::uint64_t nonce, stream::RetentionPolicy policy,
                                         records::StreamCutRecord cut, metadata::Version subscribers);
 

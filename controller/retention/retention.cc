@@ -13,10 +13,10 @@ namespace millrace::controller::retention {
 
 namespace {
 
-// Streams whose names are in memory at the same time, about.
+// The approximate limit on stream names held in memory.
 constexpr std::size_t kNamesAtOnce = 4096;
 constexpr std::chrono::minutes kBetweenWarnings{1};
-// At the clock, when rounds are further apart.
+// The longest interval between samples of the age clock.
 constexpr std::chrono::minutes kBetweenLooks{5};
 
 }  // namespace
@@ -28,7 +28,7 @@ void Retention::start(std::chrono::nanoseconds period) {
             co_await round();
             while (!stopped_ && runtime_.clock.now() < next) {
                 co_await stopping_.wait_until(runtime_.clock, std::min(next, runtime_.clock.now() + kBetweenLooks));
-                // One that fails is made up for by the next.
+                // Ignore a failure; the next sample makes up for it.
                 if (!stopped_) (void)co_await age_clock_.look();
             }
         }
@@ -54,7 +54,7 @@ Task<Result<void>> Retention::keep_all(std::shared_ptr<Tally> tally) {
     std::vector<StreamName> waiting;
     Result<void> listed = ok();
     for (const std::string& part : parts) {
-        // Parts come in the same order each time: one that cannot be read is none of the others' business.
+        // Continue after an unreadable part. The order is fixed, so it would otherwise starve all later parts.
         const Result<std::vector<StreamName>> more = co_await store_.retention_streams(part);
         if (more)
             waiting.insert(waiting.end(), more->begin(), more->end());

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sees to the retention of every stream that has a policy, once in a period, many streams at once. A stream that fails
-// is counted and waits for the next period; the others do not notice. What is in the way is said once in a while. By
-// which clock events age, and what a wrong wall clock does to them (nothing): age_clock.h. Thread rule: one executor.
-// Lifetime: close() must have completed before destruction.
+// Applies all retention policies once per period, to many streams concurrently. A failed stream is counted and retried
+// in the next period without affecting the others. Warnings are rate-limited. age_clock.h explains how events age.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -26,17 +25,17 @@ public:
           age_clock_{runtime, store},
           keeper_{runtime, store, segments, engine, age_clock_} {}
 
-    // The first round begins at once, the others a period after the one before, or when that has ended.
+    // Starts a round now and one every `period`. A slow round delays the next.
     void start(std::chrono::nanoseconds period);
-    // Over all streams once.
+    // Checks every stream once.
     Task<void> round();
 
-    // Ends a round as soon as its present streams allow. Without waiting.
+    // Ends the round after the streams in progress. Does not wait.
     void stop();
     Task<void> close();
 
 private:
-    // What became of a round.
+    // The results of a round.
     struct Tally {
         std::size_t streams = 0;
         std::size_t failed = 0;
@@ -48,7 +47,7 @@ private:
     Task<Result<void>> keep_all(std::shared_ptr<Tally> tally);
     Task<void> keep_some(std::vector<StreamName> streams, std::shared_ptr<Tally> tally);
     void tell(const Tally& tally, const Result<void>& listed);
-    // Once for each stream, as long as it has subscribers.
+    // Logs that a group holds truncation back: once per stream, for as long as the stream has subscribers.
     void tell_kept(const StreamName& stream, const stream::ReaderGroupName& group);
 
     Runtime runtime_;
@@ -56,7 +55,7 @@ private:
     AgeClock age_clock_;
     Keeper keeper_;
     RetentionMetrics metrics_;
-    MonotonicTime quiet_until_{};  // no warning before
+    MonotonicTime quiet_until_{};  // suppresses warnings until then
     std::set<StreamName> told_kept_;
     bool stopped_ = false;
     Signal stopping_;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a controller counts of the retention of streams.
+// The controller's metrics for retention.
 #pragma once
 
 #include "common/telemetry/metrics.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Rounds of retention over streams whose segments grow as tests say. What a crash leaves of one:
-// workflow/crash_walk_test.cc; which cut is chosen: stream/retention_test.cc; clocks that are wrong: age_clock_test.cc.
+// Retention rounds over streams with scripted growth. See workflow/crash_walk_test.cc for crashes,
+// stream/retention_test.cc for the choice of cut, and age_clock_test.cc for wrong clocks.
 #include "controller/retention/retention.h"
 
 #include <gtest/gtest.h>
@@ -44,7 +44,7 @@ TEST_F(RetentionRounds, TruncateByTime) {
     for (int i = 0; i < 20; ++i) {
         write(kName, 0, 10);
         round();
-        // Taken 10 s apart; the one before the seventh of the last is a minute old, and a bit.
+        // Cuts are 10 s apart, so the one from six rounds ago is just over a minute old.
         EXPECT_EQ(segment(kName, 0).start, i < 6 ? 0 : 10 * (i - 5)) << i;
         cluster_.world().run_for(10s);
     }
@@ -106,7 +106,7 @@ TEST_F(RetentionRounds, WriteNothingWhileNothingIsWritten) {
     write(kOther, 0, 1);
     round();
     cluster_.count_effects();
-    // For longer than that the clock is recorded.
+    // Stay below the interval at which the age clock is persisted.
     for (int i = 0; i < 9; ++i) {
         cluster_.world().run_for(60s);
         round();
@@ -153,7 +153,7 @@ TEST_F(RetentionRounds, ADamagedRecordHoldsUpNoOther) {
     bad[3].mutable_cuts(1)->set_bytes(INT64_MAX);
     bad[4].mutable_cuts(0)->set_bytes(1);  // more than the next one's
     bad[5].mutable_cuts(0)->set_time_ms(-1);
-    bad[6].mutable_cuts(1)->mutable_cut()->set_segments(0, 77);  // the stream has none such
+    bad[6].mutable_cuts(1)->mutable_cut()->set_segments(0, 77);  // the stream has no such segment
     std::vector<std::string> values{"no record"};
     for (const auto& record : bad) values.push_back(record.SerializeAsString());
     const retention::RetentionMetrics metrics;
@@ -268,11 +268,11 @@ TEST_F(RetentionRounds, APolicyComesAndGoesAndChanges) {
     round();
     EXPECT_EQ(cuts(kName), 1) << "what was there before counts, too";
     write(kName, 0, 100);
-    // The cuts are as good for another policy.
+    // The cuts stay valid under another policy.
     ASSERT_EQ(cluster_.update(config(kName, 1, pb::RetentionPolicy::SIZE, 100)), pb::UpdateStreamStatus::SUCCESS);
     round();
     EXPECT_EQ(segment(kName, 0).start, 1000);
-    // A policy that asks for nothing is none, in both spellings.
+    // A policy without bounds counts as no policy, in both encodings.
     for (const std::int64_t most : {std::int64_t{0}, INT64_MAX}) {
         ASSERT_EQ(cluster_.update(config(kName, 1, pb::RetentionPolicy::SIZE, 0, most)),
                   pb::UpdateStreamStatus::SUCCESS);

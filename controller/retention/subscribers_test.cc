@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Retention of streams that a reader group reads which wants events to stay until it has read them.
+// Retention of streams with a subscriber: a reader group whose unread events must be kept.
 #include <gtest/gtest.h>
 
 #include "controller/testing/audit.h"
@@ -44,7 +44,7 @@ protected:
         *request.mutable_streamcut() = Cluster::cut(read_, until);
         return cluster_.ask(&Service::update_subscriber_stream_cut, request).status();
     }
-    // So many times a hundred bytes, with a round after each.
+    // Writes 100 bytes and runs a round, `times` times.
     void write_and_look(int times, const StreamName& name, std::int64_t to = 0) {
         for (int i = 0; i < times; ++i) {
             write(name, to, 100);
@@ -125,7 +125,7 @@ TEST_F(Subscribed, AGroupThatWasMadeAgainHasReadNothing) {
     subscribe(group({Cluster::cut(read_, {})}));
     round();
     EXPECT_EQ(begin(), 0);
-    // Nor has one that was sent to another place.
+    // A reset to another position also discards the group's earlier progress.
     EXPECT_EQ(has_read({{0, 300}}), pb::UpdateSubscriberStatus::SUCCESS);
     update(group({Cluster::cut(read_, {{0, 200}})}), 0);
     round();
@@ -174,7 +174,7 @@ TEST_F(Subscribed, ReadersMayBeInTheMidstOfAScale) {
     const std::int64_t right = SegmentId::of(3, StreamEpoch{1}).value;
     write_and_look(1, read_, left);
     write_and_look(1, read_, right);
-    // All of the first segment, and the begin of what followed it.
+    // All of the first segment, and the start of its successors.
     EXPECT_EQ(has_read({{1, 50}, {left, 100}, {right, 0}}), pb::UpdateSubscriberStatus::SUCCESS);
     round();
     EXPECT_EQ(cluster_.head(read_), (Cluster::Offsets{{0, 100}, {1, 0}})) << "half of the second was not read";

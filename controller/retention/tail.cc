@@ -19,12 +19,12 @@ constexpr std::chrono::seconds kLengthTimeout{30};
 
 struct Measured {
     SegmentId id;
-    std::int64_t counted = 0;  // bytes that `since` has before it
+    std::int64_t counted = 0;  // bytes already counted in `since`
     bool current = false;
     std::int64_t length = 0;
 };
 
-// By name.
+// Keyed by segment name.
 using Measures = std::map<std::string, Measured>;
 
 Task<Result<void>> measure(segments::Segments& segments, Clock& clock, std::shared_ptr<Measures> measures) {
@@ -40,7 +40,7 @@ Task<Result<void>> measure(segments::Segments& segments, Clock& clock, std::shar
                 co_return ok();
             }
             if (measured.current || !length.error().is(ErrorCode::kNotFound)) co_return length.error();
-            // Somebody truncated the stream behind it, and so behind every cut that it could make a difference to.
+            // A truncation deleted the segment, so the head has passed every cut that its length could affect.
             measured.length = measured.counted;
             co_return ok();
         });
@@ -64,7 +64,7 @@ Task<Result<Tail>> find_tail(store::StreamStore& store, segments::Segments& segm
             measured.id = id;
             measured.counted = since->cut().offsets(i);
         }
-        // What came and went between the two.
+        // Add the segments of the epochs between `since` and the current one.
         for (++epoch; epoch < current.epoch.number(); ++epoch) {
             MR_CO_TRY(const std::vector<stream::Segment> created,
                       co_await store::created_in_epoch(store, name, stream, epoch));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The end of a stream as the segment store knows it: a cut there, and how much was written before it.
+// Asks the segment store for a stream's tail: a cut, and the number of bytes written before it.
 // Thread rule: one executor. Lifetime: store, segments and clock outlive the calls.
 #pragma once
 
@@ -15,12 +15,12 @@ namespace millrace::controller::retention {
 
 struct Tail {
     records::StreamCutRecord cut;    // of the current epoch's segments
-    std::int64_t bytes = 0;          // as those of `since`, counted on; without that from 0
-    bool lies_before_since = false;  // in some segment: the segment store has lost what it had
+    std::int64_t bytes = 0;          // continues the count of `since`, or starts at 0
+    bool lies_before_since = false;  // a segment is shorter than in `since`: the store has lost data
 };
 
-// `since`: a cut that was such an end before. Only what came to be after it is looked at.
-// Errors: kNotFound, the stream does not have its segments (any more); those of Segments::length().
+// `since` is an earlier tail; the call examines only the part of the stream after it.
+// Errors: kNotFound (the stream's segments are missing); those of Segments::length().
 Task<Result<Tail>> find_tail(store::StreamStore& store, segments::Segments& segments, Clock& clock, StreamName name,
                              store::SharedStream stream, std::optional<records::RetentionCutRecord> since);
 

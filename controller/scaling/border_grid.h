@@ -20,8 +20,8 @@ public:
     // The grid includes the borders of a new stream with this many segments.
     explicit BorderGrid(std::size_t first_segments);
 
-    // Moves each border between the parts to the nearest one of the grid; parts can vanish by that. Empty: the grid has
-    // no border inside their keys. REQUIRES: the parts are neighbours in order, at least one.
+    // Moves each inner border to the nearest grid point, which can eliminate parts. Returns nothing if no grid point
+    // lies inside their keys. REQUIRES: at least one part; the parts are adjacent and in order.
     std::optional<std::vector<KeyRange>> snap(const std::vector<KeyRange>& parts) const;
 
 private:

@@ -14,7 +14,7 @@ namespace millrace::controller::scaling {
 
 class KeyProfile {
 public:
-    // The range has this load now. What the profile knows about the inside of the range keeps its proportions.
+    // Sets the range's total load, and keeps the known distribution within the range.
     void learn(KeyRange range, double load);
     // Divides the range into `parts` with about the same load. Their bounds are bit-identical with their neighbours'.
     std::vector<KeyRange> divide(KeyRange range, std::size_t parts) const;

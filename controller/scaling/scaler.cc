@@ -16,7 +16,7 @@ namespace {
 // A round starts when every store has reported, so that it has one report of each. It waits this long for a missing
 // one.
 constexpr std::chrono::milliseconds kRoundPatience{1500};
-// The report that tells of a changed policy may get lost.
+// Reread periodically, because the report of a policy change may get lost.
 constexpr std::chrono::minutes kReadRecordEvery{1};
 constexpr std::chrono::seconds kRetryStreamAfter{5};
 // After this time without a report on a group, another controller has it.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Automatic scaling: takes the stores' load reports, and starts the scales that the planners ask for. The stores decide
-// which streams a controller hears of. If two controllers hear of the same one, the compare-and-set of its record lets
-// only one scale begin. Thread rule: one executor. Lifetime: close() must have completed before destruction.
+// Automatic scaling: consumes the stores' load reports and starts the scales that the planners request. The stores
+// choose which controller gets a stream's reports. If two controllers get them, the compare-and-set on the stream's
+// record lets only one scale begin.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -24,7 +25,7 @@ public:
            std::uint32_t containers);
 
     void report(const cluster::LoadReport& report);
-    // kNotFound.
+    // Errors: kNotFound.
     Task<Result<cluster::Heatmap>> heatmap(StreamName name);
 
     // Starts no more scales. Does not wait.
@@ -36,7 +37,7 @@ private:
         StreamLoad load;
         std::uint32_t group = 0;
         MonotonicTime reported_at;
-        MonotonicTime read_at;  // its record
+        MonotonicTime read_at;  // when the stream's record was last read
         MonotonicTime retry_at;
         std::optional<Plan> plan;
         std::unique_ptr<StreamMetrics> metrics;
@@ -67,7 +68,7 @@ private:
     ScalingMetrics metrics_;
     std::map<StreamName, Watched> streams_;  // only run() removes entries
     std::vector<Group> groups_;
-    MonotonicTime quiet_until_;  // no warning before
+    MonotonicTime quiet_until_;  // suppresses warnings until then
     Signal reported_;
     Gate gate_;
 };

@@ -26,7 +26,7 @@ Task<Result<void>> set_attribute(Segments& store, std::string segment, Attribute
 // At least one byte and at most `limit`. REQUIRES: the segment is longer than `offset`.
 Task<Result<Bytes>> read(Segments& store, std::string segment, std::int64_t offset, std::int64_t limit,
                          Deadline deadline);
-// Appends an event if the segment has exactly this length. False: it has not.
+// Appends an event if the segment has exactly this length; otherwise returns false.
 Task<Result<bool>> append_if(Segments& store, std::string segment, std::int64_t length, Bytes payload,
                              Deadline deadline);
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a controller asks of the segment store. Every call may be repeated: what is there already, or
-// gone already, is success.
+// The controller's interface to the segment store. Calls are idempotent: creating an existing segment or removing a
+// missing one succeeds.
 // Thread rule: one executor.
 #pragma once
 
@@ -22,20 +22,19 @@ struct CreateOptions {
     bool operator==(const CreateOptions&) const = default;
 };
 
-// Errors: kUnavailable and kTimedOut (fate unknown; repeat), kWrongHost (repeat), kClosed,
-// kUnauthenticated, kNotFound (no such segment; not of create and remove), kInternal (the store's own words).
+// Errors: kUnavailable and kTimedOut (fate unknown; retry), kWrongHost (retry), kClosed, kUnauthenticated, kNotFound
+// (no such segment; never from create and remove), kInternal (with the store's message).
 class Segments {
 public:
     virtual ~Segments() = default;
 
     virtual Task<Result<void>> create(std::string segment, CreateOptions options, Deadline deadline) = 0;
     virtual Task<Result<void>> seal(std::string segment, Deadline deadline) = 0;
-    // What lies before `offset` goes. An offset that the segment does not have, and one that is gone already, change
-    // nothing.
+    // Deletes the bytes before `offset`. Does nothing if the offset is beyond the end or already truncated.
     virtual Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) = 0;
     virtual Task<Result<void>> remove(std::string segment, Deadline deadline) = 0;
 
-    // Bytes that were ever written to it, truncated ones too.
+    // The segment's length, including truncated bytes.
     virtual Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) = 0;
 
     // Sends any other request for the segment, with a fresh request id, and returns the reply. requests.h has the

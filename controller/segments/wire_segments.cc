@@ -124,7 +124,7 @@ Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline de
 
     std::optional<Result<wire::Message>> result = co_await reply->wait_until(runtime_.clock, deadline.when());
     if (result) co_return std::move(*result);
-    // A store that does not answer one request in time is not asked more on the same connection.
+    // Abandon the connection after any request on it times out.
     to->waiting.erase(id);
     Error late{ErrorCode::kTimedOut, "the segment store " + store_.to_string() + " did not answer in time",
                Fate::kUnknown};
@@ -154,7 +154,7 @@ Task<Result<std::shared_ptr<WireSegments::Link>>> WireSegments::link(Deadline de
 
     auto made = std::make_shared<Link>(runtime_, std::move(stream).value());
     ByteBuffer hello;
-    // Without waiting for the answer: requests may follow at once.
+    // Requests may follow without waiting for the store's Hello.
     wire::encode(wire::Message{transport::kOurHello}, hello);
     made->connection.send(std::move(hello));
     link_ = made;

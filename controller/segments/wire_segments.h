@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Segments over the data port (docs/protocol/wire.md): one connection, made when first needed, on
-// which requests are pipelined and told apart by their ids. A broken connection fails what was
-// outstanding on it; the next call connects again.
+// Implements Segments over the data port (docs/protocol/wire.md). It opens one connection on demand, pipelines requests
+// and matches replies by id. If the connection breaks, outstanding calls fail and the next call reconnects.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 

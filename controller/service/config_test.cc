@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Configurations: which are taken, how they are given back, and what a new one does to a stream.
+// Stream configurations: validation, round trips, and the effects of an update.
 #include <gtest/gtest.h>
 
 #include <limits>
@@ -73,7 +73,7 @@ TEST(UpdateStream, AnUpdateThatRunsIsJoinedByTheSameAndRefusesOthers) {
     Cluster cluster;
     cluster.make_scope("s");
     cluster.create(kConfigured, 2);
-    // The workflow's first write is kept from being made until the other calls are there.
+    // Block the workflow's first write until the other calls have arrived.
     using Outcome = metadata::MemoryMetadataStore::Outcome;
     cluster.segments.hold = true;
     int answered = 0;
@@ -92,7 +92,7 @@ TEST(UpdateStream, AnUpdateThatRunsIsJoinedByTheSameAndRefusesOthers) {
     EXPECT_EQ(answered, 2);
     EXPECT_EQ(cluster.record(kConfigured)->current().epoch(), 1u) << "scaled once";
 
-    // While it is being taken up another one is refused.
+    // A second update is refused while the first is running.
     cluster.metadata.set_fate(
         [&, n = 0](std::uint64_t) mutable { return ++n > 1 ? Outcome::kLost : Outcome::kNormal; });
     cluster.begin([](Service& service) -> Task<void> {
@@ -138,7 +138,7 @@ TEST(StreamConfigurations, AreRefusedWithAReasonWhenTheyCannotBe) {
     }
     EXPECT_EQ(cluster.record(kConfigured)->config().scale_type(), 0u);
     EXPECT_FALSE(cluster.record({"s", "new"}).has_value());
-    // Nothing of a policy that is none is looked at; every client of Rust sends one.
+    // The fields of a policy without a type are ignored. Every Rust client sends one.
     pb::StreamConfig none = fixed(1);
     none.mutable_retentionpolicy()->set_retentionparam(-5);
     none.mutable_streaminfo()->set_stream("rust");

@@ -24,7 +24,7 @@ class Conversations : public testing::Test {
 protected:
     Conversations() { cluster.make_scope("s"); }
 
-    // Before it asks for segments and before it connects: who may, and where.
+    // The client fetches a token and the store's address before it uses a segment.
     void expect_way_to(const StreamName& stream, std::int64_t segment) {
         EXPECT_EQ(cluster.ask(&Service::get_delegation_token, Cluster::info(stream)).delegationtoken(), "");
         pb::SegmentId id;
@@ -61,7 +61,7 @@ TEST_F(Conversations, AReaderGroupIsMadeReadResetAndDeleted) {
     EXPECT_EQ(cluster.current(kTalkedMarks), Ids{0}) << "nobody made them; a reader that does not find them fails";
     for (const StreamName& stream : {kTalkedState, kTalked, kTalkedMarks}) expect_way_to(stream, 0);
 
-    // resetReaderGroup sends what it was told, with the generation that it knows, and keeps the one that it is told.
+    // resetReaderGroup sends the configuration with the known generation, and keeps the generation from the reply.
     config = created.config();
     *config.mutable_startingstreamcuts(0) = Cluster::cut(kTalked, {{0, 7}, {1, 0}});
     const auto reset = cluster.ask(&Service::update_reader_group, config);
@@ -85,7 +85,7 @@ TEST_F(Conversations, AWriterThatMeetsASealAsksForTheSuccessorsAlone) {
     const std::int64_t left = SegmentId::of(2, StreamEpoch{1}).value;
     const std::int64_t right = SegmentId::of(3, StreamEpoch{1}).value;
     EXPECT_EQ(cluster.successors(kTalked, 0), std::to_string(left) + "<-0 " + std::to_string(right) + "<-0");
-    // It puts their ranges in place of the old one, so they have to fit it to the bit.
+    // The client replaces the old range with the successors' ranges, so the bounds must match bit for bit.
     pb::SegmentId segment;
     *segment.mutable_streaminfo() = Cluster::info(kTalked);
     const auto reply = cluster.ask(&Service::get_successors, segment);
@@ -123,7 +123,7 @@ TEST_F(Conversations, AStreamsInfoIsItsConfigurationItsHeadAndItsTail) {
               2);
     EXPECT_EQ(cluster.head(kTalked), (Cluster::Offsets{{0, 0}, {1, 0}}));
     EXPECT_EQ(cluster.current(kTalked), (Ids{replaced, 1})) << "it asks the store for their lengths";
-    // That no segment is current is how it knows that the stream is sealed.
+    // The client recognizes a sealed stream by its empty list of current segments.
     cluster.seal(kTalked);
     EXPECT_EQ(cluster.current(kTalked), Ids{});
     EXPECT_EQ(cluster.head(kTalked), (Cluster::Offsets{{0, 0}, {1, 0}}));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Stream cuts: truncation, and what clients ask about cuts.
+// Calls that truncate a stream or query its cuts.
 #include <map>
 #include <memory>
 
@@ -16,7 +16,7 @@ namespace millrace::controller::service {
 
 namespace {
 
-// Before the newest segments that clients may know of.
+// The cut at the start of the newest segments that clients may know.
 Result<stream::Cut> newest_cut(const StreamRecord& record) {
     const bool next_is_told = store::newest_told_epoch(record) > static_cast<std::int32_t>(record.current().epoch());
     const stream::Epoch newest = next_is_told ? store::epoch_of_scale(record) : store::to_epoch(record.current());
@@ -72,12 +72,12 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut requ
         const StreamRecord& record = stream->record;
         if (record.state() == StreamRecord::SEALED) co_return answer(pb::UpdateStreamStatus::STREAM_SEALED);
         const bool same = same_cut(record.head(), wanted);
-        // One that nobody asked for is waited for, as any other change is.
+        // Refuse only if a client requested the running truncation. Wait for an automatic one, as for any other change.
         if (record.has_truncate() && !record.truncate().by_policy() && !same) {
             co_return refused("another truncation is running");
         }
         if (busy(record)) {
-            // Also the very same truncation, which an earlier try may have begun.
+            // The running change may be this very truncation, started by an earlier attempt.
             MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
             continue;
         }
@@ -92,7 +92,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut requ
         }
         if (cut->entries().size() > max_segments(name)) co_return refused(too_many(name, cut->entries().size()));
         if (!cut->at_or_after(head)) co_return refused("the cut lies before the head of the stream");
-        // A segment never gets shorter, so that this stays true.
+        // Segments never shrink, so this check stays valid.
         MR_CO_TRY(const bool has_bytes, co_await has_bytes_before(name, *cut, deadline));
         if (!has_bytes) co_return refused("a segment ends before the cut");
 
@@ -106,7 +106,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut requ
     co_return gave_up(name, last);
 }
 
-// ---- Questions ----
+// ---- Queries ----
 
 Task<Result<pb::StreamCutValidityResponse>> Service::is_stream_cut_valid(pb::StreamCut request) {
     MR_CO_TRY(const StreamName name, to_name(request.streaminfo()));
@@ -124,15 +124,14 @@ Task<Result<pb::StreamCutRangeResponse>> Service::get_segments_between(pb::Strea
         co_return Error{ErrorCode::kInvalidArgument, "both stream cuts are empty"};
     }
     MR_CO_TRY(const std::shared_ptr<const store::StoredStream> stream, co_await visible(name));
-    // Without the first one from the begin of epoch 0, without the second one up to the newest segments that clients
-    // know of.
+    // `from` defaults to the start of epoch 0, and `to` to the newest segments that clients may know.
     MR_CO_TRY(const stream::Cut from, request.from().empty()
                                           ? co_await store::accepted_cut(store_, name, stream, {})
                                           : co_await store::find_cut(store_, name, stream, to_cut(request.from())));
     MR_CO_TRY(const stream::Cut to, request.to().empty()
                                         ? newest_cut(stream->record)
                                         : co_await store::find_cut(store_, name, stream, to_cut(request.to())));
-    // What stands for a missing one is the begin of its segments, which says nothing of the places in them.
+    // A default cut has no meaningful offsets, so check the order only if the caller gave both cuts.
     const bool both = !request.from().empty() && !request.to().empty();
     if (both && !to.at_or_after(from)) {
         co_return Error{ErrorCode::kInvalidArgument, "the second stream cut lies before the first"};

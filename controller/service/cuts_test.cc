@@ -167,7 +167,7 @@ TEST_F(CutCalls, ListEverySegmentBetweenTwoCuts) {
     EXPECT_EQ(cluster.between(kCutStream, {{0, 0}, {1, 0}}, {}), (Ids{0, 1, k2, k3, k4, k5}));
     EXPECT_EQ(cluster.between(kCutStream, {}, {{0, 0}, {1, 0}}), (Ids{0, 1}));
     EXPECT_EQ(cluster.between(kCutStream, {}, {{k2, 0}, {k3, 0}, {k4, 0}}), (Ids{0, 1, k2, k3, k4}));
-    // What is under way at the first cut counts, what waits at the second does not.
+    // Segments that are active at the first cut count; those that wait at the second do not.
     EXPECT_EQ(cluster.between(kCutStream, {{1, 500}, {k2, 100}, {k3, -1}}, {{k4, 0}, {k5, 0}}),
               (Ids{1, k2, k3, k4, k5}));
     EXPECT_EQ(cluster.between(kCutStream, {{0, 0}, {1, 0}}, {{1, 500}, {k2, 100}, {k3, -1}}), (Ids{0, 1, k2}));
@@ -189,7 +189,7 @@ TEST_F(CutCalls, ListEverySegmentBetweenTwoCuts) {
 }
 
 TEST_F(CutCalls, KnowTheSegmentsThatAScaleHasToldOf) {
-    // Readers go on to new segments before the epoch is theirs.
+    // Readers reach new segments before their epoch becomes current.
     cluster.segments.fate = [](const std::string& what) {
         using Outcome = segments::FakeSegments::Outcome;
         return what.starts_with("seal ") ? Outcome::kLost : Outcome::kNormal;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What calls that change a stream have in common: they read its record, decide, and store what they decided if the
-// record is still the same; otherwise they decide again. Pure; any thread.
+// Helpers for optimistic updates of a stream. A call reads the record, decides, and stores the result only if the
+// record is unchanged; otherwise it retries. Pure; any thread.
 #pragma once
 
 #include <optional>
@@ -15,10 +15,10 @@ namespace millrace::controller::service {
 using records::StreamRecord;
 using Intent = store::StreamStore::Intent;
 
-// How often a decision is taken again because the record changed.
+// The maximum number of attempts when the record keeps changing.
 inline constexpr int kStreamAttempts = 16;
 
-// Never after a change of unknown fate: it may have been made, and undone by somebody else.
+// Whether to retry. Never retry a change of unknown fate: it may have been applied and then undone by another caller.
 inline bool decide_again(const Error& error) {
     return error.fate() != Fate::kUnknown && (error.is(ErrorCode::kVersionMismatch) || error.is(ErrorCode::kNotFound));
 }
@@ -35,7 +35,7 @@ inline std::string too_many(const StreamName& name, std::size_t segments) {
            " do not fit a reply with names this long";
 }
 
-// One change at a time.
+// Whether a change is in progress. A stream runs only one at a time.
 inline bool busy(const StreamRecord& record) {
     return record.state() == StreamRecord::CREATING || record.intent_case() != StreamRecord::INTENT_NOT_SET;
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: whatever a metadata ensemble does to connections, reads and events, every call is answered with the truth, and
-// once. Method: callers take streams of their own through their lives on the simulated ensemble at its worst (sessions
-// live). Each knows what every answer must be, because nobody else touches its stream.
+// Goal: every call gets one correct answer, however the metadata ensemble disturbs connections, reads and events.
+// Method: callers take their own streams through the whole lifecycle, on the simulated ensemble with all faults except
+// session expiry. No stream is shared, so each caller can predict every answer.
 #include <gtest/gtest.h>
 
 #include <memory>

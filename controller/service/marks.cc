@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Streams of marks, made when they are first asked for.
+// Creates watermark streams on first use.
 #include "common/telemetry/log.h"
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
@@ -28,7 +28,7 @@ Task<Result<void>> Service::make_marks(StreamName name, StreamName marked) {
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
         Result<store::StoredStream> owner = co_await store_.load(marked);
         if (!owner && !owner.error().is(ErrorCode::kNotFound)) co_return std::move(owner).error();
-        // Its deletion looks for marks once: none may come after that.
+        // A deletion checks for the watermark stream only once, so it must not be created after the deletion has begun.
         if (!owner || owner->record.has_remove())
             co_return Error{ErrorCode::kNotFound, "no stream '" + name.to_string() + "'"};
         const Result<void> made = co_await store_.create_with(name, record, 1, marked, std::move(*owner));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Streams of marks: there for whoever asks, made no sooner, and gone with what they mark.
+// Watermark streams are created on first use and deleted with their owner.
 #include <gtest/gtest.h>
 
 #include "controller/testing/cluster.h"
@@ -114,7 +114,7 @@ TEST(Marks, AreNotMadeAnyMoreOnceTheirStreamIsBeingDeleted) {
     cluster.seal(kMarked);
     cluster.segments.hold = true;
     cluster.begin([](Service& service) -> Task<void> { (void)co_await service.delete_stream(Cluster::info(kMarked)); });
-    // It has looked for marks, and is at the segments.
+    // The deletion has checked for a watermark stream and is now removing segments.
     ASSERT_TRUE(cluster.run_until([&] { return cluster.segments.held == 1; }));
     EXPECT_EQ(cluster.call(&Service::get_current_segments, Cluster::info(kMarks)).error().code(), ErrorCode::kNotFound);
     EXPECT_FALSE(cluster.record(kMarks).has_value());
@@ -124,7 +124,7 @@ TEST(Marks, AreNotMadeAnyMoreOnceTheirStreamIsBeingDeleted) {
     EXPECT_TRUE(cluster.segments.segments.empty());
 }
 
-// Goal: whoever asks for marks while their stream goes gets them or hears that there are none, and none stay behind.
+// Goal: a request during a deletion either gets the watermark stream or "not found", and leaves no orphan.
 TEST(Marks, AreNotLeftBehindByThoseWhoAskDuringADeletion) {
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
         SCOPED_TRACE(seed);
@@ -153,7 +153,7 @@ TEST(Marks, AreNotLeftBehindByThoseWhoAskDuringADeletion) {
 }
 
 TEST(Marks, AreWaitedForBehindAsManyDeletionsAsRunAtOnce) {
-    // Every run that there may be waits for another one.
+    // Fill all workflow slots with runs that each wait for another run.
     Cluster cluster;
     cluster.make_scope("s");
     const std::size_t streams = 2 * workflow::kRunsAtOnce;

@@ -62,9 +62,8 @@ bool same_cut(const records::StreamCutRecord& a, const records::StreamCutRecord&
 }
 
 std::size_t max_segments(const StreamName& name) {
-    // Successors are the largest list: each with the segments it took keys from. Ranges of two epochs
-    // that tile the same keys overlap in fewer pairs than both have segments, so that is less than two
-    // each on average; a third makes up for the longer length fields of those with many.
+    // The largest reply lists successors with their predecessors. Two epochs have fewer overlapping pairs than segments
+    // in total, so a successor averages fewer than two predecessors. Counting three allows for longer length fields.
     pb::SuccessorResponse reply;
     auto& entry = *reply.add_segments();
     constexpr std::int64_t kLongestId = std::numeric_limits<std::int64_t>::max();
@@ -138,7 +137,7 @@ pb::StreamConfig from_config(const StreamName& name, const records::ConfigRecord
         retention.set_retentionparam(record.retention_param());
         retention.set_retentionmax(record.retention_max());
     }
-    pb::Tags& tags = *config.mutable_tags();  // set even when empty: clients look into it
+    pb::Tags& tags = *config.mutable_tags();  // clients expect the field even when it is empty
     for (const std::string& tag : record.tags()) tags.add_tag(tag);
     config.set_timestampaggregationtimeout(record.timestamp_aggregation_timeout_ms());
     config.set_rolloversizebytes(record.rollover_bytes());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Between the protocol's messages and our values. Pure; any thread.
+// Converts between protocol messages and internal values. Pure; any thread.
 #pragma once
 
 #include "controller/stream/epoch.h"
@@ -11,17 +11,16 @@ namespace millrace::controller::service {
 
 namespace pb = io::pravega::controller::stream::api::grpc::v1;
 
-// Checked as names that clients may use for themselves: those of users, or beginning with '_'.
-// kInvalidArgument names the culprit.
+// Accepts user names and the clients' internal names, which begin with '_'. kInvalidArgument quotes the bad name.
 Result<StreamName> to_name(const pb::StreamInfo& info);
 
 pb::StreamInfo to_info(const StreamName& name);
 pb::SegmentId to_id(const StreamName& name, SegmentId id);
 pb::SegmentRange to_range(const StreamName& name, const stream::Segment& segment);
 
-// By segment. Nothing is checked.
+// Sorts the cut by segment, without validating it.
 records::StreamCutRecord to_cut(const google::protobuf::Map<std::int64_t, std::int64_t>& cut);
-// The same cut.
+// Whether both cuts have the same segments and offsets.
 bool same_cut(const records::StreamCutRecord& a, const records::StreamCutRecord& b);
 
 // The most segments that a stream of this name may have: every list of them fits a reply.

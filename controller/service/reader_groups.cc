@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reader groups: a configuration that their readers share, and a stream for their state. A group and its stream are
-// made in one transaction and deleted by one workflow, that of the stream.
+// Calls for reader groups. A group consists of a shared configuration and a state stream. One transaction creates both,
+// and the stream's deletion workflow removes both.
 #include <limits>
 #include <set>
 
@@ -20,7 +20,7 @@ using records::ReaderGroupConfigRecord;
 using records::ReaderGroupRecord;
 using stream::ReaderGroupName;
 
-// Of a piece of the state stream in long-term storage: readers need its tail only.
+// The state stream's rollover size in long-term storage. It is small because readers need only the tail.
 constexpr std::int64_t kStateRolloverBytes = 4 * 1024 * 1024;
 // Two configurations, and all of a stream's record, fit a value of the metadata store.
 constexpr std::size_t kGroupConfigBytesMax = 200 * 1024;
@@ -72,7 +72,7 @@ pb::StreamCut from_position(const records::StreamPositionRecord& position) {
     *cut.mutable_streaminfo() = to_info({position.scope(), position.stream()});
     const int named = std::min(position.cut().segments_size(), position.cut().offsets_size());
     for (int i = 0; i < named; ++i) (*cut.mutable_cut())[position.cut().segments(i)] = position.cut().offsets(i);
-    return cut;  // also an empty one: clients compare what they gave with what they get
+    return cut;  // even if empty, because clients compare it with the one they sent
 }
 
 Result<pb::ReaderGroupConfiguration> from_group(const ReaderGroupName& name, const ReaderGroupRecord& record) {
@@ -127,7 +127,7 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
     }
     record.set_id(*id);
     record.set_generation(request.generation());
-    if (*id == none) {  // the client leaves it to us
+    if (*id == none) {  // the client lets the server choose the id
         record.set_id(random_uuid(runtime_.random));
         record.set_generation(0);
     }
@@ -161,7 +161,7 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
             MR_LOG_INFO("reader group created", {"group", name.to_string()});
         else
             last = made.error();
-        // Then it is there, and its stream is being made.
+        // Loop even after success: the next pass waits for the state stream and returns the stored group.
     }
     co_return gave_up(state_name, last);
 }
@@ -170,7 +170,7 @@ Task<Result<pb::CreateReaderGroupResponse>> Service::create_reader_group(pb::Rea
 
 Task<Result<pb::ReaderGroupConfigResponse>> Service::get_reader_group_config(pb::ReaderGroupInfo request) {
     pb::ReaderGroupConfigResponse reply;
-    reply.mutable_config();  // also when there is none: clients look into it
+    reply.mutable_config();  // clients expect the field even if the group does not exist
     const ReaderGroupName name{request.scope(), request.readergroup()};
     if (!legal(name)) {
         reply.set_status(pb::ReaderGroupConfigResponse::RG_NOT_FOUND);
@@ -244,7 +244,7 @@ Task<Result<pb::DeleteReaderGroupStatus>> Service::delete_reader_group(pb::Reade
     const StreamName state_name = stream::state_of(name);
 
     const Deadline deadline = workflow_deadline();
-    bool begun = false;  // this call saw it go
+    bool begun = false;  // this call saw the deletion start
     std::optional<Error> last;
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
         Result<store::StoredReaderGroup> group = co_await store_.reader_group(name);
@@ -267,7 +267,7 @@ Task<Result<pb::DeleteReaderGroupStatus>> Service::delete_reader_group(pb::Reade
             now.mutable_remove()->set_with_reader_group(true);
             stored = co_await store_.update(state_name, std::move(*state), std::move(now), intent);
         } else {
-            // Somebody deleted its stream before it.
+            // The state stream is already deleted, so remove only the group.
             stored = co_await store_.remove_reader_group(name, std::move(*group));
         }
         if (!stored) {

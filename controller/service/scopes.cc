@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Scopes, lists, and what is known without looking anything up.
+// Calls for scopes and listings, and calls that need no metadata.
 #include "controller/service/service.h"
 
 #include <algorithm>
@@ -20,7 +20,7 @@ Task<Result<pb::ServerResponse>> Service::get_controller_server_list(pb::ServerR
 }
 
 Task<Result<pb::DelegationToken>> Service::get_delegation_token(pb::StreamInfo) {
-    co_return pb::DelegationToken{};  // empty: nobody checks
+    co_return pb::DelegationToken{};  // empty, because tokens are not checked
 }
 
 Task<Result<pb::CreateScopeStatus>> Service::create_scope(pb::ScopeInfo request) {
@@ -72,7 +72,7 @@ Task<Result<pb::ScopesResponse>> Service::list_scopes(pb::ScopesRequest request)
     MR_CO_TRY(const store::Page page, co_await store_.list_scopes(request.continuationtoken().token()));
     pb::ScopesResponse reply;
     for (const std::string& name : page.names) reply.add_scopes(name);
-    reply.mutable_continuationtoken()->set_token(page.token);  // also behind the end
+    reply.mutable_continuationtoken()->set_token(page.token);  // even after the last page
     co_return reply;
 }
 
@@ -103,7 +103,7 @@ Task<Result<pb::StreamsInScopeResponse>> Service::list_streams_in_scope_for_tag(
     *all.mutable_continuationtoken() = request.continuationtoken();
     while (true) {
         MR_CO_TRY(pb::StreamsInScopeResponse page, co_await list_streams_in_scope(all));
-        // An empty page is the end of the list, whatever lies behind it: pages without the tag are passed over.
+        // Clients treat an empty page as the end of the list, so skip pages on which no stream has the tag.
         if (page.streams_size() == 0) co_return page;
         pb::StreamsInScopeResponse tagged = page;
         tagged.clear_streams();
@@ -120,7 +120,7 @@ Task<Result<bool>> Service::has_tag(StreamName name, std::string tag) {
     const Result<store::StoredStream> stream = co_await store_.load(name);
     if (!stream && stream.error().is(ErrorCode::kNotFound)) co_return false;  // deleted meanwhile
     if (!stream && stream.error().is(ErrorCode::kCorrupt)) {
-        // What is wrong with one stream keeps nobody from the others.
+        // One corrupt stream must not fail the whole listing.
         MR_LOG_WARN("stream is not looked at for its tags", {"stream", name.to_string()},
                     {"reason", stream.error().to_string()});
         co_return false;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What clients ask about the segments of a stream.
+// Calls that query a stream's segments.
 #include "controller/service/service.h"
 
 #include <algorithm>
@@ -93,7 +93,7 @@ Task<Result<std::optional<std::int32_t>>> Service::sealed_in(StreamName name,
     for (const auto& record : stream->record.current().segments()) {
         if (store::to_segment(record).id == segment) co_return std::nullopt;
     }
-    // Newest first would be quicker for most callers, but only the way up meets it for certain.
+    // Search forward from the segment's own epoch, although newest first would be quicker for most callers.
     for (std::int32_t epoch = segment.epoch().number() + 1; epoch <= current; ++epoch) {
         MR_CO_TRY(const std::shared_ptr<const records::EpochRecord> record,
                   co_await store_.epoch_record(name, stream, epoch));
@@ -120,7 +120,7 @@ Task<Result<pb::SuccessorResponse>> Service::get_successors(pb::SegmentId reques
         }
         found = stream::successors(before, after, segment);
     } else if (stream->record.has_scale() && stream->record.scale().published()) {
-        // The segment store may report it sealed at any moment, so its successors are told already.
+        // The segment store may report it sealed at any moment, so announce its successors already.
         const std::vector<SegmentId> going = store::to_ids(stream->record.scale().sealed());
         if (std::find(going.begin(), going.end(), segment) != going.end()) {
             found = stream::successors(store::to_epoch(stream->record.current()), store::epoch_of_scale(stream->record),
@@ -138,7 +138,7 @@ Task<Result<pb::SuccessorResponse>> Service::get_successors(pb::SegmentId reques
     co_return reply;
 }
 
-// Answers for every name, also of segments that the controller knows nothing of.
+// Answers for any name, even a segment that the controller does not know.
 Task<Result<pb::NodeUri>> Service::get_uri(pb::SegmentId request) {
     const StreamName stream{request.streaminfo().scope(), request.streaminfo().stream()};
     MR_CO_TRY(const Endpoint store, co_await topology_.store_of(segment_name(stream, SegmentId{request.segmentid()})));

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The calls of the controller's protocol: check, decide, store an intent, wait for it, answer
-// (docs/protocol/controller.md). A decision that loses a race is taken again on what is then stored. One whose write
-// ends with unknown fate, which it does when the metadata cannot be reached for long, fails: nothing is guessed.
+// Implements the controller's protocol (docs/protocol/controller.md). A call validates, decides, stores an intent,
+// waits for its workflow and replies. If it loses a race, it decides again on the new record. If its write has an
+// unknown fate, as after a long metadata outage, it fails rather than guess.
 // Thread rule: one executor. Lifetime: no call may be running at destruction.
 #pragma once
 
@@ -70,23 +70,23 @@ public:
     Task<Result<pb::ScaleStatusResponse>> check_scale(pb::ScaleStatusRequest request);
 
 private:
-    // Not of a stream that is gone.
+    // False if the stream no longer exists.
     Task<Result<bool>> has_tag(StreamName name, std::string tag);
     Deadline workflow_deadline() const { return Deadline::after(runtime_.clock, kWorkflowWait); }
     std::int64_t now_ms() const { return runtime_.clock.wall_now().time_since_epoch().count(); }
 
-    // A stream, which is made first if it is to keep the marks of another one: every reader of Java asks for those of
-    // each of its streams, and few streams are read by any. kNotFound.
+    // Loads a stream, and creates a watermark stream on first use. Every Java reader asks for the watermarks of its
+    // streams, but few streams have such a reader. Errors: kNotFound.
     Task<Result<store::StoredStream>> existing(StreamName name);
     Task<Result<void>> make_marks(StreamName name, StreamName marked);
     // A stream that clients may see. kNotFound; kInternal while it is being created, which clients retry.
     Task<Result<std::shared_ptr<const store::StoredStream>>> visible(StreamName name);
     records::StreamRecord new_stream(records::ConfigRecord config);
-    // Stores `now`, an intent, for `was` and waits until it is carried out. False, and why in `last`: the stream
-    // changed meanwhile, so that it has to be decided again.
+    // Replaces `was` with `now`, which holds an intent, and waits for the workflow. If the stream has changed
+    // meanwhile, returns false with the reason in `last`; the caller must decide again.
     Task<Result<bool>> carry_out(StreamName name, store::StoredStream was, records::StreamRecord now, Deadline deadline,
                                  std::optional<Error>& last);
-    // Whether every segment of the cut has the bytes that lie before it. An error: that cannot be found out now.
+    // Whether every segment reaches its offset in the cut. Fails if the lengths are unavailable.
     Task<Result<bool>> has_bytes_before(StreamName name, stream::Cut cut, Deadline deadline);
     // In which epoch the segment was replaced. kNotFound: the stream never had it.
     Task<Result<std::optional<std::int32_t>>> sealed_in(StreamName name,

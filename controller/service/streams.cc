@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The life of a stream: create, update, seal, delete; and what is known of it.
+// Calls that create, update, seal, delete and describe a stream.
 #include "common/telemetry/log.h"
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
@@ -60,8 +60,8 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
         if (stored->record.state() != StreamRecord::CREATING && !stored->record.has_remove()) {
             co_return answer(pb::CreateStreamStatus::STREAM_EXISTS);
         }
-        // Half-made ones are completed before anybody is told that they exist; and while one is being
-        // deleted, its name is taken.
+        // Wait for the running workflow: a creation must finish before the stream is reported to exist, and a deletion
+        // must finish before the name is free.
         MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
     }
     co_return gave_up(name, last);
@@ -95,7 +95,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         const bool same = record.config().SerializeAsString() == config.SerializeAsString();
         if (record.has_update() && !same) co_return answer(pb::UpdateStreamStatus::FAILURE);
         if (busy(record)) {
-            // Also the very same update, which an earlier try may have begun.
+            // The running change may be this very update, started by an earlier attempt.
             MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
             continue;
         }
@@ -104,7 +104,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         const bool fits = store::fits_config(now);
         if (same && fits) co_return answer(pb::UpdateStreamStatus::SUCCESS);
         if (!fits && record.current().epoch() >= static_cast<std::uint32_t>(stream::kMaxEpoch)) {
-            co_return answer(pb::UpdateStreamStatus::FAILURE);  // the scale that it takes has no place in the history
+            co_return answer(pb::UpdateStreamStatus::FAILURE);  // the history has no room for the required scale
         }
         now.set_state(StreamRecord::UPDATING);
         now.mutable_update()->set_new_policy(!store::same_scaling(record.config(), config));
@@ -150,7 +150,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::seal_stream(pb::StreamInfo request
         }
         if (stream->record.state() == StreamRecord::SEALED) co_return answer(pb::UpdateStreamStatus::SUCCESS);
         if (busy(stream->record)) {
-            // One change at a time. A seal that is under way is ours as well.
+            // Wait for the running change. If it is a seal, it satisfies this call too.
             MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
             continue;
         }
@@ -178,7 +178,7 @@ Task<Result<pb::DeleteStreamStatus>> Service::delete_stream(pb::StreamInfo reque
     const StreamName name = *checked;
 
     const Deadline deadline = workflow_deadline();
-    std::optional<std::uint64_t> being_deleted;  // the nonce of the stream that this call saw go
+    std::optional<std::uint64_t> being_deleted;  // the nonce of the stream whose deletion this call saw
     std::optional<Error> last;
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
         Result<store::StoredStream> stream = co_await store_.load(name);
@@ -214,14 +214,14 @@ Task<Result<pb::DeleteStreamStatus>> Service::delete_stream(pb::StreamInfo reque
     co_return gave_up(name, last);
 }
 
-// ---- Questions ----
+// ---- Queries ----
 
 Task<Result<pb::ExistsResponse>> Service::check_stream_exists(pb::StreamInfo request) {
     pb::ExistsResponse reply;
     const Result<StreamName> name = to_name(request);
     if (!name) co_return reply;
     Result<store::StoredStream> stream = co_await store_.load(*name);
-    // Marks are as good as there.
+    // A watermark stream is created on demand, so it exists whenever its owner does.
     const std::optional<StreamName> marked = stream::marked_by(*name);
     if (!stream && stream.error().is(ErrorCode::kNotFound) && marked) stream = co_await store_.load(*marked);
     if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream.error();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What subscribers of a stream have read: retention keeps the rest for them, up to the policy's upper limit.
+// Calls that track how far subscribers have read. Retention keeps their unread events, up to the policy's upper limit.
 #include <algorithm>
 
 #include "common/telemetry/log.h"
@@ -78,7 +78,7 @@ Task<Result<pb::UpdateSubscriberStatus>> Service::update_subscriber_stream_cut(p
             if (!cut.error().is(ErrorCode::kInvalidArgument)) co_return cut.error();
             co_return refused(cut.error().detail());
         }
-        // No policy lets anything of the stream go: what was read makes no difference.
+        // The stream has no retention policy, so the subscriber's position does not matter.
         if (!set) co_return answer(Status::SUCCESS);
         records::RetentionSetRecord now =
             set->record.stream() == shared->record.nonce() ? set->record : store::no_cuts(shared->record);

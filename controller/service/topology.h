@@ -20,7 +20,7 @@ public:
     // This controller's address for clients. The real port is known only once the server listens.
     void set_own_address(Endpoint address) { own_address_ = std::move(address); }
 
-    // This controller is among them.
+    // Includes this controller.
     virtual std::vector<Endpoint> controllers() const = 0;
     // The segment need not exist. This may wait for a failover. kUnavailable.
     virtual Task<Result<Endpoint>> store_of(std::string segment) = 0;

@@ -15,11 +15,11 @@ namespace millrace::controller::service {
 
 inline constexpr std::size_t kUuidBytes = 16;
 
-// The 16 bytes, as text.
+// Returns the 16 raw bytes, or nothing if the text is malformed.
 std::optional<std::string> parse_uuid(std::string_view text);
-// One that nobody has yet: of version 4.
+// Generates a version 4 UUID.
 std::string random_uuid(Random& random);
-// In small letters. REQUIRES: 16 bytes.
+// Formats a UUID in lower case. REQUIRES: 16 bytes.
 std::string uuid_text(std::string_view bytes);
 
 }  // namespace millrace::controller::service

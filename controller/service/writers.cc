@@ -11,7 +11,7 @@ namespace millrace::controller::service {
 
 namespace {
 
-// Java's writer reports -1 for a segment on which it has had no acknowledgement yet. That is no step back.
+// Java's writer reports -1 for a segment without an acknowledgement yet. That does not count as moving backwards.
 bool goes_back(const records::StreamCutRecord& before, const pb::StreamCut& now) {
     for (int i = 0; i < before.segments_size(); ++i) {
         const auto found = now.cut().find(before.segments(i));
@@ -20,7 +20,7 @@ bool goes_back(const records::StreamCutRecord& before, const pb::StreamCut& now)
     return false;
 }
 
-// A position is no cut: it may have gaps and overlaps. But one in a future epoch would stop the watermarks.
+// Unlike a cut, a position may have gaps and overlaps. But one in a future epoch would stall the watermarks.
 bool is_possible(const records::StreamCutRecord& position, const StreamRecord& record) {
     const auto exists = [&record](std::int64_t id) {
         return id >= 0 && SegmentId{id}.epoch().number() <= store::newest_told_epoch(record);

@@ -15,13 +15,13 @@ Error not_of_stream(const StreamName& name, SegmentId segment) {
             "stream cut: stream '" + name.to_string() + "' has no segment " + std::to_string(segment.value)};
 }
 
-// It was one when it was stored.
+// The cut was valid when it was stored, so an invalid one means corruption.
 Error as_corrupt(Error error) {
     if (!error.is(ErrorCode::kInvalidArgument)) return error;
     return {ErrorCode::kCorrupt, error.detail()};
 }
 
-// The cut's segments, as far as they are the stream's, and their keys. Not whether it is a cut.
+// Looks up the key ranges of the cut's segments. Does not check that they form a valid cut.
 Task<Result<std::vector<stream::CutEntry>>> find_entries(StreamStore& store, StreamName name, SharedStream stream,
                                                          records::StreamCutRecord cut) {
     if (static_cast<std::size_t>(cut.segments_size()) > stream::kMaxCutSegments) {

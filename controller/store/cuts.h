@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Stream cuts looked up in a stream's history. All of these read the records of every epoch between the oldest and
-// the newest segment that is asked for.
+// Resolves stream cuts against a stream's history. Each function reads the record of every epoch between the oldest and
+// the newest requested segment.
 // Thread rule: that of the store. Lifetime: the store outlives the calls.
 #pragma once
 
@@ -16,18 +16,19 @@ namespace millrace::controller::store {
 
 using SharedStream = std::shared_ptr<const StoredStream>;
 
-// The newest epoch that clients may have met: the current one, or the one that a running scale has told them of.
+// The newest epoch that clients may know: the current one, or the one that a running scale has announced.
 std::int32_t newest_told_epoch(const records::StreamRecord& record);
 
-// Segments that came with the epoch. kCorrupt: it is yet to come, and a record says otherwise.
+// The segments that the epoch created. kCorrupt: a record refers to an epoch that does not exist yet.
 Task<Result<std::vector<stream::Segment>>> created_in_epoch(StreamStore& store, StreamName name, SharedStream stream,
                                                             std::int32_t epoch);
 
-// kInvalidArgument: the stream does not have its segments, or no reader can be there.
+// kInvalidArgument: the cut names unknown segments, or no reader could reach it.
 Task<Result<stream::Cut>> find_cut(StreamStore& store, StreamName name, SharedStream stream,
                                    records::StreamCutRecord cut);
 
-// A cut from the stream's own record: the head, or one that was. Empty: the begin of epoch 0. kCorrupt.
+// Resolves a cut from the stream's own record: the current head or an earlier one. An empty cut means the start of
+// epoch 0. Errors: kCorrupt.
 Task<Result<stream::Cut>> accepted_cut(StreamStore& store, StreamName name, SharedStream stream,
                                        records::StreamCutRecord cut);
 

@@ -85,7 +85,7 @@ Result<void> check_sound(const records::StreamRecord& record) {
 }
 
 Result<void> check_sound(const records::RetentionSetRecord& record) {
-    // Far beyond what was ever written anywhere, and far from where counting ends.
+    // Far above any real stream size, and far below overflow.
     constexpr std::int64_t kBytesMax = std::int64_t{1} << 62;
     std::int64_t bytes = 0;
     for (const records::RetentionCutRecord& cut : record.cuts()) {
@@ -175,7 +175,7 @@ void begin_removal(records::StreamRecord& record) {
 
 std::optional<stream::RetentionPolicy> retention_policy(const records::ConfigRecord& config) {
     stream::RetentionPolicy policy;
-    switch (config.retention_type()) {  // of the protocol's numbers
+    switch (config.retention_type()) {  // the protocol's enum values
         case 1:
             policy.by = stream::RetentionPolicy::By::kTime;
             break;
@@ -186,7 +186,7 @@ std::optional<stream::RetentionPolicy> retention_policy(const records::ConfigRec
             return std::nullopt;
     }
     policy.least = config.retention_param();
-    // Clients of Java spell "no bound" so.
+    // Java clients send the maximum value for "no bound".
     policy.most = config.retention_max() == std::numeric_limits<std::int64_t>::max() ? 0 : config.retention_max();
     if (policy.least <= 0 && policy.most <= 0) return std::nullopt;
     return policy;
@@ -208,7 +208,7 @@ void begin_truncation(records::StreamRecord& record, records::StreamCutRecord cu
     MR_CHECK(record.intent_case() == records::StreamRecord::INTENT_NOT_SET);
     record.set_state(records::StreamRecord::TRUNCATING);
     *record.mutable_truncate()->mutable_from() = record.head();
-    // Whoever asks for the head from here on is sent behind what is about to be deleted.
+    // Move the head first, so that new readers start after the data that is about to be deleted.
     *record.mutable_head() = std::move(cut);
 }
 
@@ -219,7 +219,7 @@ bool same_scaling(const records::ConfigRecord& a, const records::ConfigRecord& b
 
 bool fits_config(const records::StreamRecord& record) {
     const std::int64_t count = record.current().segments_size();
-    // Of the protocol's numbers for policies, 0 is a fixed number of segments.
+    // The protocol's scale type 0 means a fixed number of segments.
     if (record.config().scale_type() == 0) return count == record.config().min_segments();
     return count >= record.config().min_segments();
 }

@@ -65,7 +65,7 @@ Task<Result<records::AgeClockRecord>> StreamStore::age_clock() {
 }
 
 Task<Result<void>> StreamStore::update_age_clock(records::AgeClockRecord now) {
-    // Retention frees space, and should not wait for this until there is some.
+    // Retention frees space, so this write must succeed even on a full disk.
     std::vector<metadata::Operation> operations;
     operations.emplace_back(metadata::Set{std::string{kRetention}, stored(std::move(now))});
     co_return co_await change(std::move(operations), Purpose::kMakesRoom);
@@ -108,7 +108,7 @@ Task<Result<void>> StreamStore::list_retention() {
 Task<Result<void>> StreamStore::list_retention(StreamName name) {
     const Result<StoredStream> stream = co_await load(name);
     if (!stream) {
-        // What is wrong with one stream should not keep the others from their clients.
+        // One corrupt stream must not make the others unavailable.
         if (!stream.error().is(ErrorCode::kCorrupt)) co_return stream.error();
         MR_LOG_WARN("stream gets no retention", {"stream", name.to_string()}, {"reason", stream.error().to_string()});
         co_return ok();

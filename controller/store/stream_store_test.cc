@@ -14,7 +14,7 @@
 namespace millrace::controller::store {
 namespace {
 
-// Metadata in memory; something else may happen between one read and what its reader does next.
+// In-memory metadata that lets a test act right after a read, to provoke races.
 class Interrupted final : public metadata::MetadataStore {
 public:
     explicit Interrupted(metadata::MemoryMetadataStore& inner) : inner_{inner} {}
@@ -25,7 +25,7 @@ public:
         act_ = std::move(act);
     }
     bool interrupted() const { return !act_; }
-    // From now on there is space only for what makes room.
+    // From now on, only writes that free space succeed.
     void fill_disk() { full_ = true; }
 
     metadata::Nonce new_nonce() override { return inner_.new_nonce(); }
@@ -201,7 +201,7 @@ TEST(StreamStore, ListsStreamsWithRetention) {
         EXPECT_TRUE((co_await store.retention({"s", "x1"})).error().is(ErrorCode::kNotFound));
         const auto set = co_await store.retention({"s", "x2"});
         EXPECT_TRUE(set.ok() && set->record.stream() == 7 && set->record.version() == 1);
-        // Of two that read the same, one is late.
+        // Two updates start from the same version, so the second must fail.
         EXPECT_TRUE((co_await store.update_retention({"s", "x2"}, *set, set->record)).ok());
         EXPECT_TRUE(
             (co_await store.update_retention({"s", "x2"}, *set, set->record)).error().is(ErrorCode::kVersionMismatch));
@@ -221,7 +221,7 @@ TEST(StreamStore, MakesTheListsThatAnOlderFormatLacksOnAFullDiskToo) {
         EXPECT_TRUE((co_await store.create(name, with_retention(7), 1)).ok());
         EXPECT_TRUE((co_await store.create({"t", "y"}, {}, 1)).ok());
         EXPECT_TRUE((co_await store.create(damaged, with_retention(8), 1)).ok());
-        // As a controller left it that knew nothing of the list.
+        // Recreate the state of an older controller that had no such list.
         std::vector<metadata::Operation> forget;
         for (const StreamName& stream : {name, damaged}) {
             const DeepPath path = retention_path(stream);

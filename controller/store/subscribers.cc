@@ -42,10 +42,10 @@ Task<Result<std::shared_ptr<const Subscribers>>> StreamStore::subscribers() {
         MR_CO_TRY(const std::optional<metadata::Stat> stat, co_await metadata_.stat(root, Freshness::kLatest));
         if (!stat) co_return Error{ErrorCode::kCorrupt, "there is no list of subscribers"};
         if (subscribers_ && subscribers_->version == stat->version) co_return subscribers_;
-        // Before the list: what changes while it is read is found out the next time.
+        // Take the version before reading the list, so that the next call detects a concurrent change.
         now->version = stat->version;
         if (alone) break;
-        // Whoever waited here looks again: another call has read them.
+        // Recheck after waiting, because another call may have loaded the subscribers meanwhile.
         alone.emplace(co_await reading_subscribers_.take());
     }
     MR_CO_TRY(const std::vector<std::string> buckets, co_await metadata_.children(root, Freshness::kLatest));

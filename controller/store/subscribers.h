@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Subscribers of streams, as the protocol calls them: reader groups that want events to stay until they have read them
-// (retentionType MANUAL and AUTOMATIC). What they have read: RetentionSetRecord. Values; any thread.
+// A subscriber is a reader group whose unread events retention must keep (retentionType MANUAL or AUTOMATIC).
+// RetentionSetRecord holds its progress. Values; any thread.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ struct Subscriber {
     std::int64_t generation = 0;
     metadata::ChangeId created;
 
-    // What it said in its present configuration.
+    // Whether this group reported `read` in its current generation.
     bool said(const records::SubscriberCutRecord& read) const {
         return read.group() == created.number() && read.generation() == generation;
     }
@@ -30,17 +30,17 @@ struct Subscriber {
 
 struct Subscription {
     std::shared_ptr<const Subscriber> by;
-    records::StreamCutRecord from;  // where the group begins; empty: at the stream's begin
+    records::StreamCutRecord from;  // where the group starts; empty: at the start of the stream
 };
 
-// Adds to a change of a group's record what keeps the list of subscribers right. The list's root changes, too: whoever
-// decided by the old record notices.
+// Extends a change of a group's record with the operations that update the subscriber list. They also change the list's
+// root, so a decision based on the old record fails its version check.
 void follow_subscription(std::vector<metadata::Operation>& operations, const stream::ReaderGroupName& group,
                          bool was_listed, bool listed);
 
-// All there are.
+// The subscribers of all streams.
 struct Subscribers {
-    // Changes with every change of any of them.
+    // Changes whenever any subscriber changes.
     metadata::Version version;
     std::map<StreamName, std::vector<Subscription>> by_stream;
 
@@ -51,7 +51,7 @@ struct Subscribers {
     }
 };
 
-// Of what the set says that groups have read: what counts still.
+// Returns the set's subscriber cuts that belong to current subscriptions.
 std::vector<records::SubscriberCutRecord> present_readers(const records::RetentionSetRecord& set,
                                                           const std::vector<Subscription>& subscriptions);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Records as values of nodes (docs/formats/controller-metadata.md). Pure; any thread.
+// Encodes records as the values of metadata nodes (docs/formats/controller-metadata.md). Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 
 namespace millrace::controller::store {
 
-// Of each record's layout. The first ones were written without: that is 0.
+// The layout version of every record. The earliest records have no version and read as 0.
 inline constexpr std::uint32_t kRecordVersion = 1;
 
 template <class Record>

@@ -22,7 +22,7 @@ Result<bool> won_race(const Result<void>& changed) {
 
 Task<Result<std::vector<StreamName>>> StreamStore::streams_with_writers() {
     Result<std::vector<StreamName>> streams = co_await listed_streams(std::string{kWriters});
-    // The first note makes the list.
+    // The list does not exist until a writer first notes its time.
     if (!streams && streams.error().is(ErrorCode::kNotFound)) co_return std::vector<StreamName>{};
     co_return streams;
 }

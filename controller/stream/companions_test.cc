@@ -21,7 +21,7 @@ TEST(Companions, OfAStreamAreItsMarks) {
     EXPECT_EQ(marked_by(marks), stream);
     for (const char* other : {"x", "_MARK", "MARKx", "_RGx"})
         EXPECT_FALSE(marked_by({"s", other}).has_value()) << other;
-    // What belongs to something else has none: its name would be illegal.
+    // Internal streams have no watermark stream, because its name would be illegal.
     for (const char* internal : {"_RGg", "_MARKx", "_system"})
         EXPECT_FALSE(marks_of({"s", internal}).has_value()) << internal;
     EXPECT_TRUE(marks_of({"s", std::string(kMaxUserNameBytes, 'n')}).has_value())

@@ -26,12 +26,12 @@ std::vector<double> bounds_of(const std::vector<CutEntry>& entries) {
     return bounds;
 }
 
-// Gives out places from left to right, each one once; a look at places that are all taken costs next to nothing.
+// Hands out each index once. Path compression makes it cheap to skip runs of taken indexes.
 class FreePlaces {
 public:
     explicit FreePlaces(std::size_t count) : next_(count + 1) { std::iota(next_.begin(), next_.end(), std::size_t{0}); }
 
-    // The first free one from `at` on; the count of places if there is none.
+    // Returns the first free index at or after `at`, or the count if there is none.
     std::size_t from(std::size_t at) {
         while (next_[at] != at) at = next_[at] = next_[next_[at]];
         return at;
@@ -52,7 +52,7 @@ Result<Cut> Cut::of(std::vector<CutEntry> entries) {
     }
     for (const CutEntry& entry : entries) {
         const KeyRange& range = entry.segment.range;
-        if (!(range.low >= 0.0 && range.low < range.high && range.high <= 1.0)) {  // also what is not a number
+        if (!(range.low >= 0.0 && range.low < range.high && range.high <= 1.0)) {  // also rejects NaN
             return Error{ErrorCode::kCorrupt, id_text(entry.segment.id) + " has no keys"};
         }
     }
@@ -68,7 +68,7 @@ Result<Cut> Cut::of(std::vector<CutEntry> entries) {
     const auto place_of = [&bounds](double bound) {
         return static_cast<std::size_t>(std::lower_bound(bounds.begin(), bounds.end(), bound) - bounds.begin());
     };
-    // First what is being read. What waits for it comes next for keys that nobody is reading at; the oldest first.
+    // Assign keys to active segments first. The remaining keys go to waiting segments, oldest first.
     for (const bool waiting : {false, true}) {
         for (const CutEntry& entry : entries) {
             if ((entry.offset < 0) != waiting) continue;
@@ -147,7 +147,7 @@ bool Cut::at_or_after(const Cut& other) const {
         const Piece& a = pieces_[mine];
         const Piece& b = other.pieces_[theirs];
         if (a.next < b.next) return false;
-        // To wait for a segment and to be at its begin is the same.
+        // Waiting for a segment is equivalent to being at its start.
         if (a.next == b.next && std::max<std::int64_t>(a.offset, 0) < std::max<std::int64_t>(b.offset, 0)) return false;
         const double my_end = mine + 1 < pieces_.size() ? pieces_[mine + 1].low : 1.0;
         const double their_end = theirs + 1 < other.pieces_.size() ? other.pieces_[theirs + 1].low : 1.0;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which cuts can be, and what has been read at them, on a stream that splits and merges:
+// Tests which cuts are valid, and how much a reader at each has read, on a stream that splits and merges:
 //
 //   epoch 0   0 [0, 1/2)               1 [1/2, 1)
 //   epoch 1   2 [0, 1/3)   3 [1/3, 2/3)   4 [2/3, 1)
@@ -90,9 +90,9 @@ TEST(Cut, IsRefusedWhereNobodyCanBe) {
 }
 
 TEST(Cut, ShowsSegmentsThatAreReadForSomeKeysOnly) {
-    // Right of 2/3 somebody is at 4, left of 1/2 at 0: then 1 has been read to its end.
+    // The reader is at 4 above 2/3 and at 0 below 1/2, so it has finished 1.
     EXPECT_EQ(reading({{0, 5}, {3, -1}, {4, 0}})[1], '#');
-    // Left of 2/3 somebody is at 5, which needs all of 3, which needs all of 1.
+    // Below 2/3 the reader is at 5, which needs all of 3, which needs all of 1.
     EXPECT_EQ(reading({{1, 5}, {5, -1}}), "#>#!..") << "3 is behind those who wait for 5, and ahead of who is at 1";
 }
 
@@ -124,8 +124,8 @@ TEST(Cut, BeforeAnEpochIsTheBeginOfItsSegments) {
     for (const Segment& segment : epoch.segments) EXPECT_EQ(begin.reading(segment), Reading::kUnderway);
 }
 
-// Goal: every place that a reader can come to is a cut, and tells what it has read. Method: random scales, and a
-// reader that ends segments at random, beginning a segment only when all that it took keys from have ended.
+// Goal: every position that a reader can reach is a valid cut, and shows what it has read.
+// Method: random scales, and a reader that finishes segments at random and starts one only after all its predecessors.
 TEST(Cut, OfEveryReaderTellsWhatItHasRead) {
     for (std::uint64_t seed = 1; seed <= 200; ++seed) {
         SCOPED_TRACE(seed);

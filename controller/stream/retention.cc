@@ -9,11 +9,11 @@ namespace millrace::controller::stream {
 
 namespace {
 
-// So many cuts within what stays: a stream keeps at most a 64th more than it has to, beside what comes in one period.
+// The number of cuts within the retained range. A stream keeps at most 1/64 more than required, plus one period's data.
 constexpr std::int64_t kCutsWithin = 64;
 
-// The oldest of the cuts that leaves no more than may stay; their number, if none does. How much lies before the oldest
-// is not known: it alone is no reason to truncate anywhere.
+// The index of the oldest cut that retains no more than the maximum, or cuts.size() if none does. A result of 0 does
+// not justify a truncation, because the amount of data before the oldest cut is unknown.
 std::size_t first_that_fits(const RetentionPolicy& policy, const std::vector<CutMark>& cuts, const CutMark& end) {
     std::size_t fits = 0;
     while (fits < cuts.size() && left_by(policy, cuts[fits], end) > policy.most) ++fits;
@@ -51,7 +51,7 @@ std::optional<std::size_t> choose_cut_for_readers(const RetentionPolicy& policy,
 
 bool worth_a_cut(const RetentionPolicy& policy, const std::optional<CutMark>& newest, const CutMark& end) {
     if (!newest) return true;
-    // Otherwise none would be due until the clock has got there.
+    // A cut from the future would otherwise block new cuts until the clock catches up.
     if (policy.by == RetentionPolicy::By::kTime && newest->time_ms > end.time_ms) return true;
     const std::int64_t stays = policy.least > 0 ? policy.least : policy.most;
     return left_by(policy, *newest, end) >= stays / kCutsWithin;

@@ -88,8 +88,8 @@ TEST(Retention, TheCutBetweenTheClosestIsMissedLeast) {
     EXPECT_EQ(least_missed({By::kSize, 1, 0}, {{0, 0}, {1, 1}, {2, 2}}), 1u);
 }
 
-// However long a stream lives, and whatever the number of cuts it may have, the oldest stays until it is truncated at,
-// and what is left when that happens is not much more than has to stay.
+// For any stream age and cut limit, the oldest cut survives until a truncation uses it, and that truncation retains
+// little more than required.
 TEST(Retention, FewCutsAreEnoughToGoOn) {
     for (const std::size_t most_cuts : {3u, 8u, 64u}) {
         const RetentionPolicy policy{By::kSize, 1000, 0};

@@ -19,10 +19,10 @@ std::string range_text(const KeyRange& range) {
     return "[" + std::to_string(range.low) + ", " + std::to_string(range.high) + ")";
 }
 
-// Neighbours that touch become one. Empty: two of them overlap, or one is empty.
+// Joins adjacent ranges. Returns nothing if two overlap or one is empty.
 std::optional<std::vector<KeyRange>> merged(std::vector<KeyRange> ranges) {
     for (const KeyRange& range : ranges) {
-        if (!(range.low < range.high)) return std::nullopt;  // also what is not a number
+        if (!(range.low < range.high)) return std::nullopt;  // also rejects NaN
     }
     std::sort(ranges.begin(), ranges.end(), [](const KeyRange& a, const KeyRange& b) { return a.low < b.low; });
     std::vector<KeyRange> result;
@@ -88,7 +88,7 @@ std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const Sca
         number = std::max(number, static_cast<std::uint32_t>(segment.id.number()) + 1);
     }
     for (const KeyRange& range : request.ranges) {
-        // -0.0 equals 0.0 and covers the same keys, but not every reader of the reply compares numbers.
+        // Adding 0.0 turns -0.0 into 0.0, because not every client compares bounds numerically.
         const KeyRange created{range.low + 0.0, range.high};
         plan.created.push_back({SegmentId::of(static_cast<std::int32_t>(number++), epoch), created});
     }

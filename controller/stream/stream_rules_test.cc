@@ -126,7 +126,7 @@ TEST(PlanScale, NumbersAndEpochsAreThoseOfTheWorkedExample) {
     EXPECT_EQ(plan.next.epoch, StreamEpoch{1});
     EXPECT_EQ(plan.next.reference, StreamEpoch{1});
     EXPECT_EQ(plan.next.created_ms, 1001) << "epoch times rise even when clocks do not";
-    // Who follows segment 0: the first third alone, the second together with segment 1.
+    // Segment 0 has two successors; the second also succeeds segment 1.
     const std::vector<Successor> expected = {{plan.created[0], {id(0)}}, {plan.created[1], {id(0), id(1)}}};
     EXPECT_EQ(successors(halves, plan.next, id(0)), expected);
 }

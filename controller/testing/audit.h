@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What must hold of metadata and segments whenever nothing is going on: every intent is over, every stream has exactly
-// the segments that its history and its head say, every reader group has its stream, the list of streams with retention
-// has those that have a policy, and nothing else is anywhere. For tests.
+// Checks the invariants of an idle controller, for tests:
+// - no intent is pending;
+// - every stream has exactly the segments that its history and head imply;
+// - every reader group has its state stream;
+// - the retention list names the streams that have a policy;
+// - no other metadata or segments exist.
 #pragma once
 
 #include <string>
@@ -12,7 +15,7 @@ namespace millrace::controller {
 
 class Cluster;
 
-// In sentences; empty: all is well.
+// Returns one sentence for each violation.
 std::vector<std::string> audit(const Cluster& cluster);
 
 }  // namespace millrace::controller

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A controller without gRPC in a simulated world: the metadata and the segments survive its crashes.
-// A fault or a crash can be asked for at any effect, that is, at any change of either. For tests.
+// A controller without gRPC in a simulated world. Metadata and segments survive its crashes. A test can inject a fault
+// or crash at any "effect": a change to the metadata or a segment.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -70,11 +70,11 @@ public:
         MR_CHECK(started.ok() || crashed_);
     }
 
-    // What happens to one effect, counted from the moment that this is asked for.
+    // A fault for one effect. Effects are counted from the moment the fault is armed.
     struct Fault {
         std::uint64_t at = 0;
-        bool done = false;  // it takes effect without anybody hearing of it, or is lost
-        bool dies = true;   // the controller reaches nothing any more from then on
+        bool done = false;  // true: only the reply is lost; false: the effect is lost
+        bool dies = true;   // all later calls of this controller fail
     };
     // Effects from now on are counted.
     void count_effects(std::optional<Fault> fault = std::nullopt) {
@@ -84,7 +84,7 @@ public:
     std::uint64_t effects() const { return effects_; }
     bool crashed() const { return crashed_; }
 
-    // The process goes; everything it had reached stays.
+    // Restarts the controller. Metadata and segments keep their state.
     void restart(std::optional<Fault> fault = std::nullopt) {
         end_process();
         node_->kill();
@@ -111,7 +111,7 @@ public:
     }
     bool ended() const { return calls_running_ == 0; }
 
-    // One call from begin to end.
+    // Runs one call to completion.
     template <class Reply, class Request>
     Result<Reply> call(Task<Result<Reply>> (service::Service::*method)(Request), Request request) {
         return world_.run([this, method, request]() -> Task<Result<Reply>> {
@@ -119,7 +119,7 @@ public:
         });
     }
 
-    // One round of retention, from begin to end.
+    // Runs one round of retention to completion.
     void retain() {
         world_.run([this]() -> Task<void> { co_await process_->retention.round(); });
     }
@@ -366,7 +366,7 @@ private:
             EXPECT_EQ(stored->state(), records::StreamRecord::SEALING) << what;
         } else if (verb == "remove" && !stored->has_remove()) {
             EXPECT_TRUE(stored->has_truncate()) << what;
-            // Whoever asks for the head is no longer sent there.
+            // The head must already have moved past this segment.
             const auto head = store::to_ids(stored->head().segments());
             EXPECT_EQ(std::find(head.begin(), head.end(), parsed->segment), head.end()) << what;
         } else if (verb == "truncate") {

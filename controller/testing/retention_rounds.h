@@ -13,7 +13,7 @@
 
 namespace millrace::controller {
 
-// Log lines that have `phrase`, as long as it lives.
+// Captures the log lines that contain `phrase` during its lifetime.
 class LoggedLines {
 public:
     explicit LoggedLines(std::string phrase) {
@@ -47,7 +47,7 @@ protected:
         return cluster_.segments.segments.at(segment_name(name, SegmentId{segment}));
     }
     void write(const StreamName& name, std::int64_t to, std::int64_t bytes) { segment(name, to).length += bytes; }
-    // A round, and what it begins, to the end.
+    // Runs a round and waits for the truncations that it starts.
     void round() {
         cluster_.retain();
         ASSERT_TRUE(cluster_.settle());

@@ -45,7 +45,7 @@ public:
     static constexpr std::int64_t kLength = 1000;  // of every segment
     std::uint64_t requests = 0;
     std::uint64_t connections = 0;
-    // The connection breaks instead of this many of the next replies, after the change was made.
+    // This many further requests take effect, but break the connection instead of getting a reply.
     int break_replies = 0;
     // Requests are taken and never answered.
     bool silent = false;

@@ -11,7 +11,7 @@
 
 namespace millrace::controller::time {
 
-// Every remaining event that was stored at or after `time_ms` lies behind the cut. The cut is never before the head.
+// Returns a cut that precedes every remaining event stored at or after `time_ms`. The cut is never before the head.
 Task<Result<stream::Cut>> cut_at(store::StreamStore& store, segments::Segments& segments, StreamName name,
                                  store::SharedStream stream, std::int64_t time_ms, Deadline deadline);
 

@@ -16,13 +16,13 @@ namespace millrace::controller::time {
 // A reader that has passed the cut has seen all events up to the time `lower`.
 struct Watermark {
     std::int64_t lower = 0;  // the time of the slowest writer
-    std::int64_t upper = 0;  // and of the fastest
+    std::int64_t upper = 0;  // the time of the fastest writer
     std::vector<stream::CutEntry> cut;
     bool operator==(const Watermark&) const = default;
 };
 
 ByteBuffer encode(const Watermark& watermark);
-// kCorrupt.
+// Errors: kCorrupt.
 Result<Watermark> decode_watermark(ByteView bytes);
 
 // Gathers the writers' notes for the next watermark.

@@ -16,7 +16,7 @@ namespace {
 constexpr std::chrono::seconds kMarkCallTime{10};
 // Each stream sets a writer up, and a store limits the writers of a connection.
 constexpr std::size_t kStreamsPerConnection = 1000;
-// For a stream without a timeout. Pravega waits for no time at all, so a writer that a failover delays would lose.
+// For a stream without a timeout. Pravega's default of zero would drop a writer that a failover delays.
 constexpr int kDefaultTimeoutPeriods = 3;
 
 }  // namespace
@@ -74,7 +74,7 @@ Task<Result<void>> Watermarks::advance_all(std::vector<StreamName> streams) {
 }
 
 Task<Result<void>> Watermarks::advance(StreamName name) {
-    // In this order, the stream's record knows every segment that the writers name.
+    // Load the writers first, so that the stream's record covers every segment that they name.
     MR_CO_TRY(std::vector<store::StoredWriter> writers, co_await store_.writers(name));
     Result<store::StoredStream> stream = co_await store_.load(name);
     if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream.error();

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: whatever happens at whatever moment of a change, it ends as if nothing had happened, and nothing is left over.
-// Method: every write to the metadata and every change of a segment is an effect. Each change is made once undisturbed,
-// which counts its effects; then once for each effect and each of what can happen to it: it is lost or goes unheard,
-// and the controller dies there or lives on. After a death another controller starts on what is left. It dies as well,
-// at each of its own effects in turn, before a third one may end the change. At the end the auditor goes over
-// everything, and the client that asked at first asks again.
+// Goal: a fault at any moment of a change does not alter its result or leave garbage.
+// Method: every metadata write and every segment change is an "effect". An undisturbed run counts a change's effects.
+// The test then reruns it for each effect and each fault: the effect or its reply is lost, and the controller dies or
+// survives. After a death, a second controller starts and dies at each of its own effects in turn, before a third
+// finishes the change. Finally the test audits everything and repeats the client's request.
 #include <gtest/gtest.h>
 
 #include "controller/testing/audit.h"
@@ -25,7 +24,7 @@ struct Change {
     const char* what;
     std::function<void(Cluster&)> prepare;
     std::function<Task<void>(Service&)> call;
-    // Asks once more, whatever became of the first time, and looks at what there is.
+    // Repeats the request, whatever its first outcome, and checks the state.
     std::function<void(Cluster&)> again;
 };
 
@@ -296,7 +295,7 @@ Change sealing_with_retention() {
             }};
 }
 
-// The change is a round's: it records a cut and truncates at an earlier one.
+// A retention round: it records a cut and truncates at an earlier one.
 Change retaining() {
     auto walked = std::make_shared<Cluster*>(nullptr);
     return {"seeing to retention",
@@ -317,7 +316,7 @@ Change retaining() {
                 ASSERT_TRUE(cluster.settle());
                 EXPECT_EQ(cluster.head(kKept), (Cluster::Offsets{{id(1, 1), 30}}));
                 EXPECT_EQ(cluster.segments.segments.size(), 1u);
-                // Once more, for what a crash kept the one before from doing behind the truncation.
+                // Run another round, in case a crash prevented the cleanup after the truncation.
                 cluster.retain();
                 EXPECT_EQ(cluster.retention_set(kKept)->cuts_size(), 2);
                 EXPECT_EQ(cluster.retention_set(kKept)->cuts(1).bytes() - cluster.retention_set(kKept)->cuts(0).bytes(),
@@ -387,7 +386,7 @@ TEST_P(CrashWalk, EndsAsIfNothingHadHappened) {
                 SCOPED_TRACE("and once more at effect " + std::to_string(then) + " of " + std::to_string(more_effects));
                 Cluster cluster;
                 make(cluster, change, Fault{at, done});
-                // Both ways are seen, one after the other: the first death left nothing different behind.
+                // Alternate between a lost effect and a lost reply, so that the walk covers both.
                 cluster.restart(Fault{then, (at + then) % 2 == 0});
                 finish(cluster);
                 EXPECT_TRUE(cluster.crashed());

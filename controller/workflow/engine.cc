@@ -11,7 +11,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kFirstPause{50};
 constexpr std::chrono::milliseconds kLongestPause{2000};
-// A run that was in the way this often is worth a line in the log.
+// Log a warning after a run has backed off this many times.
 constexpr int kPausesBeforeWarning = 5;
 
 }  // namespace
@@ -61,7 +61,7 @@ void Engine::end_turn() {
     turn_.notify_one();
 }
 
-// It is the run's turn at the begin and at the end.
+// The run holds a turn (see take_turn()) on entry and on exit, but not while it backs off.
 Task<void> Engine::drive(StreamName name, std::shared_ptr<Run> run) {
     std::chrono::milliseconds pause = kFirstPause;
     int pauses = 0;

@@ -29,7 +29,7 @@ Task<Result<void>> for_all(std::vector<std::string> items, std::function<Task<Re
     state->act = std::move(act);
     state->running = std::min(kSegmentsAtOnce, state->items.size());
     const Executor executor = co_await this_executor();
-    // Joined below, so they end before whoever owns this coroutine does.
+    // The workers are joined below, so they cannot outlive this coroutine's owner.
     for (std::size_t i = 0; i < state->running; ++i) {
         spawn(executor, [state]() -> Task<void> {
             while (state->next < state->items.size() && !state->error) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The same call for many segments, a bounded number of them at once.
+// Runs one call for each of many segments, with bounded concurrency.
 #pragma once
 
 #include <functional>
@@ -14,7 +14,7 @@ namespace millrace::controller::workflow {
 
 inline constexpr std::size_t kSegmentsAtOnce = 64;
 
-// Completes when every call has ended; after a failure no further ones are begun. The first error.
+// Waits for all calls that it started, and returns the first error. Starts no new call after a failure.
 Task<Result<void>> for_all(std::vector<std::string> items, std::function<Task<Result<void>>(std::string)> act);
 
 }  // namespace millrace::controller::workflow

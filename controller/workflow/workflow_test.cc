@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Workflows among each other, and what holds them up. What crashes do to them: crash_walk_test.cc.
+// Tests how workflows interact and what delays them. crash_walk_test.cc covers crashes.
 #include <gtest/gtest.h>
 
 #include "controller/testing/cluster.h"

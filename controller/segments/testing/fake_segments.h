@@ -35,12 +35,12 @@ public:
     std::function<void(const std::string& what)> changed;
     // From now on every call fails like a refused connection.
     bool cut_off = false;
-    // Those whose length cannot be asked for.
+    // Segments whose length() call fails.
     std::set<std::string> silent;
     // While set, calls that change something wait (until released or cut off).
     bool hold = false;
-    bool hold_lengths = false;  // and those that ask for one
-    std::size_t held = 0;       // how many do
+    bool hold_lengths = false;  // length() calls wait too
+    std::size_t held = 0;       // the number of waiting calls
     Signal released;
 
     Task<Result<void>> create(std::string segment, CreateOptions options, Deadline) override {
