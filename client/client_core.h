@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What all parts of a client share: the seams, the controller, segment locations and the pooled
-// connections. Works on any runtime, a simulated one too.
+// State that all parts of a client share: the runtime, the controller client, segment locations and pooled connections.
+// Works on a real or simulated runtime.
 // Thread rule: executor-confined, except what is constant after construction.
 // Lifetime: close() must have completed before destruction; it outlives writers and readers.
 #pragma once
@@ -66,13 +66,12 @@ public:
     const ClientMutations mutations;
     ControllerClient controller;
     Locations locations{runtime, controller};
-    // Without a bound of its own: writers and readers bound what they have on the way. Received bytes land in memory
-    // that is used again; an allocator gives large pieces back to the kernel, and touching them anew costs more than
-    // copying into them.
+    // Needs no memory limit, because writers and readers limit their own bytes in flight. Receive buffers are pooled:
+    // the allocator returns large blocks to the kernel, and faulting them in again costs more than filling them.
     transport::ConnectionResources connections{.received = {}, .pool = BufferPool{}, .counters = {}};
     SegmentPool pool{runtime, locations, connections};
     AppendPool appends{runtime, connections};
-    // For what ends after its owner has let go of it.
+    // Tracks background work that outlives its owner.
     Gate gate;
 };
 

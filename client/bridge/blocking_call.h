@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a blocking public call gets to the client's executor and back.
+// Runs a blocking public call on the client's executor and waits for the result.
 // Thread rule: any thread except the one that runs the executor, which would wait for itself.
 #pragma once
 
@@ -39,7 +39,7 @@ Result<T> block_on(const Home& home, UniqueFunction<Task<Result<T>>()> start) {
     auto meeting = std::make_shared<Meeting>();
     spawn(home.executor, [meeting, start = std::move(start)]() mutable -> Task<void> {
         Result<T> result = co_await start();
-        // What `start` captured is gone before the caller goes on.
+        // Destroy the captures of `start` before the caller resumes.
         start = nullptr;
         const MutexLock lock{meeting->mutex};
         meeting->result.emplace(std::move(result));

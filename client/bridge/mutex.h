@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The mutex and condition variable of the border between the application's threads and the
-// client's executor, annotated for clang's thread-safety analysis. Nothing inside the executor
-// locks for longer than it takes to move what is shared.
+// The mutex and condition variable that application threads share with the client's executor, annotated for clang's
+// thread-safety analysis. The executor holds a lock only long enough to move shared data.
 #pragma once
 
 #include <chrono>

@@ -65,7 +65,7 @@ void put_config(const StreamConfig& config, pb::StreamConfig& into) {
     retention.set_retentionmax(config.retention.most);
 }
 
-// A policy of a kind that is not known here is shown as none.
+// Reports a policy of an unknown type as no policy.
 StreamConfig config_of(const pb::StreamConfig& from) {
     StreamConfig config;
     const pb::ScalingPolicy& scaling = from.scalingpolicy();
@@ -96,7 +96,7 @@ Error no_such_scope(const std::string& scope) {
 Error no_such_stream(const StreamName& stream) {
     return Error{ErrorCode::kNotFound, "stream " + stream.to_string() + " does not exist"};
 }
-// By key; an error unless they tile the key space. None is fine.
+// Returns the segments sorted by key. Fails unless they tile the key space or the list is empty.
 Result<std::vector<SegmentRange>> tiling(const pb::SegmentRanges& reply, const std::string& controller,
                                          const StreamName& stream) {
     std::vector<SegmentRange> segments;
@@ -115,7 +115,7 @@ Result<std::vector<SegmentRange>> tiling(const pb::SegmentRanges& reply, const s
     return segments;
 }
 
-// `before`: of earlier attempts, whose replies never came.
+// `before` is the fate of earlier attempts whose replies were lost.
 Error refusal(Error error, Fate before) {
     if (before == Fate::kNotApplied) return error;
     return Error{error.code(),
@@ -460,7 +460,7 @@ Task<Result<std::map<SegmentId, std::int64_t>>> ControllerClient::get_segments(S
               co_await ask_about<pb::SegmentsAtTime>(stream, "getSegments", std::move(request), normally()));
     std::map<SegmentId, std::int64_t> offsets;
     for (const auto& location : reply.segments()) {
-        // Negative: found again as a successor when its predecessors have been read.
+        // Skip waiting segments (negative offset). The reader finds them later as successors.
         if (location.offset() >= 0) offsets.emplace(SegmentId{location.segmentid().segmentid()}, location.offset());
     }
     co_return offsets;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The controller's calls as our values: one method for each call that the client makes, with the
-// statuses of docs/protocol/controller.md turned into results. Controllers retries them and fails over.
+// Typed controller calls. Each method turns the statuses of docs/protocol/controller.md into a Result. The Controllers
+// class handles retries and failover.
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -55,36 +55,36 @@ public:
     // For callers that retry by themselves.
     Patience briefly() const;
 
-    // Every call: kUnavailable (names the addresses and how long it was tried), kNotFound, others as
-    // the controller answers. A stream that is missing is always kNotFound naming it.
+    // Any call can fail with kUnavailable (names the addresses and the time spent), kNotFound, or the controller's own
+    // error. A missing stream always yields kNotFound with its name.
 
-    Task<Result<bool>> create_scope(std::string scope);  // false: it was there
+    Task<Result<bool>> create_scope(std::string scope);  // false: it already existed
     Task<Result<std::vector<std::string>>> list_scopes();
     // kFailedPrecondition: not empty.
     Task<Result<void>> delete_scope(std::string scope);
     Task<Result<bool>> create_stream(StreamName stream, StreamConfig config);
     Task<Result<std::vector<std::string>>> list_streams(std::string scope);
     Task<Result<StreamConfig>> configuration(StreamName stream);
-    // What the configuration has besides stays as it is. kSealed, kFailedPrecondition.
+    // Preserves the stored fields that StreamConfig does not cover. Errors: kSealed, kFailedPrecondition.
     Task<Result<void>> update_configuration(StreamName stream, StreamConfig config);
-    // `cut`: as the protocol has it; a negative offset waits for other segments. kSealed, kFailedPrecondition.
+    // `cut` is in protocol form: a negative offset marks a waiting segment. Errors: kSealed, kFailedPrecondition.
     Task<Result<void>> truncate(StreamName stream, std::map<SegmentId, std::int64_t> cut);
     Task<Result<void>> seal(StreamName stream);
     // kFailedPrecondition: not sealed.
     Task<Result<void>> remove(StreamName stream);
-    // The epoch that the scale leaves. kFailedPrecondition.
+    // Returns the epoch that the scale will end. Errors: kFailedPrecondition.
     Task<Result<StreamEpoch>> start_scale(StreamName stream, std::vector<SegmentId> sealed,
                                           std::vector<KeyRange> ranges);
     // Whether the stream has left the epoch.
     Task<Result<bool>> scale_done(StreamName stream, StreamEpoch epoch);
 
-    // By range; none when the stream is sealed.
+    // Sorted by key range; empty if the stream is sealed.
     Task<Result<std::vector<SegmentRange>>> current_segments(StreamName stream, Patience patience);
-    // By range. kNotFound: there is no such epoch, or no such stream.
+    // Sorted by key range. kNotFound: no such epoch or stream.
     Task<Result<std::vector<SegmentRange>>> epoch_segments(StreamName stream, StreamEpoch epoch);
-    // Where the stream begins now; segments that only follow on others are left out.
+    // The stream's current head, without the segments that wait for a predecessor.
     Task<Result<std::map<SegmentId, std::int64_t>>> head(StreamName stream);
-    // Like head(), for a wall-clock time: every event stored at or after `unix_ms` lies behind the cut.
+    // Like head(), for a wall-clock time: the cut precedes every event stored at or after `unix_ms`.
     Task<Result<std::map<SegmentId, std::int64_t>>> segments_at(StreamName stream, std::int64_t unix_ms);
     // The segments that lie at least partly between two cuts, oldest first. kInvalidArgument: `to` lies before `from`.
     Task<Result<std::vector<SegmentId>>> segments_between(StreamName stream, std::map<SegmentId, std::int64_t> from,
@@ -104,11 +104,11 @@ public:
 private:
     // The protocol's getSegments; a `timestamp` of 0 asks for the head.
     Task<Result<std::map<SegmentId, std::int64_t>>> get_segments(StreamName stream, std::int64_t timestamp);
-    // The reply as a `Reply`, a message of the .cc.
+    // Makes the call and parses the reply as the protobuf message `Reply`.
     template <class Reply, class Ask>
     Task<Result<Reply>> ask(std::string_view name, Ask request, Patience patience);
-    // Of a call that changes something, the stream `about` if there is one: what `judge` makes of the reply. What it
-    // refuses an earlier attempt may have done; the error then says so.
+    // Makes a mutating call, on the stream `about` if set, and lets `judge` interpret the reply. If the call is refused
+    // but an earlier attempt may have succeeded, the error says so.
     template <class Reply, class Ask, class Judge>
     Task<std::invoke_result_t<Judge, const Reply&>> change(std::optional<StreamName> about, std::string_view name,
                                                            Ask request, Judge judge);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Lists of controllers as people write them.
+// Parses and formats lists of controller addresses.
 #pragma once
 
 #include <cstddef>

@@ -18,7 +18,7 @@ namespace {
 
 namespace pb = io::pravega::controller::stream::api::grpc::v1;
 
-// Errors other than "cannot be reached" are not worth more.
+// The attempt limit for errors other than an unreachable controller.
 constexpr int kAttemptsMax = 10;
 constexpr std::chrono::milliseconds kSlowAfterMin{50};
 constexpr std::chrono::seconds kSlowAfterMax{1};
@@ -127,7 +127,7 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
         Error error = std::move(reply).error();
         if (error.is(ErrorCode::kUnsupported)) co_return not_offered(address, method, error);
         if (!may_pass(error) || gate_.closed()) co_return error;
-        // Such as a disk that is full: the call is refused until an operator has done something.
+        // Retrying is useless until an operator intervenes, for example to free a full disk.
         if (patience.changes && error.is(ErrorCode::kFailedPrecondition)) co_return error;
         // A controller that stops cancels the calls that it has not finished.
         const bool unreachable = error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kCancelled);
@@ -162,7 +162,7 @@ Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string met
     if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
     if (rpc_ == nullptr) co_return co_await send(member, std::move(method), std::move(body), reply_by);
 
-    // A frozen controller would carry a change out when it wakes, long after another one has. So it must answer first.
+    // Probe first: a frozen controller would apply the change when it wakes, long after another controller has.
     if (patience.changes && several()) {
         const auto awake = co_await attempt(member, proto::controller_method("getControllerServerList"), "", reply_by,
                                             {patience.tries, patience.reply});

@@ -23,7 +23,7 @@
 
 namespace millrace::client {
 
-// How long a call is tried, and how long an attempt may wait for its reply beyond that.
+// How long a call retries, and how much longer an attempt may wait for its reply.
 struct Patience {
     std::chrono::nanoseconds tries;
     std::chrono::nanoseconds reply;

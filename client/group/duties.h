@@ -2,8 +2,8 @@
 //
 // The work that any member does for the whole group: it starts automatic checkpoints, releases the events before them,
 // frees merges that Java left stuck, and finishes a reset whose initiator died. Controller calls run in the background,
-// so they never delay a heartbeat. Thread rule: executor-confined. Lifetime: stop() must have completed before
-// destruction.
+// so they never delay a heartbeat.
+// Thread rule: executor-confined. Lifetime: stop() must have completed before destruction.
 #pragma once
 
 #include "client/group/leases.h"
@@ -23,7 +23,7 @@ public:
     // Replaces the updates by a snapshot if they leave a merge waiting for a segment before the group's start. Returns
     // whether it did.
     Result<bool> free_merges(Updates& updates) const;
-    // Until then, free_merges() does nothing.
+    // free_merges() does nothing until this is true.
     bool start_examined() const { return examined_generation_ == replica_.state().config.generation; }
     // Readers that live shorter than the checkpoint interval must release events too.
     void add_farewell(Updates& updates);

@@ -68,7 +68,7 @@ Task<Result<Complete>> Feed::find_successors(Segment segment) {
     MR_CO_TRY(const auto successors, co_await context_.successors(segment.stream, segment.id));
     for (const auto& [successor, predecessors] : successors) {
         const Segment next{successor.id, segment.stream};
-        // It waits behind the group's end; see first_state().
+        // This successor lies beyond the group's end; see first_state().
         if (end_of(next) == 0 && !state_.config.end_of(next.stream).contains(next.id)) continue;
         std::set<SegmentId> unfinished{predecessors.begin(), predecessors.end()};
         if (client_.mutations.begin_successors_early) unfinished.clear();

@@ -18,7 +18,7 @@ struct Frontier {
 
     // In the controller's form, where a negative offset marks a waiting segment.
     Cut stream_cut() const;
-    // Whether it lies behind `end` for some key.
+    // Whether this frontier lies beyond `end` for some key.
     bool passes(const Frontier& end) const;
 };
 

@@ -145,7 +145,7 @@ Result<bool> Member::namesake_is_dead() {
     // One new heartbeat proves nothing: it may have been in flight when its sender died.
     namesake_heartbeats_.insert(state.distances.at(name()));
     if (namesake_heartbeats_.size() > 2) return Error{ErrorCode::kAlreadyExists, taken + ". Choose another name"};
-    // An outsider cannot write, so the read that began this round has to do.
+    // A reader cannot write before it joins, so this round's read must serve as proof that the log works.
     detector_.log_works(uptime());
     return std::ranges::count(detector_.dead_readers(), name()) > 0;
 }
@@ -169,7 +169,7 @@ Result<Updates> Member::plan_inside() {
 
     MR_TRY(Plan plan, plan_record(state, lease_, inbox_.progress(), leaving_ ? 0 : target));
     MR_TRY(const bool freed, duties_.free_merges(plan.updates));
-    // Other future segments lie behind the group's end.
+    // Any remaining future segments lie beyond the group's end.
     inbox_.set_at_end(state.active_count() == 0 && !freed && (state.future.empty() || duties_.start_examined()));
     if (leaving_) {
         duties_.add_farewell(plan.updates);

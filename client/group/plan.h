@@ -9,7 +9,7 @@ namespace millrace::client::group {
 
 struct Plan {
     Updates updates;    // always includes a heartbeat
-    bool news = false;  // it has more than that
+    bool news = false;  // the record holds more than a heartbeat
 };
 
 // Confirms a checkpoint, stores offsets, completes and releases segments, and acquires segments up to `target`.

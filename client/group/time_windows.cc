@@ -32,7 +32,7 @@ Sides compare_with_mark(const State& state, const StreamName& stream, const Wate
             if (range == kUnknownRange || range.overlaps(marked.second)) note(segment.id, marked.first);
         }
     }
-    // A group with an end never passes the marks behind it, although its finished segments leave the state.
+    // A bounded group never passes marks beyond its end, although its finished segments leave the state.
     const Cut end = state.config.end_of(stream);
     for (const auto& [marked, offset] : mark.offsets) {
         const auto bound = end.lower_bound(marked.first);

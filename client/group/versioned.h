@@ -87,7 +87,7 @@ private:
     BigEndianWriter out_{buffer_};
 };
 
-// After the first mistake it stays failed() and yields zeros.
+// After the first error, the decoder stays failed() and yields zeros.
 class Decoder {
 public:
     static constexpr bool kDecodes = true;

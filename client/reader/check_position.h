@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Whether a position that an application handed in can be one of a stream at all. Pure; any thread.
+// Validates an application's position without asking the server. Pure; any thread.
 #pragma once
 
 #include <string_view>
@@ -9,7 +9,7 @@
 
 namespace millrace::client {
 
-// kInvalidArgument names `what` and says why not.
+// kInvalidArgument names `what` and gives the reason.
 Result<void> check_position(std::string_view what, const Position& position, const StreamName& stream);
 
 }  // namespace millrace::client

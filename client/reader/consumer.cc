@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// From runs of events to events.
+// Splits runs into single events.
 #include "client/reader/consumer.h"
 
 #include <iterator>
@@ -19,7 +19,7 @@ void Consumer::add(std::deque<Handed> items) {
 
 EventReader::Next Consumer::take_event() {
     const auto whole = framed_event_bytes(run_->data.view().subspan(run_taken_));
-    MR_CHECK(whole.ok() && *whole <= run_->data.size() - run_taken_);  // the cutter saw to it
+    MR_CHECK(whole.ok() && *whole <= run_->data.size() - run_taken_);  // the cutter guarantees this
     EventReader::Next next;
     next.outcome = EventReader::Outcome::kEvent;
     next.event.segment = run_->segment;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The application's end of a reader: takes single events from what was handed over and keeps the
-// position behind the last one taken.
+// The application's side of a reader. It takes events from the Handover one at a time, and tracks the position after
+// the last one.
 // Thread rule: one thread at a time.
 #pragma once
 
@@ -21,8 +21,8 @@ public:
     Consumer(Handover& handover, Position start, std::function<void()> resume)
         : handover_{handover}, position_{std::move(start)}, resume_{std::move(resume)} {}
 
-    // The next event, or the end, or an error; nothing when more must be handed over first. The end
-    // and a final error stay.
+    // Returns the next event, the end of the stream or an error; nothing if it needs more input. Later calls repeat the
+    // end or a final error.
     std::optional<Result<EventReader::Next>> poll();
     void add(std::deque<Handed> items);
 
@@ -35,9 +35,9 @@ private:
     Position position_;
     const std::function<void()> resume_;
     std::deque<Handed> items_;
-    std::optional<EventRun> run_;  // events are being taken from it
+    std::optional<EventRun> run_;  // the run being consumed
     std::size_t run_taken_ = 0;
-    std::int64_t* run_place_ = nullptr;  // its segment in position_
+    std::int64_t* run_place_ = nullptr;  // the offset of that run's segment in position_
     bool ended_ = false;
     std::optional<Error> failed_;
 };

@@ -21,7 +21,7 @@ public:
 
     ~EventReaderFace() override {
         if (client_.home.is_here()) {
-            // Destroyed in a callback: the rest happens behind it.
+            // A callback cannot block, so stop in the background.
             client_.gate.spawn(client_.runtime.executor, [core = core_]() -> Task<void> { co_await core->stop(); });
             return;
         }
@@ -32,7 +32,7 @@ public:
     }
 
     Result<Next> next(std::chrono::milliseconds timeout) override {
-        // Waiting longer than this is waiting for ever, and the sum below must not overflow.
+        // Cap the timeout so that the sum below cannot overflow.
         constexpr std::chrono::milliseconds kLongest = std::chrono::hours{24 * 365};
         Clock& clock = client_.runtime.clock;
         std::optional<MonotonicTime> end;  // the clock is read only when there is nothing to return

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The public event reader: a ReaderCore behind the border between threads.
+// The public event reader: a blocking interface to a ReaderCore on the client's thread.
 #pragma once
 
 #include <memory>
@@ -9,7 +9,7 @@
 
 namespace millrace::client {
 
-// Blocks until it is known where to begin. Any thread but the client's own.
+// Blocks until the start position is known. Any thread except the client's.
 Result<std::unique_ptr<EventReader>> make_event_reader(ClientCore& client, StreamName stream, ReaderOptions options);
 
 }  // namespace millrace::client

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What fetchers have read, on its way to the application's thread: a queue of runs of whole events
-// and of marks between them, and how much of it each segment has.
+// The queue from the fetchers to the application's thread. It carries runs of whole events, position changes and
+// errors, and counts the queued bytes of each segment.
 // Thread rule: any thread. The executor's side pushes, one consumer takes.
 #pragma once
 
@@ -21,10 +21,10 @@
 
 namespace millrace::client {
 
-// What one segment has read ahead.
+// One segment's read-ahead accounting.
 struct ReadAhead {
     std::size_t bytes = 0;  // guarded by the handover's mutex
-    bool full = false;      // as well: its fetcher waits
+    bool full = false;      // its fetcher waits for room; guarded by the same mutex
 };
 
 // Whole framed events, one after the other.
@@ -34,12 +34,12 @@ struct EventRun {
     Bytes data;
     std::shared_ptr<ReadAhead> read_ahead;
 };
-// Everything of these segments has been handed over before this; a position names others now.
+// Changes the segments that the position names. It follows the last events of the segments in `forget`.
 struct PositionChange {
     std::vector<SegmentId> forget;
     std::vector<std::pair<SegmentId, std::int64_t>> set;
 };
-// Told once, in its place. `final`: nothing follows.
+// An error, delivered in order with the events. `final`: nothing follows it.
 struct Failure {
     Error error;
     bool final = false;
@@ -54,12 +54,12 @@ public:
     explicit Handover(std::function<void()> arrived) : arrived_{std::move(arrived)} {}
 
     void push(Handed item);
-    // Whether the segment may read on; if not, consumed() will say when.
+    // Whether the segment may fetch more. If not, consumed() reports when it may.
     bool may_read(ReadAhead& read_ahead, std::size_t limit);
 
-    // The consumer is done with this much. True when the fetcher waits and may go on.
+    // Releases consumed bytes. Returns true if the caller should resume a waiting fetcher.
     bool consumed(ReadAhead& read_ahead, std::size_t bytes);
-    // Everything there is; empty when there is nothing (after waiting up to `wait`).
+    // Takes all queued items, waiting up to `wait` for the first. Empty on timeout.
     std::deque<Handed> take(std::chrono::nanoseconds wait);
 
 private:

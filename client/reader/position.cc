@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The text form of a position, and what can be said of one without asking anybody.
+// Formats, parses and locally validates positions.
 #include <charconv>
 
 #include "client/reader/check_position.h"
@@ -22,7 +22,7 @@ bool take_number(std::string_view& text, char end, Number& number) {
     }
     if (text[length] != end) return false;
     text.remove_prefix(length + 1);
-    // Nothing after the last comma.
+    // Reject a trailing comma.
     return end != ',' || !text.empty();
 }
 

@@ -26,7 +26,7 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
     if (options.position) {
         start = *options.position;
         MR_CO_TRY(const Standing standing, co_await find_saved_position(client, "the position to begin at", start));
-        // Nothing that is there now has been read.
+        // The stream was recreated, so all its events are unread.
         if (standing == Standing::kEarlierStream) {
             skipped.emplace(ErrorCode::kTruncated,
                             "the position is of an earlier stream " + stream.to_string() + ", which was deleted");
@@ -115,10 +115,10 @@ Task<Result<bool>> ReaderCore::is_wanted(SegmentId segment) {
     if (!options_.until) co_return true;
     const auto& bounds = options_.until->offsets;
     if (bounds.contains(segment)) co_return true;
-    // Descendants are younger: nothing that is older than all of its descendants can lead to a bound.
+    // Descendants have higher ids, so a segment newer than every bound cannot lead to one.
     if (segment > bounds.rbegin()->first) co_return false;
     if (const auto known = wanted_.find(segment); known != wanted_.end()) co_return known->second;
-    // It lies before the end if one of those that came after it does.
+    // The segment is wanted if any of its successors is.
     bool wanted = false;
     MR_CO_TRY(const auto followers, co_await context_.successors(stream_, segment));
     for (const Successor& follower : followers) {
@@ -134,8 +134,7 @@ Task<void> ReaderCore::segment_ended(SegmentId segment, bool at_until) {
     std::vector<SegmentGraph::Next> next;
     bool ask = true;
     if (at_until) {
-        // What follows lies behind the end, unless the end names something younger that only this
-        // segment leads to.
+        // The successors lie beyond the end, unless the end names a newer segment that may descend from this one.
         const auto& bounds = options_.until->offsets;
         ask = std::any_of(bounds.begin(), bounds.end(), [&](const auto& bound) {
             return bound.first > segment && !start_.offsets.contains(bound.first);
@@ -164,7 +163,7 @@ Task<void> ReaderCore::segment_ended(SegmentId segment, bool at_until) {
     for (const SegmentId begun : change.begin) position.set.emplace_back(begun, 0);
     if (!position.forget.empty() || !position.set.empty()) handover_.push(std::move(position));
     for (const SegmentId begun : change.begin) begin_fetching(begun, 0);
-    // Fewer segments have larger shares.
+    // Wake the fetchers: with fewer segments, each may read further ahead.
     room_.notify_all();
     if (graph_->finished()) handover_.push(EndOfStream{});
 }

@@ -33,7 +33,7 @@ public:
     Handover& handover() { return handover_; }
     const Position& start_position() const { return start_; }
 
-    // Fetchers that waited for room look again.
+    // Wakes the fetchers that wait for room.
     void resume() { room_.notify_all(); }
     // Completes when something is handed over, or at `when`.
     Task<void> wait_arrived(MonotonicTime when) { co_await arrived_.wait_until(client_.runtime.clock, when); }
@@ -46,7 +46,7 @@ private:
     Task<void> segment_ended(SegmentId segment, bool at_until);
     // Whether the segment lies before `until`, wholly or in part.
     Task<Result<bool>> is_wanted(SegmentId segment);
-    // Nothing more can be read.
+    // Fails the reader permanently.
     void fail(Error error);
     std::size_t read_ahead_bytes() const;
 

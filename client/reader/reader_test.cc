@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The reader in a simulated network against a scripted segment store and controller: every event
-// once, keys in order, positions that can be gone on from at every event.
+// Tests the reader against a scripted store and controller on a simulated network: each event arrives once, keys stay
+// in order, and reading can resume after any event.
 #include <gtest/gtest.h>
 
 #include <thread>
@@ -217,7 +217,7 @@ TEST(Reader, EndsWithASealedStream) {
     EXPECT_EQ(check_order(reader->rest(), w.written), "");
     EXPECT_EQ(reader->next_text(), "(end)");
     EXPECT_EQ(reader->next_text(), "(end)");
-    // Whoever goes on from there is at the end too, and so is who begins at the tail.
+    // A reader that resumes there is at the end too, as is one that starts at the tail.
     EXPECT_EQ(w.read(from(reader->position()))->next_text(), "(end)");
     ReaderOptions tail;
     tail.from = ReaderOptions::From::kTail;
@@ -379,7 +379,7 @@ TEST(Reader, SaysWhatWasTruncatedAndGoesOnBehindIt) {
     EXPECT_TRUE(next.error().is(ErrorCode::kTruncated));
     EXPECT_EQ(reader->position().to_string(), "scope/stream:0.0@55");
     EXPECT_EQ(reader->next_text(), "a#5");
-    // The head is behind it from the beginning.
+    // A new reader starts at the head, after the truncated events.
     EXPECT_EQ(w.read()->next_text(), "a#5");
 }
 
@@ -493,7 +493,7 @@ TEST(Reader, RefusesPlacesInsideEventsFarBehindTheBeginToo) {
     }
 }
 
-// Bytes from the middle of an event would come when the segment has grown so far again.
+// Otherwise the reader would resume inside an event once the segment has grown back.
 TEST(Reader, EndsWhenTheStoreComesBackFromAnOlderCopy) {
     for (const bool grown : {false, true}) {
         ReaderWorld w{1, 1};
@@ -602,7 +602,7 @@ TEST(Reader, GivesUpItsFirstContactAfterTheConnectTimeout) {
     EXPECT_NE(next.error().detail().find("10 s"), std::string::npos);
 }
 
-// Waiting at the tail is not trying: however long it was, one break leaves the whole retry time.
+// Waiting at the tail does not count against the retry timeout.
 TEST(Reader, ReconnectsAfterALongQuietWait) {
     for (const bool has_read : {false, true}) {
         for (const auto retry : {0s, 5s}) {
@@ -613,7 +613,7 @@ TEST(Reader, ReconnectsAfterALongQuietWait) {
                 w.put("a");
                 EXPECT_EQ(reader->next_text(), "a#0");
             }
-            // For about as long as a silent store is given; for less, again and again; for hours.
+            // Wait about as long as the silence limit, then repeatedly for less, then for hours.
             for (const auto quiet : {65s, 40s, 40s, 0s, std::chrono::seconds{2h}, 50s}) {
                 EXPECT_EQ(reader->next_text(quiet), "(timed out)");
                 w.cluster.cut_connections();
@@ -660,7 +660,7 @@ TEST(Reader, EndsWhenEachNewConnectionBreaksAtOnce) {
     EXPECT_LE(w.world.now() - broken, 7s);
 }
 
-// What nobody answers is trying, even if somebody takes the connection.
+// Unanswered requests count against the retry timeout, even if the store accepts the connection.
 TEST(Reader, EndsWhenTheStoreTakesConnectionsAndSaysNothing) {
     ReaderWorld w{1, 1, {10s, 5s}};
     w.put("a");
@@ -727,7 +727,7 @@ TEST_P(ReaderChaos, ReturnsEachEventOnceAndEachKeyInOrder) {
             if (event != "(timed out)") events.push_back(std::move(event));
         }
         if (random.one_in(6)) {
-            // Another process goes on.
+            // Resume as another process would.
             const auto position = Position::parse(reader->position().to_string());
             ASSERT_TRUE(position.ok());
             reader = w.read(from(*position));

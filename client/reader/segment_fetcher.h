@@ -16,7 +16,7 @@ namespace millrace::client {
 
 // kInvalidArgument names `option` unless the size is 1 MiB to 1 GiB.
 Result<void> check_reader_memory(std::string_view option, std::size_t bytes);
-// How much each of so many segments may read ahead.
+// The read-ahead limit for each segment.
 std::size_t read_ahead_share(std::size_t memory_bytes, std::size_t segments);
 
 // The connections that the fetchers of one reader share.
@@ -50,7 +50,7 @@ class SegmentFetcher {
 public:
     struct Fetched {
         std::vector<Bytes> runs{};         // whole events, starting at the previous position()
-        std::optional<Error> truncated{};  // events are lost, and position() lies behind them
+        std::optional<Error> truncated{};  // events were lost, and position() has skipped them
         bool ended = false;                // the segment is sealed and exhausted, or truncated as a whole
     };
 
@@ -83,8 +83,8 @@ private:
     RunCutter cutter_;
     Retry retry_;
     std::optional<Error> damage_;  // reported after the events that precede it
-    bool store_was_away_ = false;  // it may come back from an older copy
-    std::uint64_t broken_;         // connections, as of the last read
+    bool store_was_away_ = false;  // it may have been restored from a backup
+    std::uint64_t broken_;         // the number of broken connections at the last read
 };
 
 }  // namespace millrace::client

@@ -20,8 +20,8 @@ SegmentGraph::SegmentGraph(const std::vector<SegmentId>& first, ClientMutations 
 bool SegmentGraph::is_read(SegmentId predecessor) const {
     if (const auto found = nodes_.find(predecessor); found != nodes_.end()) return found->second.ended;
     if (pending_.contains(predecessor)) return false;
-    // Never heard of. Ancestors have smaller epochs, so it can still turn up only while something of
-    // an earlier epoch is being read or waits; otherwise it lies before where reading began.
+    // An unknown predecessor can still appear while a segment of an earlier epoch is active or waiting. Otherwise it
+    // lies before the start position.
     for (const auto& [id, node] : nodes_) {
         if (!node.ended && id.epoch() < predecessor.epoch()) return false;
     }
@@ -35,11 +35,11 @@ bool SegmentGraph::may_forget(SegmentId segment, const Node& node) const {
     if (!node.ended || node.successors.empty()) return false;
     if (mutations_.forget_segments_early) return true;
     for (const SegmentId successor : node.successors) {
-        // One that has not begun is found again only through this segment.
+        // A resumed reader could find an unstarted successor only through this segment.
         if (pending_.contains(successor) || unwanted_.contains(successor)) return false;
     }
-    // While a predecessor is named, a reader that goes on from there hears of this segment again, and
-    // must find it named too, or it would read it twice.
+    // Keep the segment while the position names a predecessor. A resumed reader would otherwise rediscover it as a
+    // successor and read it twice.
     if (node.first) {
         for (const auto& [id, other] : nodes_) {
             if (id.epoch() < segment.epoch()) return false;
@@ -64,7 +64,7 @@ SegmentGraph::Change SegmentGraph::ended(SegmentId segment, const std::vector<Ne
     }
 
     Change change;
-    // Ascending: what begins now can only hold back what is younger.
+    // Go in ascending order, because a segment that starts now can hold back only newer ones.
     for (auto it = pending_.begin(); it != pending_.end();) {
         const auto& [id, predecessors] = *it;
         const bool all_read =

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which segments of a stream are being read, which may begin, and what a position has to name so
-// that another reader can go on from it. Pure: knows ids only.
-// A segment begins when all its predecessors have been read to their end; that keeps the events of a
-// key in order across splits and merges.
+// Tracks which segments are being read, which may start, and which a position must name so that another reader can
+// resume from it. A segment starts once all its predecessors are finished, which keeps a key's events in order across
+// splits and merges. Pure; works on ids only.
 #pragma once
 
 #include <map>
@@ -17,19 +16,19 @@ namespace millrace::client {
 
 class SegmentGraph {
 public:
-    // The segments that reading begins with. What came before them counts as read.
+    // `first` lists the starting segments. Earlier segments count as read.
     explicit SegmentGraph(const std::vector<SegmentId>& first, ClientMutations mutations = {});
 
     struct Next {
         SegmentId segment;
         std::vector<SegmentId> predecessors;
-        bool wanted = true;  // false: lies behind the end of what is to be read
+        bool wanted = true;  // false if it lies beyond the reader's end position
     };
     struct Change {
         std::vector<SegmentId> begin;   // to be read from now on, from their first byte
         std::vector<SegmentId> forget;  // a position need not name them any more
     };
-    // `segment` has been read to its end (or as far as wanted), and these came after it.
+    // Records that `segment` has been read to its end, or to the reader's end position.
     Change ended(SegmentId segment, const std::vector<Next>& successors);
 
     bool knows(SegmentId segment) const { return nodes_.contains(segment) || pending_.contains(segment); }
@@ -40,7 +39,7 @@ public:
 private:
     struct Node {
         bool ended = false;
-        // Named at the start: its predecessors are not known, and may be among the others.
+        // A starting segment. Its predecessors are unknown, and may be starting segments too.
         bool first = false;
         std::vector<SegmentId> predecessors;
         std::vector<SegmentId> successors;
@@ -50,7 +49,7 @@ private:
     bool may_forget(SegmentId segment, const Node& node) const;
 
     ClientMutations mutations_;
-    std::map<SegmentId, Node> nodes_;                      // what a position names
+    std::map<SegmentId, Node> nodes_;                      // the segments that a position names
     std::map<SegmentId, std::vector<SegmentId>> pending_;  // waiting for their predecessors
     std::set<SegmentId> unwanted_;
     std::size_t active_ = 0;

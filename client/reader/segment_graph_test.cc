@@ -64,7 +64,7 @@ TEST(SegmentGraph, GoesOnFromAPositionThatNamesEndedSegments) {
 }
 
 TEST(SegmentGraph, WaitsForAPredecessorThatItHasNotHeardOfYet) {
-    // 0 -> {2, 3}, then {3, 1} -> 4; 1 ends first and names 3, of which nobody has told yet.
+    // 0 -> {2, 3}, then {3, 1} -> 4. Segment 1 ends first and names 3, which the graph does not know yet.
     SegmentGraph graph{{id(0, 0), id(1, 0)}};
     auto change = graph.ended(id(1, 0), {{id(4, 2), {id(3, 1), id(1, 0)}}});
     EXPECT_TRUE(change.begin.empty());

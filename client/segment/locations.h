@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which segment store has a segment, as last heard from a controller. During a failover the controller holds the
-// question until a successor serves. So questions run in the background: callers share them, and may leave early.
+// Caches which segment store serves each segment. During a failover the controller holds a lookup (a "question") until
+// a successor serves. Lookups therefore run in the background: callers share them and may stop waiting early.
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -18,20 +18,21 @@ namespace millrace::client {
 
 class Locations {
 public:
-    // Questions under way about the segments of one store, and about segments without a known store. The bound is for
-    // each store, so that held questions about a dead one do not delay the others.
+    // The limit on concurrent lookups for each last known store, and for segments without one. It applies per store, so
+    // that held lookups for a dead store do not delay the others.
     static constexpr std::size_t kAskingMax = 64;
 
     Locations(Runtime runtime, ControllerClient& controller) : runtime_{runtime}, controller_{controller} {}
 
-    // `refresh`: what is known proved wrong, so the controller is asked; when it cannot be reached
-    // the old answer is as good as any (a store that restarts comes back where it was).
-    // `retry` outlives the call, and bounds the wait for a held question. kClosed once `stopping` says so.
-    // `may_guess`: while all answers have named one store, that store stands in for an unknown location. That saves a
-    // call for each segment. The caller must refresh if the guess fails.
+    // Returns the segment's store, or kClosed once `stopping` returns true.
+    // - `refresh` bypasses the cache. If the controller is unreachable, the cached answer is still the best guess,
+    //   because a store restarts at the same address.
+    // - `retry` outlives the call, and limits the wait for a held lookup.
+    // - `may_guess` skips the lookup of an unknown segment while all answers have named the same store. The caller must
+    //   refresh if the guess fails.
     Task<Result<Endpoint>> find(StreamName stream, SegmentId segment, bool refresh, Retry& retry,
                                 std::function<bool()> stopping, bool may_guess = false);
-    // Makes every waiting find() look at its `stopping`.
+    // Makes every waiting find() recheck its `stopping`.
     void interrupt();
 
     // Whether a controller has named another store than `silent`. If not, asks in the background for the next call.

@@ -43,7 +43,7 @@ Task<void> RequestConnection::receive_loop() {
             co_return;
         }
         for (wire::Message& message : *messages) {
-            // Nobody may be waiting any more: the caller's deadline has passed.
+            // The caller may have timed out already.
             const auto found = waiting_.find(request_id_of(message));
             if (found == waiting_.end()) continue;
             Call* const call = found->second;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Retry rules: which errors pass, how long to pause, what the final error says.
+// Classifies transient errors, computes backoff, and builds the final error.
 #include "client/segment/retry.h"
 
 #include <algorithm>

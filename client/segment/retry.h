@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// When to try again and when to give up. A first contact has a bound of its own; who has worked
-// before is given another one, counted from the first failure since it last worked.
+// Decides when to retry and when to give up. One time limit applies until the first success. Another applies
+// afterwards, counted from the first failure since the last success.
 // Thread rule: executor-confined.
 #pragma once
 
@@ -15,7 +15,7 @@
 
 namespace millrace::client {
 
-// Whether an error may go away by itself.
+// Whether an error may be transient.
 bool may_pass(const Error& error);
 
 // "10 s", "1,500 ms": for error details.
@@ -51,22 +51,22 @@ public:
     MonotonicTime give_up_at() const;
     // Whether an attempt of this round has failed already.
     bool failing() const { return failing_; }
-    // There was nothing to try for a while, which is not time spent trying: the next round begins anew.
+    // Restarts the timer after an idle period, which does not count as retrying.
     void rested() {
         since_.reset();
         failing_ = false;
         failover_ = false;
         backoff_.reset();
     }
-    // From `begin` until now a request waited, on a connection, for something that may take any time:
-    // that is not time spent trying.
+    // Excludes the time since `begin` from the limit: a request was waiting for something that may take arbitrarily
+    // long.
     void waited(MonotonicTime begin);
     // The servers answer, but the segment is between two stores.
     void failover_seen() { failover_ = true; }
-    // It works (again).
+    // Records a success.
     void worked();
-    // How long to pause before the next attempt; or, when `error` will not pass or the time is over,
-    // the final error, which names `what` and for how long it was tried.
+    // Returns the pause before the next attempt. If `error` is permanent or the time is up, returns a final error that
+    // names `what` and the time spent.
     Result<std::chrono::nanoseconds> failed(Error error, std::string_view what);
 
 private:

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Hello and decoding; keep-alives are the transport's. A segment store answers every one, so silence means that
-// it is gone: a connection whose other machine vanished would otherwise hang for minutes.
+// The Hello exchange and frame decoding. The transport sends keep-alives and a store answers each one, so silence means
+// that it is gone. Without them, a connection to a vanished machine would hang for minutes.
 #include "client/segment/segment_link.h"
 
 #include <utility>
@@ -15,7 +15,7 @@ constexpr std::chrono::seconds kKeepAliveEvery{10};
 constexpr std::chrono::seconds kSilenceLimit{60};
 // An event of 8 MiB behind other requests must fit without ending the connection.
 constexpr std::size_t kSendQueueBytes = 32 * 1024 * 1024;
-// One write gathers few pieces, so small frames are copied together.
+// A gathering write takes only a few buffers, so small frames are copied into one.
 constexpr std::size_t kCopiedFramesBytesMax = 2 * 1024;
 
 }  // namespace
@@ -63,7 +63,7 @@ Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
         for (const wire::Frame& frame : frames) {
             auto message = wire::decode(frame);
             if (!message) {
-                // Whatever garbled it may not happen again on a new connection.
+                // Report a transient error, because a new connection may work.
                 Error garbled{
                     ErrorCode::kUnavailable,
                     "segment store " + peer() + " sent a frame that is no message: " + message.error().to_string(),
@@ -100,7 +100,7 @@ void SegmentLink::send(Bytes frames) {
 void SegmentLink::shut(Error reason) { connection_.shut(std::move(reason)); }
 
 Task<void> SegmentLink::close() {
-    // Not left to the destructor, which may run on another thread.
+    // Cancel the timer here, because the destructor may run on another thread.
     if (timer_) connection_.clock().cancel(*std::exchange(timer_, std::nullopt));
     return connection_.close();
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A connection to a segment store, seen as messages: says hello, keeps the connection alive, and
-// ends it when the other side has been silent for too long (docs/protocol/wire.md).
+// A message-level connection to a segment store. It sends the Hello and keep-alives, and closes when the store stays
+// silent for too long (docs/protocol/wire.md).
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -23,24 +23,23 @@ inline constexpr int kSilentSeconds = 6;
 
 class SegmentLink {
 public:
-    // Connects and sends the hello, whose answer is checked when it comes: what is sent meanwhile
-    // travels right behind it. kUnavailable, kTimedOut.
-    // `resources`: shared with other connections, or null; outlive it.
+    // Connects and sends the Hello. Requests may follow immediately; the link checks the store's Hello when it arrives.
+    // `resources` may be null, and otherwise outlives the link. Errors: kUnavailable, kTimedOut.
     static Task<Result<std::unique_ptr<SegmentLink>>> open(Runtime runtime, Endpoint endpoint, Deadline deadline,
                                                            transport::ConnectionResources* resources = nullptr);
 
     SegmentLink(Runtime runtime, std::unique_ptr<ByteStream> stream, transport::ConnectionResources* resources);
     ~SegmentLink();
 
-    // At least one message, in order; hellos and keep-alives are taken care of here. One receive at
-    // a time. Errors: as of transport::Connection; kUnavailable also for a frame that is no message,
-    // which ends the connection; kUnsupported when the versions do not meet.
+    // Returns at least one message, in order, and handles Hellos and keep-alives itself. One call at a time.
+    // Errors: those of transport::Connection; kUnavailable also for an undecodable frame, which closes the connection;
+    // kUnsupported for incompatible protocol versions.
     Task<Result<std::vector<wire::Message>>> receive();
 
     void send(const wire::Message& message);
     void send(Bytes frames);
     std::size_t unsent_bytes() const { return connection_.queued_bytes(); }
-    // Waits until at most so many bytes are unsent. An error: the connection is over.
+    // Waits until no more than `at_most` bytes are unsent. Fails if the connection has ended.
     Task<Result<void>> drained(std::size_t at_most) { return connection_.drained(at_most); }
 
     // Calls `look` once a second until the connection is over. REQUIRES: called at most once.

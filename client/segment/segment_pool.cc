@@ -97,7 +97,7 @@ std::uint64_t SegmentPool::broken() const {
 Task<void> SegmentPool::close() {
     gate_.shut();
     locations_.interrupt();
-    // A list of its own: calls that end meanwhile may still touch the map.
+    // Copy the connections first, because calls that end meanwhile may still change the map.
     std::vector<std::shared_ptr<RequestConnection>> connections;
     for (auto& [address, lanes] : lanes_) {
         for (auto& lane : lanes) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Shared connections to each segment store, one or as many as the calls under way need.
+// Shared request connections to the segment stores. The pool opens as many as the calls in flight need.
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -21,36 +21,34 @@ namespace millrace::client {
 
 class SegmentPool {
 public:
-    // Calls under way on one connection; further calls get another one. A reader has one waiting for each segment.
+    // The most calls in flight on one connection. A reader keeps one call waiting for each segment.
     static constexpr std::size_t kCallsMax = 4000;
 
     SegmentPool(Runtime runtime, Locations& locations, transport::ConnectionResources& resources)
         : runtime_{runtime}, locations_{locations}, resources_{resources} {}
 
-    // One attempt: finds the store of the segment, connects when needed, sends the
-    // request that `make` builds with the id given to it, waits for the reply. `retry` outlives the call and
-    // bounds each step; only without `reply_within` may the reply take any time.
-    // WrongHost comes back as kWrongHost, which like every connection error makes the next call look
-    // the segment up anew.
+    // Makes one attempt: locates the segment's store, connects if needed, sends the request that `make` builds, and
+    // waits for the reply. `retry` outlives the call and limits each step; without `reply_within`, the reply may take
+    // any time. After kWrongHost or a connection error, the next call looks the segment up again.
     Task<Result<wire::Message>> call(StreamName stream, SegmentId segment,
                                      std::function<wire::Message(wire::RequestId)> make, Retry& retry,
                                      std::optional<std::chrono::nanoseconds> reply_within);
 
-    // Connections that broke so far, whether or not a call noticed: what answers next may be a store that came back.
+    // The number of connections that have broken, even while idle. A change means that a store may have restarted.
     std::uint64_t broken() const;
 
     // Ends all calls.
     Task<void> close();
 
 private:
-    // The place of one connection, broken or not; stays until the pool is destroyed.
+    // A slot for one connection and its replacements. It lives as long as the pool.
     struct Lane {
         std::shared_ptr<RequestConnection> connection;
         bool connecting = false;
         Signal connected;
         std::size_t calls = 0;  // under way or waiting for the connection
     };
-    // A call's place among those of a lane.
+    // Counts one call against its lane.
     class Seat {
     public:
         explicit Seat(Lane& lane) : lane_{lane} { ++lane_.calls; }
@@ -62,7 +60,7 @@ private:
         Lane& lane_;
     };
 
-    // The first lane with room: when calls become fewer, they gather on few connections again.
+    // Picks the first lane with room, so that calls concentrate on few connections when the load drops.
     Lane& lane_to(const std::string& address);
     Task<Result<std::shared_ptr<RequestConnection>>> connect(Lane& lane, Endpoint endpoint, Deadline deadline);
 

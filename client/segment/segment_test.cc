@@ -197,7 +197,7 @@ TEST(Retry, PausesLongerAndGivesUpInTime) {
         world.run_for(*pause);
     }
     EXPECT_EQ(pauses, (std::vector<std::chrono::nanoseconds>{1ms, 10ms, 100ms, 1s, 1s}));
-    // Once it has worked there is no bound, except for what cannot pass.
+    // After a success there is no time limit; only a permanent error ends the retries.
     retry.worked();
     for (int i = 0; i < 100; ++i) {
         retry.trying();

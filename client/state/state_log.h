@@ -22,7 +22,7 @@ struct StateRecord {
 };
 
 Bytes encode_state_record(const StateRecord& record);
-// kCorrupt: the entry is no record.
+// kCorrupt: the entry is not a valid record.
 Result<StateRecord> decode_state_record(const Bytes& entry);
 
 class StateLog {

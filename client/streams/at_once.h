@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Many small calls, several at a time.
+// Runs many small calls with bounded concurrency.
 // Thread rule: executor-confined.
 #pragma once
 
@@ -24,7 +24,7 @@ Task<Result<void>> for_each_at_once(Executor executor, std::size_t count, const 
     std::size_t next = 0;
     Gate workers;
     for (std::size_t i = 0; i < std::min(kAskedAtATime, count); ++i) {
-        // What they refer to lives in this frame, which waits for them below.
+        // Capturing by reference is safe: this frame waits for the workers below.
         workers.spawn(executor, [&]() -> Task<void> {
             while (!failed && next < count) {
                 auto done = co_await work(next++);

@@ -13,29 +13,29 @@ namespace millrace::client {
 
 namespace {
 
-// So close behind the begin of a segment all events before a position are looked at.
+// Within this distance of a segment's start, the check walks all events before the position.
 constexpr std::int64_t kNearBytes = 64 * 1024;
-// Otherwise so many times so many bytes behind it.
+// Further in, it makes this many reads of kLookBytes after the position.
 constexpr int kLooks = 4;
 constexpr std::int64_t kLookBytes = 4 * 1024;
 
 Error does_not_fit(std::string detail) { return {ErrorCode::kFailedPrecondition, std::move(detail)}; }
 
-// Whether an event begins at `offset`, or may: bytes in the middle of one seldom look like a header, and more seldom
-// lead to others that do. REQUIRES: info.start_offset < offset < info.write_offset.
+// Whether an event plausibly starts at `offset`. Payload bytes rarely look like a header, and even more rarely like a
+// chain of headers. REQUIRES: info.start_offset < offset < info.write_offset.
 Task<Result<bool>> event_begins_at(SegmentQuestions& ask, StreamName stream, SegmentId segment, std::int64_t offset,
                                    wire::StreamSegmentInfo info) {
     const std::int64_t end = info.write_offset;
     if (offset - info.start_offset <= kNearBytes) {
         MR_CO_TRY(const ByteBuffer before, co_await ask.bytes(stream, segment, info.start_offset, offset));
         if (const auto next = pass_events(before.view(), info.start_offset, offset, end)) co_return *next == offset;
-        // Something else than an event writer was there before.
+        // The earlier bytes are not events, so fall back to the bytes after the position.
     }
     std::int64_t at = offset;
     for (int look = 0; look < kLooks && at < end; ++look) {
         MR_CO_TRY(const ByteBuffer bytes, co_await ask.bytes(stream, segment, at, std::min(at + kLookBytes, end)));
         const auto next = pass_events(bytes.view(), at, end, end);
-        // Writers add whole events, so that the last one is complete.
+        // Writers append whole events, so the last one must be complete.
         if (!next || (*next < end && end - *next < static_cast<std::int64_t>(wire::kEventHeaderBytes))) co_return false;
         at = *next;
     }
@@ -56,8 +56,7 @@ Task<Result<void>> check_place(SegmentQuestions& ask, std::string what, StreamNa
         "server, or the bytes there were not written by an event writer");
 }
 
-// Of a segment that no store has and that is of this stream, if of any. The controller knows those that were truncated
-// away.
+// Checks that a segment which no store has once belonged to this stream. The controller remembers truncated segments.
 Task<Result<void>> check_gone_segment(ClientCore& client, std::string what, StreamName stream, SegmentId segment) {
     const auto successors = co_await client.controller.successors(stream, segment, client.controller.normally());
     if (successors) co_return ok();
@@ -105,7 +104,8 @@ Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what,
     MR_CO_TRY_VOID(co_await for_each_at_once(client.runtime.executor, places.size(), look));
     if (gone.empty()) co_return Standing::kFits;
 
-    // Numbers go on when a stream is made anew. Asked for once: a stream may have had thousands of segments.
+    // A recreated stream continues the old one's segment numbers. Fetch its first number only once, because the
+    // position may name thousands of segments.
     const auto first = co_await client.controller.epoch_segments(stream, StreamEpoch{0});
     if (!first && !first.error().is(ErrorCode::kNotFound)) co_return first.error();
     std::int32_t first_number = 0;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Whether a position that was saved some time ago still is a place in its stream. The stream may have been deleted and
-// made anew since, or its server may have come back from an older copy.
+// Checks that a saved position is still valid. The stream may have been deleted and recreated, or the server restored
+// from a backup.
 // Thread rule: executor-confined.
 #pragma once
 
@@ -18,22 +18,22 @@
 namespace millrace::client {
 
 enum class Standing : std::uint8_t {
-    kFits,           // also when it was truncated away
-    kEarlierStream,  // of a deleted stream of the same name: everything there is came later
+    kFits,           // valid, though perhaps truncated
+    kEarlierStream,  // from a deleted stream of the same name, so it precedes all events
 };
 
-// Errors begin with `what`. kFailedPrecondition: the position is no place in the stream, because it lies beyond the end
-// of a segment or inside an event, or names a segment that the stream never had. kNotFound: no such stream. A position
-// inside an event is recognised for certain close behind the begin of a segment. Farther on it is taken for a place
-// between events when what follows looks like whole events; see event_begins_at().
+// Errors begin with `what`. kNotFound: no such stream. kFailedPrecondition: the position lies beyond a segment's end or
+// inside an event, or names a segment that the stream never had.
+// The check for an event boundary is exact only near the start of a segment. Further in, it accepts any position
+// followed by bytes that look like whole events; see event_begins_at().
 Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what, Position position);
 
-// The part of it that a running reader asks: whether the segment reaches to the next byte to read.
+// Checks only that the segment reaches `offset`. A running reader needs no more.
 Result<void> check_end(std::string_view what, const wire::StreamSegmentInfo& info, std::int64_t offset);
 
-// Passes over whole events from the begin of `bytes` on, which lie at `at` in a segment that ends at `end`. Returns
-// where the first one begins that is at `stop` or beyond, or of which less than a header is here. Nothing: these are no
-// events.
+// Skips whole events in `bytes`, which start at offset `at` of a segment that ends at `end`. Returns the offset of the
+// first event that starts at or after `stop`, or whose header is not fully in `bytes`. Returns nothing if the bytes are
+// not events.
 std::optional<std::int64_t> pass_events(ByteView bytes, std::int64_t at, std::int64_t stop, std::int64_t end);
 
 }  // namespace millrace::client

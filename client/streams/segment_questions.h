@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Single questions to segment stores.
+// One-off queries to segment stores.
 // Thread rule: executor-confined. Lifetime: the client core outlives every call.
 #pragma once
 
@@ -15,10 +15,10 @@ namespace millrace::client {
 
 class SegmentQuestions {
 public:
-    // Asks again while the store cannot be reached, for as long as the client's connect timeout says.
+    // Retries an unreachable store for the client's connect timeout.
     explicit SegmentQuestions(ClientCore& client)
         : clock_{client.runtime.clock}, pool_{client.pool}, patience_{client.timeouts.connect} {}
-    // Asks once: the caller tries again, by its `retry`.
+    // Makes a single attempt; the caller retries according to `retry`.
     SegmentQuestions(Clock& clock, SegmentPool& pool, Retry& retry)
         : clock_{clock}, pool_{pool}, callers_retry_{&retry} {}
 
@@ -28,7 +28,7 @@ public:
     Task<Result<ByteBuffer>> bytes(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end);
 
 private:
-    // A reply that is about the question. `doing`: for error details.
+    // Sends the request and returns the store's answer to it. `doing` goes into error details.
     Task<Result<wire::Message>> ask(StreamName stream, SegmentId segment, std::string doing,
                                     std::function<wire::Message(wire::RequestId)> make);
 

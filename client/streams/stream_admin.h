@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the stream manager does, as coroutines: controller calls, and segment lengths from the segment
-// stores.
+// The stream manager's operations as coroutines. They call the controller, and ask segment stores for lengths.
 // Thread rule: executor-confined. Lifetime: the client core outlives every call.
 #pragma once
 
@@ -53,9 +52,9 @@ private:
     Task<Result<StreamEpoch>> newest_epoch(StreamName stream);
     // The key range of every segment of a position, from the epochs that made them.
     Task<Result<std::map<SegmentId, KeyRange>>> ranges_of(Position position);
-    // Those of every segment of a position.
+    // The successors of all segments in the position.
     Task<Result<std::vector<Successor>>> successors_of(Position position);
-    // The segments that nothing follows: those of the last epoch, of a sealed stream too.
+    // The segments of the last epoch, even if the stream is sealed.
     Task<Result<std::vector<SegmentId>>> last_segments(StreamName stream);
 
     ClientCore& client_;
@@ -64,8 +63,8 @@ private:
 // The public manager, blocking.
 std::unique_ptr<StreamManager> make_stream_manager(ClientCore& client);
 
-// The ranges as one, when they touch without gap or overlap; for telling whether two sets cover the
-// same keys. Neighbouring bounds must be equal to the bit.
+// Joins adjacent ranges, so that callers can compare the keys that two sets cover. Adjacent bounds must be
+// bit-identical.
 Result<std::vector<KeyRange>> merged_ranges(std::vector<KeyRange> ranges);
 
 }  // namespace millrace::client

@@ -11,7 +11,7 @@ using Ranges = std::map<SegmentId, KeyRange>;
 
 constexpr std::int64_t kWaits = -1;
 
-// Ids order by age.
+// Ids are ordered by age.
 bool overlapped_from(SegmentId first, const KeyRange& range, const Ranges& ranges) {
     return std::any_of(ranges.lower_bound(first), ranges.end(),
                        [&](const auto& named) { return named.second.overlaps(range); });
@@ -46,7 +46,7 @@ std::map<SegmentId, std::int64_t> stream_cut(std::map<SegmentId, std::int64_t> o
     const std::vector<KeyRange> waiting = keys_that_wait(ranges);
     std::erase_if(offsets, [&](const auto& entry) { return has_ended(entry.first, ranges.at(entry.first), ranges); });
     for (const auto& [successor, predecessors] : successors) {
-        // One that has begun is named, or those are that came after it.
+        // A successor has started if the position names it or one of its descendants.
         const bool begun = overlapped_from(successor.id, successor.range, ranges);
         const bool next = std::any_of(waiting.begin(), waiting.end(),
                                       [&](const KeyRange& keys) { return keys.overlaps(successor.range); });

@@ -352,7 +352,7 @@ void FakeCluster::seal(SegmentId id) {
     segment.sealed = true;
     const std::string name = segment_name(stream_, id);
     for (auto& peer : peers_) {
-        // Reads that wait at the end are told by the other of the two possible answers.
+        // Waiting tail reads get the other of the two valid replies, so that tests cover both.
         std::erase_if(peer->reads, [&](const wire::ReadSegment& read) {
             if (read.segment != name) return false;
             peer->send(wire::SegmentIsSealed{read.request_id, name, "", read.offset});
@@ -425,7 +425,7 @@ std::string check_order(const std::vector<std::string>& events, const std::map<s
 }
 
 std::string check_stored(const FakeCluster& cluster, const std::map<std::string, std::uint64_t>& written) {
-    // Ids order by age, so this is an order in which a reader could have read the segments.
+    // Ids are ordered by age, so a reader could have read the segments in this order.
     std::vector<std::string> events;
     for (const auto& [id, segment] : cluster.segments()) {
         for (std::string& event : segment.events()) events.push_back(std::move(event));

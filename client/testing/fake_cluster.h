@@ -70,11 +70,11 @@ public:
     // Ends every connection, and refuses new ones until `listening` again.
     void cut_connections();
 
-    // What happens to appends; everything is stored when empty.
+    // Decides each append's fate. If unset, every append is stored.
     std::function<AppendFate(const FakeSegment&, const wire::Append&)> on_append;
     // Acknowledges what was stored silently on connections that live.
     void release();
-    // What a read may bring at most, besides what it asks for.
+    // An extra limit on the size of a read reply.
     std::function<std::size_t()> read_limit;
     // A read ends the connection when this says so.
     std::function<bool()> break_read;
@@ -82,7 +82,7 @@ public:
     std::chrono::nanoseconds controller_delay{0};
     bool reachable = true;
     bool refuse_connections = false;
-    // Connections are taken, and nothing is ever said on them.
+    // The store accepts connections but never sends anything.
     bool mute = false;
     // A connection rests for so long after each append, as in a store that throttles.
     std::chrono::nanoseconds append_delay{0};
@@ -108,7 +108,7 @@ public:
     void seal_stream();
     void truncate(SegmentId segment, std::int64_t offset);
     void delete_stream();
-    // Deletes the stream and makes it again: its segments' numbers go on.
+    // Deletes and recreates the stream. Segment numbers continue from the old stream.
     void make_anew(std::size_t segments);
 
     // Appends an event as some other writer would.
@@ -123,7 +123,7 @@ public:
     std::size_t uri_calls = 0;
     std::size_t epoch_calls = 0;
     std::size_t successor_calls = 0;
-    // What the last call to truncate the stream asked for; nothing is truncated by it.
+    // The cut of the last truncation request. The fake records it without truncating.
     std::map<SegmentId, std::int64_t> asked_cut;
     std::size_t waiting_reads() const;
     std::size_t open_connections() const { return peers_.size(); }
@@ -164,8 +164,8 @@ private:
 // The payloads of a segment's bytes. REQUIRES: whole events.
 std::vector<std::string> payloads_of(ByteView bytes);
 
-// Checks what writers of "<key>#<n>" events (n from 0 for each key) have got stored: each key's
-// numbers once and in order along the segments. An empty text, or what is wrong.
+// Checks that the segments hold each key's "<key>#<n>" events exactly once and in order, from n = 0. Returns the
+// violation, or an empty string.
 std::string check_stored(const FakeCluster& cluster, const std::map<std::string, std::uint64_t>& written);
 // The same for events in the order a reader returned them.
 std::string check_order(const std::vector<std::string>& events, const std::map<std::string, std::uint64_t>& written);

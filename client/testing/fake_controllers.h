@@ -34,7 +34,7 @@ public:
 
     std::map<std::string, std::size_t> calls;  // by host
     std::size_t truncations = 0;               // that reached a controller
-    std::size_t locations_held = 0;            // ever
+    std::size_t locations_held = 0;            // a running total
 
 private:
     class Line;

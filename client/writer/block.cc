@@ -89,7 +89,7 @@ ByteBuffer Block::frame_for(std::int64_t request_id) const {
 
 void Block::notify(const Result<void>& outcome) {
     if (callbacks_.empty()) return;
-    // Taken out first: a callback may look at the writer, but never at this block.
+    // Move the callbacks out first: they may call into the writer, but must not see this block.
     auto callbacks = std::move(callbacks_);
     callbacks_.clear();
     for (auto& [index, acknowledged] : callbacks) acknowledged(outcome);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A run of events of one segment that is sent, acknowledged and stored as a whole. Its buffer is the
-// frame itself (an AppendBlockEnd without AppendBlock, docs/protocol/wire.md), with room at the front
-// for what is known only when it is sent, so that a payload is copied once on its way to the socket.
+// A batch of one segment's events that is sent, stored and acknowledged as a unit. Its buffer is the wire frame itself
+// (an AppendBlockEnd without AppendBlock, docs/protocol/wire.md), with space reserved for the header, so a payload is
+// copied only once on its way to the socket.
 // Thread rule: one owner at a time.
 #pragma once
 
@@ -27,29 +27,29 @@ public:
     static constexpr std::size_t kTailBytes = 4 + 8 + 8;
     // type and length before each payload.
     static constexpr std::size_t kEventHeaderBytes = 8;
-    // A block is not filled beyond this, except by a single event that is larger. With head and tail
-    // a power of two, which is how buffers grow.
+    // Only a single larger event may exceed this size. With head and tail it is a power of two, to match how buffers
+    // grow.
     static constexpr std::size_t kFullBytes = 256 * 1024 - kHeadBytes - kTailBytes;
 
     static constexpr std::size_t framed_bytes(std::size_t payload_bytes) { return kEventHeaderBytes + payload_bytes; }
-    // What an event takes of memory here, but for what its callback holds by itself.
+    // The memory that an event uses in a block, excluding its callback's own allocations.
     static constexpr std::size_t memory_bytes(std::size_t framed, bool has_callback) {
         return framed + sizeof(double) + (has_callback ? sizeof(std::pair<std::uint32_t, Acknowledged>) : 0);
     }
 
     Block() { clear(); }
-    // Empty again, keeping its memory.
+    // Empties the block but keeps its memory.
     void clear();
 
     bool has_room(std::size_t framed) const { return positions_.empty() || event_bytes_ + framed <= kFullBytes; }
-    // Frames and adds an event. `position`: where its key lies, kept for when the segment is sealed.
+    // Frames and adds an event. The block keeps the key's `position`, to reroute the event if the segment is sealed.
     void add(double position, std::string_view payload, Acknowledged acknowledged);
     // The same for an event that is framed already.
     void add_framed(double position, ByteView framed, Acknowledged acknowledged);
 
     std::size_t events() const { return positions_.size(); }
     std::size_t event_bytes() const { return event_bytes_; }
-    // Of all events; callbacks that were called or taken away still count.
+    // The memory charged for all events, including callbacks that were already called or moved out.
     std::size_t memory_bytes() const { return memory_bytes_; }
     std::size_t capacity() const { return frame_.capacity(); }
 
@@ -75,7 +75,7 @@ public:
     std::uint64_t generation = 0;
 
 private:
-    // Room for one more event.
+    // Makes room for one more event.
     void grow(std::size_t framed);
     void keep(double position, Acknowledged acknowledged);
 

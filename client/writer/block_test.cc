@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Blocks are frames to the byte; staging deals, bounds and accounts.
+// Tests the exact bytes of blocks, and the routing, limits and accounting of Staging.
 #include <gtest/gtest.h>
 
 #include <thread>
@@ -154,7 +154,7 @@ TEST_F(StagingTest, KeepsNoMoreWritesApartFromAFailure) {
     EXPECT_TRUE(staging.write(0.1, "c", {}, kWait).error().is(ErrorCode::kClosed));
     settle_next(true);
     EXPECT_TRUE(staging.wait_flushed(first).ok());
-    // A failure is told whatever its code is, and the first one stays.
+    // A failure is reported whatever its code, and the first one wins.
     staging.fail(closed);
     staging.fail(Error{ErrorCode::kUnavailable, "later"});
     settle_next(false);

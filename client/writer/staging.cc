@@ -10,14 +10,14 @@ namespace millrace::client {
 
 namespace {
 
-// With so many blocks on their way, more of them would only make the store work harder.
+// With this many blocks in flight, more small ones would only add work for the store.
 constexpr std::size_t kSmallBlocksOnTheWay = 4;
-// Bytes on their way to one segment: covers bandwidth times delay with room, and bounds what has to
-// be sent again after a broken connection.
+// The limit on bytes in flight to one segment. It exceeds the bandwidth-delay product, and bounds the resend after a
+// broken connection.
 constexpr std::size_t kWindowBytes = 16 * 1024 * 1024;
 constexpr std::size_t kNever = SIZE_MAX;
 constexpr std::size_t kSparesMax = 16;
-// A block that one large event made would keep its memory for nothing.
+// Larger blocks are not reused, because they would waste the memory that one large event needed.
 constexpr std::size_t kSpareBytesMax = 512 * 1024;
 
 }  // namespace
@@ -93,7 +93,7 @@ Result<Staging::Written> Staging::write(std::optional<double> position, std::str
 
 std::uint64_t Staging::begin_flush() {
     const MutexLock lock{mutex_};
-    // Nothing new since the last flush: only what that one waits for.
+    // Nothing was staged since the last flush, so wait for the same generation.
     if (*current_ == 0) return generation_ - 1;
     const std::uint64_t flush = generation_;
     current_ = &unsettled_[++generation_];
@@ -153,7 +153,7 @@ BlockPtr Staging::take(SegmentId segment, OnTheWay on_the_way) {
         slot.staged_bytes -= block->event_bytes();
         return block;
     }
-    // When the window is closed an acknowledgement opens it, and that comes to the executor anyway.
+    // A closed window needs no wake-up: the acknowledgement that opens it runs on the executor anyway.
     slot.wake_at = few ? 1 : window_open ? Block::kFullBytes : kNever;
     return nullptr;
 }
@@ -189,8 +189,7 @@ std::vector<SegmentRange> Staging::replace(SegmentId sealed, std::deque<BlockPtr
     const MutexLock lock{mutex_};
     Slot& old = slot_of(sealed);
 
-    // Only the sealed segment's own keys change hands: a successor that also takes over another
-    // segment gets those keys when that one has handed over what it still holds.
+    // Reroute only the sealed segment's own keys. In a merge, the other predecessor's keys move when its own events do.
     std::vector<Entry> table;
     table.reserve(table_.size() + successors.size());
     // Joins neighbours, or the table would keep every bound of every epoch.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where the application's threads leave events and the client's executor fetches them: the routing
-// table, the blocks being filled for each segment, and the account of what is outstanding.
-// Thread rule: any thread, except where a method says otherwise. A lock is held for one event or one
-// block at a time, and while a sealed segment's events are dealt out to its successors.
+// The buffer between the application's threads and the client's executor. It holds the routing table, each segment's
+// unsent blocks, and the count of outstanding events.
+// Thread rule: any thread, unless a method says otherwise. The lock is held for one event or block at a time, and while
+// a sealed segment's events move to its successors.
 #pragma once
 
 #include <cstdint>
@@ -33,23 +33,24 @@ public:
 
     struct Written {
         SegmentId segment;  // that the event was staged for
-        bool wake = false;  // the executor does not know yet that it has something to do
+        bool wake = false;  // the caller must wake the executor
         bool taken = true;
     };
-    // What happens while the memory is used up.
+    // How write() behaves at the memory limit.
     enum class WhenFull : std::uint8_t {
         kWait,
-        kTakeAnyway,  // a callback that answers an acknowledgement must not wait for one
+        kTakeAnyway,  // for acknowledgement callbacks, which would deadlock if they waited
         kLeave,       // the event is not taken
     };
-    // Stages an event; without a position, for a random key. Errors: what fail() said, or else refuse().
+    // Stages an event. Without a position, it picks a random key. Returns the error given to fail(), or else to
+    // refuse().
     Result<Written> write(std::optional<double> position, std::string_view payload, Block::Acknowledged acknowledged,
                           WhenFull when_full);
 
-    // Begins a flush: its number, to ask flushed() with or to wait for.
+    // Starts a flush and returns its number for flushed() and wait_flushed().
     std::uint64_t begin_flush();
-    // Waits until everything staged before begin_flush() is settled. The error that the writer has
-    // failed with, if it has; that it refuses writes is none.
+    // Waits until all events staged before begin_flush() are settled. Returns the error given to fail(), if any;
+    // refuse() does not fail a flush.
     Result<void> wait_flushed(std::uint64_t flush);
     bool flushed(std::uint64_t flush);
     std::optional<Error> failure();
@@ -62,35 +63,35 @@ public:
 
     // ---- The executor's side ----
 
-    // The segments that write() asked to be woken for since the last call.
+    // The segments for which write() has requested a wake-up since the last call.
     std::vector<SegmentId> take_woken();
 
-    // The next block to send for a segment, if there is one worth sending: with few blocks on their
-    // way anything is, later only full ones, so that blocks grow when the store is busy. Also notes
-    // from when on write() has to wake the executor.
+    // A segment's blocks in flight, which decide whether the next block is worth sending. With few in flight any block
+    // is; otherwise only a full one, so blocks grow when the store is busy. They also set when write() wakes the
+    // executor.
     struct OnTheWay {
         std::size_t blocks = 0;
         std::size_t bytes = 0;
     };
     BlockPtr take(SegmentId segment, OnTheWay on_the_way);
-    // The segment has no connection that a block could be sent on. `wake`: but it would like to know
-    // when there is something to send. True when there is already.
+    // Notes that the segment has no usable connection. With `wake`, write() still wakes the executor for it. Returns
+    // true if events are already staged.
     bool not_ready(SegmentId segment, bool wake);
 
     // These blocks' events are stored (or their failure is known); callbacks have been called.
     void settle(std::deque<BlockPtr> blocks, bool acknowledged);
 
-    // Replaces a sealed segment by its successors in one step: its keys go to them from now on,
-    // behind `unacknowledged` and what was still staged, which is dealt out in order.
-    // Returns the successors that got any of its keys. REQUIRES: the successors cover its keys.
+    // Atomically replaces a sealed segment with its successors. Reroutes `unacknowledged` and then the staged events,
+    // in order and ahead of any new event. Returns the successors that took any of its keys.
+    // REQUIRES: the successors cover its keys.
     std::vector<SegmentRange> replace(SegmentId sealed, std::deque<BlockPtr> unacknowledged,
                                       const std::vector<SegmentRange>& successors);
 
-    // write() fails from now on; what is staged still counts on being stored. The first error stays.
+    // Makes write() fail from now on. Staged events are still sent. The first error wins.
     void refuse(Error error);
-    // The writer has failed: write() and every flush say so. The first error stays.
+    // Makes write() and every flush fail from now on. The first error wins.
     void fail(Error error);
-    // What is staged for the segment, now the caller's to fail.
+    // Removes and returns the segment's staged blocks. The caller must fail them.
     std::deque<BlockPtr> surrender(SegmentId segment);
 
 private:
@@ -131,9 +132,9 @@ private:
     std::map<std::uint64_t, std::uint64_t> unsettled_ MR_GUARDED_BY(mutex_);
     std::uint64_t generation_ MR_GUARDED_BY(mutex_) = 1;
     std::uint64_t* current_ MR_GUARDED_BY(mutex_) = nullptr;  // into unsettled_
-    std::optional<Error> refusal_ MR_GUARDED_BY(mutex_);      // no more writes, which is no failure
+    std::optional<Error> refusal_ MR_GUARDED_BY(mutex_);      // rejects new writes without failing the writer
     std::optional<Error> failure_ MR_GUARDED_BY(mutex_);
-    // Blocks to use again, with their memory.
+    // Empty blocks, kept to reuse their memory.
     std::vector<BlockPtr> spare_ MR_GUARDED_BY(mutex_);
 };
 

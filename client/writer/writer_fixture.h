@@ -43,7 +43,7 @@ public:
         });
     }
 
-    // The key's next event.
+    // Writes the key's next event.
     Result<void> write(const std::string& key, EventWriter::Acknowledged acknowledged = {}) {
         const std::string payload = key + "#" + std::to_string(written[key]);
         MR_TRY_VOID(writer->write(routing_position(key), payload, std::move(acknowledged)));
@@ -75,7 +75,7 @@ public:
     void stop(WriterCore& core) {
         world.run([&] { return core.stop(); });
     }
-    // Replaces all segments by so many of equal width.
+    // Replaces all segments with `segments` new ones of equal width.
     std::vector<SegmentId> scale_to(std::size_t segments) {
         std::vector<KeyRange> ranges(segments);
         for (std::size_t i = 1; i < segments; ++i) {
