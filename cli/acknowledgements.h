@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which events of an input are stored. Those of several segments are acknowledged in another order than they were
-// written; who has to go on after a failure wants to know up to which one all of them are.
+// Tracks which input events are stored. Segments acknowledge out of input order, but to resume after a failure the user
+// needs the longest fully stored prefix.
 // Thread rule: any thread; one of them waits.
 #pragma once
 
@@ -15,21 +15,21 @@ namespace millrace::cli {
 
 class Acknowledgements {
 public:
-    // `passed_over`: events at the input's beginning that are not written, and count as stored.
+    // `passed_over`: the number of skipped events at the start of the input. They count as stored.
     explicit Acknowledgements(std::uint64_t passed_over) : last_{passed_over} {}
 
-    // The event with this number has ended: it was acknowledged, or nobody knows. Once for each event that is written.
+    // Records an event's outcome: acknowledged or unknown. Call it once for each written event.
     void ended(std::uint64_t number, bool acknowledged);
 
     struct Totals {
         std::uint64_t ended = 0;
         std::uint64_t acknowledged = 0;
-        std::uint64_t all_up_to = 0;  // the events 1 .. this are stored, or were passed over
-        std::uint64_t apart = 0;      // events behind that one that are kept in mind, a byte each
+        std::uint64_t all_up_to = 0;  // all events up to this number are stored or skipped
+        std::uint64_t apart = 0;      // later events being tracked, at one byte each
     };
     Totals totals() const;
 
-    // Returns when so many have ended, or after `duration`.
+    // Returns once `count` events have ended, or after `duration`.
     void wait_until_ended(std::uint64_t count, std::chrono::nanoseconds duration);
 
 private:
@@ -41,8 +41,8 @@ private:
     std::uint64_t ended_ MR_GUARDED_BY(mutex_) = 0;
     std::uint64_t acknowledged_ MR_GUARDED_BY(mutex_) = 0;
     std::uint64_t last_ MR_GUARDED_BY(mutex_);
-    // Of the events behind last_: which are acknowledged. Grows while one segment does not answer and others do; who
-    // writes waits when it is too much.
+    // Which events after last_ are acknowledged. It grows while one segment stalls and others answer; the writer pauses
+    // if it gets too large.
     std::deque<bool> behind_ MR_GUARDED_BY(mutex_);
 };
 

@@ -34,7 +34,7 @@ public:
     // REQUIRES: as many cells as names.
     void row(std::vector<Cell> cells) { rows_.push_back(std::move(cells)); }
     void clear_rows() { rows_.clear(); }
-    // False (said on stderr) when that was not possible.
+    // On failure, prints the reason to stderr and returns false.
     bool print(const CommandLine& line) const;
 
 private:

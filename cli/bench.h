@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the measuring commands share: their options, the events they write and the report they print.
+// The options, test events and report that the benchmark commands share.
 #pragma once
 
 #include <cstdint>
@@ -19,13 +19,13 @@ struct BenchArguments {
     std::uint64_t events = 100'000;
     std::uint32_t size = 100;
     std::uint32_t writers = 1;
-    double rate = 0;  // events a second over all writers; 0: as fast as it goes
+    double rate = 0;  // events per second for all writers together; 0: unlimited
     std::uint32_t keys = 1'000;
 };
 
 void add_bench_options(CLI::App& command, BenchArguments& arguments, CommandLine& line);
 
-// Routing keys and the payload, made before the clock runs.
+// Routing keys and the payload, generated before timing starts.
 struct BenchLoad {
     std::vector<std::string> keys;  // empty: write without a key
     std::string payload;
@@ -41,7 +41,7 @@ struct BenchReport {
     std::optional<Histogram> end_to_end_ns{};
 };
 
-// Runs from its construction on.
+// Starts timing when constructed.
 class BenchTimer {
 public:
     BenchTimer();
@@ -63,10 +63,10 @@ int print_interval(const CommandLine& line, double seconds, const Histogram& lat
 // One writer per --writers on one client.
 struct BenchWriters {
     std::unique_ptr<Client> client;
-    std::vector<std::unique_ptr<EventWriter>> writers;  // gone before the client
+    std::vector<std::unique_ptr<EventWriter>> writers;  // destroyed before the client
     ~BenchWriters() { writers.clear(); }
 };
-// On failure: an exit code, the reason said.
+// On failure, prints the reason and returns an exit code.
 int open_writers(const CommandLine& line, const BenchArguments& arguments, BenchWriters& writers);
 
 }  // namespace millrace::cli

@@ -10,7 +10,7 @@
 namespace millrace::cli {
 namespace {
 
-// A server that is not back by then is not coming.
+// Give up if one event takes this long.
 constexpr std::chrono::minutes kEventMax{2};
 
 // The outcome of the event that is on its way, handed over from the client's thread.
@@ -23,7 +23,7 @@ public:
         set_ = true;
         changed_.notify_all();
     }
-    // When it came. Waits.
+    // Waits for the acknowledgement and returns its arrival time.
     Result<std::int64_t> take() {
         std::unique_lock lock{mutex_};
         changed_.wait(lock, [this] { return set_; });
@@ -57,7 +57,7 @@ Result<void> measure_end_to_end(const BenchArguments& arguments, const BenchLoad
                                       : writer.write(load.keys[i % load.keys.size()], load.payload, std::move(done)));
         const auto next = reader->next(kEventMax);
         const std::int64_t read_at = now_ns();
-        // Also when nothing could be read: the callback refers to this frame.
+        // Wait even if the read failed, because the callback refers to this frame.
         MR_TRY(const std::int64_t acknowledged_at, acknowledgement.take());
         if (!next) return next.error();
         if (next->outcome != EventReader::Outcome::kEvent) {

@@ -96,7 +96,7 @@ private:
         }
     }
 
-    // Under the lock.
+    // REQUIRES: the caller holds the lock.
     void note(const Result<void>& result, std::int64_t from) {
         if (result) {
             histogram_.record(static_cast<std::uint64_t>(std::max<std::int64_t>(0, now_ns() - from)));
@@ -146,7 +146,7 @@ int bench_latency(const CommandLine& line, const BenchArguments& arguments) {
     const BenchTimer timer;
     const auto result = arguments.rate > 0 ? run.open_loop() : run.closed_loop();
     timer.stop(report);
-    // Callbacks point into `run`: the writers go first.
+    // Close the writers first, because their callbacks point into `run`.
     for (const auto& writer : writers.writers) {
         if (auto closed = writer->close(); !closed && result) {
             writers.writers.clear();

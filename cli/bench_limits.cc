@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace bench limits: what this machine's disk and loopback could do at best, so that other
-// figures can be read as ratios. It measures the kernel, not us: system calls and threads of its
-// own, on purpose.
+// millrace bench limits: measures the raw speed of this machine's disk and loopback, as a baseline for other results.
+// It deliberately uses system calls and threads directly, so that it measures only the kernel.
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace bench null-server: the yardstick for a segment store's rate, run as a server of its own.
+// millrace bench null-server: runs a server that stores nothing, as a baseline for a segment store's throughput.
 #include <memory>
 #include <optional>
 

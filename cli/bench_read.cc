@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace bench read: how fast what a stream holds comes back.
+// millrace bench read: measures how fast a stream's existing events can be read.
 #include <memory>
 #include <string>
 
@@ -13,11 +13,11 @@ namespace {
 
 struct BenchReadArguments {
     std::string stream;
-    std::uint64_t events = 0;  // 0: all that is there at the start
+    std::uint64_t events = 0;  // 0: all events that exist at the start
     std::uint64_t memory_mib = 16;
 };
 
-// Longer than a server that recovers takes.
+// Longer than a server's recovery takes.
 constexpr std::chrono::minutes kNextEventMax{2};
 
 Result<void> read_load(const BenchReadArguments& arguments, EventReader& reader, BenchReport& report) {

@@ -24,12 +24,12 @@ struct BenchWriteArguments : BenchArguments {
     std::string every;  // a duration; empty: no intervals
 };
 
-// Written on the client's thread, read when all writers are closed; the lock is for errors and for
-// readers' peace of mind and is taken once per measured event.
+// The client's thread records latencies, and the main thread reads them after closing the writers. The lock is taken
+// once per measured event.
 class WriteLatencies {
 public:
-    // `every_ns`: an interval of so long is printed when the first event after it is acknowledged, or the run ends. 0:
-    // none are.
+    // `every_ns` is the reporting interval; 0 disables it. An interval is printed at the first acknowledgement after
+    // it, or at the end of the run.
     WriteLatencies(const CommandLine& line, std::int64_t every_ns) : line_{line}, every_ns_{every_ns} {}
 
     void begin(std::int64_t now) {
@@ -42,7 +42,7 @@ public:
         while (every_ns_ > 0 && now >= begin_ns_ + (intervals_ + 1) * every_ns_) end_interval(++intervals_ * every_ns_);
         (every_ns_ > 0 ? interval_ : whole_).record(static_cast<std::uint64_t>(std::max<std::int64_t>(0, now - from)));
     }
-    // Nobody will see the rest.
+    // Whether the output has failed, which makes the rest of the run pointless.
     bool print_failed() const { return print_failed_; }
     Histogram take() {
         const std::lock_guard lock{mutex_};
@@ -51,7 +51,7 @@ public:
     }
 
 private:
-    // Under the lock.
+    // REQUIRES: the caller holds the lock.
     void end_interval(std::int64_t end_ns) {
         if (print_interval(line_, static_cast<double>(end_ns) / 1e9, interval_) != kDone) print_failed_ = true;
         whole_.merge(interval_);
@@ -62,7 +62,7 @@ private:
     const std::int64_t every_ns_;
     std::mutex mutex_;
     std::int64_t begin_ns_ = 0;
-    std::int64_t intervals_ = 0;  // that have ended
+    std::int64_t intervals_ = 0;  // completed so far
     Histogram interval_;
     Histogram whole_;
     std::atomic<bool> print_failed_ = false;

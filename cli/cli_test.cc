@@ -122,7 +122,7 @@ TEST(LineReader, RefusesUtf16ByItsMark) {
             EXPECT_NE(refused.error().detail().find("iconv -f UTF-16 -t UTF-8"), std::string::npos);
             EXPECT_FALSE((LineReader{source_of(mark + "a\n", step), 100}.skip().ok()));
         }
-        // Only at the begin, and only both bytes.
+        // Only both bytes at the very start count as a UTF-16 mark.
         LineReader others{source_of("\xff\n\xff\xfe\n\xfe", step), 100};
         EXPECT_EQ(lines_of(others), (std::vector<std::string>{"\xff", "\xff\xfe", "\xfe"}));
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What all client commands can be told, by flag, environment or file.
+// Settings of all client commands, from flags, the environment or a file.
 #pragma once
 
 #include <string>

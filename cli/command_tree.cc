@@ -61,7 +61,7 @@ std::vector<const CLI::Option*> positionals_of(const CLI::App& command) {
 bool takes_value(const CLI::Option& option) { return option.get_items_expected_max() > 0; }
 
 std::string type_of(const CLI::Option& option) {
-    // The library adds what each check demands: "N:INT in [1 - 10]".
+    // Strip the constraints that CLI11 appends, as in "N:INT in [1 - 10]".
     std::string type = option.get_type_name();
     type.erase(std::min(type.find(':'), type.size()));
     return type == "INT" || type == "UINT" ? "N" : type;
@@ -73,7 +73,7 @@ std::vector<std::string> choices_of(const CLI::Option& option) {
     for (std::size_t begin = 0; begin <= type.size();) {
         const std::size_t end = std::min(type.find('|', begin), type.size());
         const std::string word = type.substr(begin, end - begin);
-        // What is not in small letters stands for something.
+        // Only lower-case words are literal choices; the others are placeholders.
         const bool literal =
             !word.empty() && std::ranges::all_of(word, [](unsigned char c) { return std::islower(c) || c == '-'; });
         if (literal && type.find('|') != std::string::npos) words.push_back(word);

@@ -14,7 +14,7 @@ class Option;
 
 namespace millrace::cli {
 
-// Of the commands directly below, in their order.
+// The names of the direct subcommands, in order.
 std::vector<std::string> command_names(const CLI::App& app);
 // "--output", "--help"
 std::vector<std::string> option_names(const CLI::App& app);
@@ -28,12 +28,12 @@ std::string join(const std::vector<std::string>& words, const std::string& betwe
 
 // Options that begin with "--", in the order in which help shows them.
 std::vector<const CLI::Option*> flags_of(const CLI::App& command);
-// What stands for itself: SCOPE/STREAM, FILE.
+// Positional arguments, such as SCOPE/STREAM and FILE.
 std::vector<const CLI::Option*> positionals_of(const CLI::App& command);
 bool takes_value(const CLI::Option& option);
-// What its value is: "N", "FILE", "table|json"; nothing about bounds.
+// The value's placeholder without its bounds: "N", "FILE", "table|json".
 std::string type_of(const CLI::Option& option);
-// The words of a type such as "table|json"; none when it has none.
+// The alternatives of a type such as "table|json"; empty for other types.
 std::vector<std::string> choices_of(const CLI::Option& option);
 // Whether it is the name of a file or directory.
 bool is_path(const CLI::Option& option);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What holds for every command there is, and the scripts and pages that are made of them.
+// Tests the rules that all commands follow, and the scripts and pages generated from them.
 #include "cli/command_tree.h"
 
 #include <gtest/gtest.h>
@@ -56,7 +56,7 @@ TEST_F(CommandTree, HasAnExampleOfEveryCommandThatNamesWhatThereIs) {
             const CLI::App* called = &root;
             std::size_t i = 0;
             while (i < call.size() && is_group(*called))
-                called = called->get_subcommand(call[i++]);  // throws what it does not know
+                called = called->get_subcommand(call[i++]);  // throws for an unknown command
             of_itself = of_itself || called == &command;
             const std::vector<std::string> options = option_names(*called);
             for (; i < call.size(); ++i) {

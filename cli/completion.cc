@@ -23,8 +23,8 @@ std::string case_of(const std::vector<std::string>& words, const std::string& op
 
 // What every shell needs to know, as lines of a case statement.
 struct Cases {
-    std::string groups;  // those that commands follow
-    std::string values;  // of options
+    std::string groups;  // commands that have subcommands
+    std::string values;  // option values
     std::string words;   // commands and options
     std::string paths;   // commands with a file among their arguments
 };
@@ -120,7 +120,7 @@ std::string replaced(std::string text, std::string_view from, std::string_view t
     return text;
 }
 
-// A text between single quotes of fish.
+// Quotes text for the fish shell.
 std::string fish_quoted(const std::string& text) {
     std::string quoted = "'";
     for (const char c : text) {
@@ -157,7 +157,7 @@ std::string bash_completion(const CLI::App& root) {
 
 std::string zsh_completion(const CLI::App& root) {
     const Cases cases = cases_of(root);
-    // "words" is the line there.
+    // Rename the variable, because zsh keeps the command line in "words".
     return filled(kZsh, {{"@GROUPS@", cases.groups},
                          {"@VALUES@", replaced(cases.values, " words=", " choices=")},
                          {"@WORDS@", replaced(cases.words, " words=", " choices=")},

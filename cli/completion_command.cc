@@ -30,7 +30,7 @@ void add_completion_command(CLI::App& root, CommandLine& line) {
             std::string script = *shell == "bash"  ? bash_completion(root)
                                  : *shell == "zsh" ? zsh_completion(root)
                                                    : fish_completion(root);
-            script.pop_back();  // print_line() ends it
+            script.pop_back();  // print_line() adds the newline
             return print_line(line, script) ? kDone : kFailed;
         };
     });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the process's key-value stores hold in memory.
+// Metrics for the memory use of the process's key-value stores.
 #pragma once
 
 #include "common/keyvalue/keyvalue.h"

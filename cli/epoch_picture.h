@@ -20,8 +20,8 @@ struct PictureFrame {
     bool sealed = false;       // the boxes of the last epoch end there
 };
 
-// `epochs` are the newest ones of the stream, oldest first, each of which tiles the key space. The newest of those that
-// fit are shown, and rows are left out evenly where there are too many; a line below the picture says either.
+// Draws as many of the newest epochs as fit, and omits rows evenly if there are too many. A line below the picture
+// reports any omission. `epochs` holds the stream's newest epochs, oldest first; each tiles the key space.
 // REQUIRES: at least one epoch.
 std::string draw_epochs(const std::vector<EpochDescription>& epochs, const PictureFrame& frame);
 

@@ -50,7 +50,7 @@ std::string with_newline(const std::string& text) { return "\n" + text; }
 
 std::size_t height_of(const std::string& text) { return static_cast<std::size_t>(std::ranges::count(text, '\n')) + 1; }
 
-// Of the picture's own lines.
+// The greatest width among the picture's own lines.
 std::size_t widest_of(const std::string& text) {
     std::size_t widest = 0;
     std::istringstream lines{text};

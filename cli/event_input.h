@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Input cut into events: lines (line_reader.h) or bytes with their length before them (length_reader.h).
+// Splits input into events: lines (line_reader.h) or length-prefixed records (length_reader.h).
 // Thread rule: one thread.
 #pragma once
 
@@ -22,16 +22,16 @@ public:
 
     struct Item {
         bool end = false;       // of the input; no text
-        std::string_view text;  // until the next call
+        std::string_view text;  // valid until the next call
     };
-    // Errors name the event's number, or are the source's. After an error there is nothing more.
+    // Returns the source's error, or one that names the event's number. An error ends the input.
     virtual Result<Item> next() = 0;
-    // Passes over the next one, a line however long it is. False at the end of the input.
+    // Skips the next event, even an oversized line. Returns false at the end of the input.
     virtual Result<bool> skip() = 0;
 
-    // Of the event that next() or skip() was about last; the first is 1.
+    // The number of the event that next() or skip() last handled, counted from 1.
     std::uint64_t number() const { return number_; }
-    // What one is called: "line", "event".
+    // The word for an item in messages: "line" or "event".
     virtual std::string_view noun() const = 0;
 
 protected:

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Events on their way to stdout, and the position behind those that have got there.
+// Prints events to stdout and tracks the position after the last one written.
 // Thread rule: one thread.
 #pragma once
 
@@ -18,7 +18,7 @@ namespace millrace::cli {
 
 enum class EventFormat : std::uint8_t {
     kLines,    // the event and a newline
-    kJson,     // an object a line
+    kJson,     // one object per line
     kLengths,  // four bytes of length, and the event
 };
 
@@ -27,18 +27,18 @@ void append_event(std::string& text, EventFormat format, const Event& event, con
 
 class EventPrinter {
 public:
-    // `save_to`: where the position goes; none: nowhere. Everything given outlives this.
+    // `save_to`: the file for the position, if any. `output` and `reader` outlive the printer.
     EventPrinter(EventFormat format, Output& output, std::optional<SavedFile> save_to, const EventReader& reader);
 
-    // What `reader` returned last. Waits in a buffer for others.
+    // Buffers the event, which must be the one that `reader` returned last.
     Result<void> print(const Event& event);
-    // Shows what there is. After an error the rest of it is forgotten.
+    // Writes the buffer out. After an error, discards the unwritten rest.
     Result<void> flush();
 
-    // Saves the position behind the events that were written whole, after them: a crash in between repeats events and
+    // Saves the position after the last fully written event. Events go out first, so a crash may repeat events but
     // never skips one.
     Result<void> save();
-    // With a flush before it: at most once a second, and when there is a new one.
+    // Flushes and saves, at most once a second and only if the position has changed.
     Result<void> save_now_and_then();
 
 private:
@@ -55,7 +55,7 @@ private:
     const EventReader& reader_;
     std::string buffer_;
     std::vector<End> ends_;  // of the events in the buffer, when the position is saved
-    Position written_;       // behind the events before the buffer
+    Position written_;       // the position at the start of the buffer
     bool cut_off_ = false;   // the output did not take everything
     std::string saved_;
     std::int64_t saved_ns_;

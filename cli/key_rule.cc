@@ -71,7 +71,7 @@ public:
 
 private:
     const std::unique_ptr<re2::RE2> expression_;
-    // For lines in another encoding: in UTF-8 no part of an expression matches a byte that is none.
+    // The fallback for lines in another encoding, because a UTF-8 expression never matches an invalid byte.
     const std::unique_ptr<re2::RE2> of_bytes_;
     const int group_;
 };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which routing key a line gets. Thread rule: one thread.
+// Derives a routing key from a line. Thread rule: one thread.
 #pragma once
 
 #include <cstdint>
@@ -17,9 +17,8 @@ class KeyRule {
 public:
     virtual ~KeyRule() = default;
 
-    // The key, which lives as long as `line` and the rule; empty optional: the rule gives this line
-    // no key. Bytes that nobody sees do not count: a byte-order mark before the line, a carriage return
-    // at its end.
+    // Returns the line's key, if it has one. The key is valid as long as `line` and the rule. Ignores a leading
+    // byte-order mark and a trailing carriage return.
     std::optional<std::string_view> key_of(std::string_view line);
 
     static std::unique_ptr<KeyRule> constant(std::string key);
@@ -31,7 +30,7 @@ public:
 
 private:
     virtual std::optional<std::string_view> find(std::string_view line) = 0;
-    // Whether the rule can ask for those bytes. Then it looks at the whole line if it finds nothing without them.
+    // Whether the rule might match the bytes that key_of() ignores. If so, a failed match is retried on the whole line.
     virtual bool may_ask_for_all() const { return false; }
 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Cuts input into events with their length before them: four bytes, big-endian, and so many bytes.
+// Splits input into events that each have a four-byte, big-endian length prefix.
 // Thread rule: one thread.
 #pragma once
 
@@ -14,7 +14,7 @@ namespace millrace::cli {
 
 inline constexpr std::size_t kLengthBytes = 4;
 
-// What stands before an event of this size. REQUIRES: size < 2^32.
+// Encodes the prefix for an event of this size. REQUIRES: size < 2^32.
 std::array<char, kLengthBytes> length_prefix(std::size_t size);
 
 class LengthReader final : public EventInput {
@@ -42,11 +42,11 @@ private:
     Source source_;
     const std::size_t event_bytes_max_;
     std::vector<char> buffer_;
-    std::size_t begin_ = 0;  // of what has not been taken, up to end_
+    std::size_t begin_ = 0;  // [begin_, end_) holds the unread bytes
     std::size_t end_ = 0;
     std::string event_;
     std::uint64_t taken_ = 0;      // bytes of the input
-    std::uint64_t begins_at_ = 0;  // the event's length, in bytes of the input
+    std::uint64_t begins_at_ = 0;  // the input offset of the event's length prefix
 };
 
 }  // namespace millrace::cli

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Cuts input into lines: bytes up to a '\n', which is not part of the line. The bytes after the last
-// '\n' are a line too, unless there are none. Any byte but '\n' may stand in a line. Input that begins with the mark of
-// UTF-16 is refused: a newline has two bytes there, and an event is never changed, so that it cannot be converted here.
+// Splits input at '\n' into lines, which may contain any other byte. A non-empty rest after the last '\n' is a line
+// too. Rejects input with a UTF-16 byte-order mark: its newlines have two bytes, and converting it would change the
+// events.
 // Thread rule: one thread.
 #pragma once
 
@@ -28,7 +28,7 @@ private:
     Source source_;
     const std::size_t line_bytes_max_;
     std::vector<char> buffer_;
-    std::size_t begin_ = 0;    // of what has not been handed out
+    std::size_t begin_ = 0;    // the first byte not yet returned
     std::size_t scanned_ = 0;  // no '\n' in [begin_, scanned_)
     std::size_t end_ = 0;
     bool begun_ = false;

@@ -54,10 +54,10 @@ Error system_error(const std::string& what, int number) {
     return Error{code, what + ": " + std::strerror(number)};
 }
 
-// No sanitizer has begun yet, and each would look into libc's functions.
+// Uses raw system calls, because sanitizers intercept libc's functions and are not initialized yet.
 __attribute__((disable_sanitizer_instrumentation)) void keep_standard_streams(int, char**, char**) {
-    // The wrong way round, so that an attempt to read or write fails as before. Each gets the lowest free number: its
-    // own.
+    // Open stdin for writing and stdout for reading, so that using them still fails. Each open returns the lowest free
+    // descriptor, which is the closed one.
     static constexpr int kFlags[] = {O_WRONLY, O_RDONLY, O_WRONLY};
     for (int descriptor = 0; descriptor < 3; ++descriptor) {
         if (::syscall(SYS_fcntl, descriptor, F_GETFD) < 0)
@@ -144,7 +144,7 @@ Result<std::size_t> read_some(int descriptor, char* into, std::size_t size) {
         if (stop_requested()) return Error{ErrorCode::kCancelled, "interrupted"};
         pollfd waiting{.fd = descriptor, .events = POLLIN, .revents = 0};
         const int ready = ::poll(&waiting, 1, kStopPollMs);
-        // One that was closed from the beginning never becomes ready.
+        // An input that was closed at startup never becomes ready.
         if (ready == 0 && !opened_for(descriptor, O_RDONLY)) return system_error("cannot read the input", EBADF);
         if (ready == 0 || (ready < 0 && errno == EINTR)) continue;
         const ssize_t got = ::read(descriptor, into, size);
@@ -190,7 +190,7 @@ std::vector<std::pair<std::string, std::string>> environment_variables() {
 
 namespace {
 
-// One of the kernel's, whose size is not known before it is read. Empty when that is not possible.
+// Reads a kernel file, whose size is not known in advance. Empty on failure.
 std::string kernel_file(const std::string& path) {
     auto contents = read_small_file(path);
     return contents ? std::move(*contents) : std::string{};
@@ -198,9 +198,9 @@ std::string kernel_file(const std::string& path) {
 
 std::optional<double> count_descriptors(const std::string& directory, std::optional<double> most) {
     DIR* opened = ::opendir(directory.c_str());
-    // With none left there is none to count with.
+    // EMFILE means that all descriptors are in use.
     if (opened == nullptr) return errno == EMFILE ? most : std::nullopt;
-    int count = -1;  // without the one that counts
+    int count = -1;  // excludes the descriptor of this listing
     while (const dirent* entry = ::readdir(opened)) {
         if (entry->d_name[0] != '.') ++count;
     }
@@ -215,11 +215,11 @@ telemetry::ProcessSample sample_process(const std::string& proc) {
     rlimit limit{};
     if (::getrlimit(RLIMIT_NOFILE, &limit) == 0) sample.descriptors_max = static_cast<double>(limit.rlim_cur);
     sample.open_descriptors = count_descriptors(proc + "/self/fd", sample.descriptors_max);
-    // The second field is a name in parentheses, which may hold anything; the third follows the last of them.
+    // The second field is a name in parentheses that may contain anything, so search for the last ')'.
     const std::string stat = kernel_file(proc + "/self/stat");
     const std::size_t name_end = stat.rfind(')');
     if (name_end == std::string::npos || stat.size() <= name_end + 4) return sample;
-    std::vector<double> fields(3);  // by number from 1; the first three are no numbers
+    std::vector<double> fields(3);  // indexed from 1; the first three fields are not parsed
     std::istringstream rest{stat.substr(name_end + 4)};
     for (double field = 0; rest >> field;) fields.push_back(field);
     if (fields.size() < 24) return sample;
@@ -229,7 +229,7 @@ telemetry::ProcessSample sample_process(const std::string& proc) {
     sample.threads = field(20);
     sample.virtual_bytes = field(23);
     sample.resident_bytes = field(24) * static_cast<double>(::sysconf(_SC_PAGESIZE));
-    // Began so many ticks after the machine did.
+    // Field 22 is the process's start time, in ticks since boot.
     const std::string boot = kernel_file(proc + "/stat");
     if (const std::size_t line = boot.find("\nbtime "); line != std::string::npos) {
         sample.start_time_seconds = std::strtod(boot.c_str() + line + 7, nullptr) + field(22) / ticks;

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the command line needs from the operating system, in one place: descriptors, a monotonic
-// clock, signals, limits. The rooms below get these through their seams; a terminal program has to
-// meet the real ones somewhere. Any thread unless a function says otherwise.
+// The command line's direct use of the operating system: descriptors, clocks, signals and limits. Lower layers reach
+// these only through the runtime's interfaces. Any thread unless a function says otherwise.
 #pragma once
 
 #include <cstddef>
@@ -21,11 +20,11 @@ inline constexpr int kStandardInput = 0;
 inline constexpr int kStandardOutput = 1;
 inline constexpr int kStandardError = 2;
 
-// The next file to be opened would get the number of a standard stream that is closed (`>&-`), and be written to or
-// read in its place. Using such a stream goes on failing, with kFailedPrecondition; only what is written to stderr goes
-// nowhere. For .preinit_array: main() is too late, because libraries open files before it.
+// Reserves the descriptors of closed standard streams (`>&-`). Otherwise the next opened file would take one, and be
+// read or written by mistake. Using such a stream still fails with kFailedPrecondition, except that stderr discards its
+// output. Runs from .preinit_array, because libraries open files before main().
 void keep_standard_streams(int, char**, char**);
-// Whether stdout takes nothing, because it was closed from the beginning.
+// Whether stdout was closed when the process started.
 bool standard_output_closed();
 
 // Monotonic nanoseconds.
@@ -40,7 +39,7 @@ struct TerminalSize {
     std::size_t columns = 80;
     std::size_t lines = 50;
 };
-// Of the terminal behind the descriptor; otherwise COLUMNS and LINES of the environment, or the default.
+// The size of the descriptor's terminal. Falls back to COLUMNS and LINES, then to the default.
 TerminalSize terminal_size(int descriptor);
 // Whether the environment's locale spells characters in UTF-8.
 bool locale_is_utf8();
@@ -67,14 +66,13 @@ private:
 // kNotFound, kPermissionDenied, kIo; names the path.
 Result<Descriptor> open_for_reading(const std::string& path);
 
-// Up to `size` bytes; 0 at the end. Waits for input in short turns: kCancelled soon after
-// stop_requested() has become true.
+// Reads up to `size` bytes; returns 0 at the end. Polls, so it returns kCancelled soon after stop_requested().
 Result<std::size_t> read_some(int descriptor, char* into, std::size_t size);
-// All of it. kClosed: nobody reads the pipe any more. kFailedPrecondition: it was closed from the beginning. kNoSpace,
-// kIo. kCancelled: see Output.
+// Writes all bytes. Errors: kClosed (broken pipe), kFailedPrecondition (the stream was closed at startup), kNoSpace,
+// kIo, kCancelled (see Output).
 Result<void> write_all(int descriptor, std::string_view bytes);
 
-// Tells a directory from every other, copies included, for as long as the machine runs that has this boot id.
+// An id that distinguishes the directory from all others, even its copies, until the machine reboots.
 std::uint64_t place_of(const std::string& directory, const std::string& boot_id);
 
 // The whole of a small file (up to 1 MiB).
@@ -82,7 +80,7 @@ Result<std::string> read_small_file(const std::string& path);
 // Names and values.
 std::vector<std::pair<std::string, std::string>> environment_variables();
 
-// What the kernel says about this process, in the files of `proc`: not on a shard.
+// Reads this process's statistics from `proc`. Blocks, so do not call it on a shard.
 telemetry::ProcessSample sample_process(const std::string& proc = "/proc");
 
 // From now on the first SIGINT or SIGTERM only makes stop_requested() true; a second one ends the
@@ -90,12 +88,11 @@ telemetry::ProcessSample sample_process(const std::string& proc = "/proc");
 void catch_stop_signals();
 bool stop_requested();
 
-// A closed pipe is an error of write(), not the end of the process.
+// Makes a broken pipe fail write() instead of killing the process.
 void ignore_broken_pipes();
 // Lets the process have as many descriptors as the hard limit allows.
 void raise_descriptor_limit();
-// Tells systemd, should it have started this process and want to know: READY=1 or STOPPING=1, see sd_notify(3). A
-// systemd that does not listen is none of our troubles.
+// Sends READY=1 or STOPPING=1 to systemd if it expects notifications; see sd_notify(3). Ignores failures.
 void tell_service_manager(std::string_view state);
 // Ends the process without running destructors or handlers.
 [[noreturn]] void exit_at_once(int code);

@@ -76,7 +76,7 @@ std::vector<Hierarchy> memory_hierarchies(const std::string& root) {
     return found;
 }
 
-// Of this process.
+// Returns this process's cgroup in the hierarchy.
 std::string group_in(const Hierarchy& hierarchy, const std::string& groups) {
     std::istringstream lines{groups};
     for (std::string line; std::getline(lines, line);) {
@@ -103,13 +103,13 @@ std::optional<MemoryLimit> memory_limit(const std::string& root) {
     }
     const std::string groups = contents_of(root + "/proc/self/cgroup");
     for (const Hierarchy& hierarchy : memory_hierarchies(root)) {
-        // In a container the path may be the host's, and what is mounted the container's own group.
+        // In a container, the path may be the host's while the mount shows only the container's own group.
         std::string below = group_in(hierarchy, groups);
         if (hierarchy.shown != "/") {
             const bool inside = below == hierarchy.shown || below.starts_with(hierarchy.shown + "/");
             below = inside ? below.substr(hierarchy.shown.size()) : std::string{};
         }
-        // A group has no more than those above it.
+        // The limits of all ancestor groups apply too.
         for (;;) {
             while (below.ends_with('/')) below.pop_back();
             const std::string file = hierarchy.mount + below + hierarchy.file();

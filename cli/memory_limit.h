@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What memory this process may have: as much as the machine, or as its control groups allow (a container's limit).
+// Finds the process's memory limit: the machine's memory, or a lower cgroup (container) limit.
 #pragma once
 
 #include <cstdint>
@@ -13,12 +13,12 @@ namespace millrace::cli {
 
 struct MemoryLimit {
     std::uint64_t bytes = 0;
-    std::string set_by;  // the file that says so
+    std::string set_by;  // the file that states the limit
 };
-// The least of all that `root` (of the file system, for tests) tells; empty when it tells nothing. Reads files.
+// Reads the lowest limit, if there is any. Tests pass another file system `root`.
 std::optional<MemoryLimit> memory_limit(const std::string& root = "");
 
-// Logs a warning when the settings allow more than there is. Beyond its limit the kernel ends a process without a word.
+// Warns if the settings allow more memory than the limit, because the kernel would kill the process without a message.
 void check_memory_settings(const ServerSettings& settings, const std::optional<MemoryLimit>& limit);
 
 }  // namespace millrace::cli

@@ -35,7 +35,7 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
     });
     Result<void> result = co_await server.start();
     if (result) {
-        // Before it serves: a node that waits for its bookies has not failed to start.
+        // Report readiness before serving, so that waiting for bookies does not count as a failed start.
         tell_service_manager("READY=1");
         result = co_await server.run([&server] {
             if (auto told = write_all(kStandardOutput, server.ready_line() + "\n"); !told) {

@@ -23,7 +23,7 @@ public:
     NodeServer(Runtime runtime, const NodeSettings& settings);
     ~NodeServer();
 
-    // Joins the cluster, or makes it, and opens the ports. Waits for ZooKeeper. On failure stop() is still due.
+    // Joins or creates the cluster and opens the ports. Waits for ZooKeeper. Call stop() even after a failure.
     Task<Result<void>> start();
     // Serves until end(). Calls `ready` once.
     Task<Result<void>> run(std::function<void()> ready);

@@ -36,7 +36,7 @@ Task<Result<std::unique_ptr<NullController>>> NullController::start(rpc::Rpc& rp
     handlers.emplace(proto::controller_method("getCurrentSegments"), answer_segments);
     handlers.emplace(proto::controller_method("getURI"),
                      [reply = uri.SerializeAsString()](rpc::Request) -> Task<Result<std::string>> { co_return reply; });
-    // Of a cluster without authentication; clients of Pravega ask all the same.
+    // Pravega's clients ask for a token even when authentication is off.
     handlers.emplace(proto::controller_method("getDelegationToken"), [](rpc::Request) -> Task<Result<std::string>> {
         co_return pb::DelegationToken{}.SerializeAsString();
     });

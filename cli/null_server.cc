@@ -39,7 +39,7 @@ private:
     struct Writer {
         std::int64_t* length = nullptr;  // of its segment
         std::int64_t acknowledged = kNoEventNumber;
-        // Of the newest append that is not acknowledged, if there is one.
+        // The newest unacknowledged append, if there is one.
         bool ready = false;
         std::int64_t ready_number = 0;
         wire::RequestId ready_request = 0;
@@ -121,7 +121,7 @@ private:
             send(failed);
             return ok();
         }
-        // The request of a conditional append is waited for by its id; others become one acknowledgement.
+        // A client waits for a conditional append by its request id. Other appends share one acknowledgement.
         if (append.expected_offset) acknowledge();
         *writer.length += static_cast<std::int64_t>(append.data.size());
         writer.ready_number = append.event_number;

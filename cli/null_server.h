@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The yardstick of the data port: the same frames over the same transport, decoded and put together as a segment store
-// does, and acknowledged at once. It stores nothing and knows no containers; of a segment it knows the length.
-// Every segment exists, empty, from its first mention, and no writer has appended before.
+// A baseline for data-port benchmarks. It decodes and assembles appends like a segment store, over the same transport,
+// but acknowledges them immediately and keeps only each segment's length. Every segment starts out existing and empty,
+// and every writer is new.
 // Thread rule: the shard's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -38,7 +38,7 @@ private:
 
     const Runtime runtime_;
     transport::ConnectionResources connections_;
-    std::unordered_map<std::string, std::int64_t> lengths_;  // by segment; addresses stay
+    std::unordered_map<std::string, std::int64_t> lengths_;  // by segment; pointers to the values stay valid
     std::unique_ptr<Listener> listener_;
     std::list<std::unique_ptr<Session>> sessions_;
     Gate gate_;

@@ -18,7 +18,7 @@
 namespace millrace::cli {
 namespace {
 
-// How late a stop signal may be noticed that another thread received.
+// The longest delay in noticing a stop signal that another thread received.
 constexpr int kOutputPollMs = 200;
 constexpr std::int64_t kAfterStopNs = 1'000'000'000;
 
@@ -30,8 +30,8 @@ Output::Output(int descriptor, std::string name) : name_{std::move(name)}, descr
     if (S_ISSOCK(about.st_mode)) kind_ = Kind::kSocket;
     if (!S_ISFIFO(about.st_mode) && !is_terminal(descriptor)) return;
     kind_ = Kind::kWaits;
-    // Waiting inside write() could not be ended. Whether a descriptor waits is a matter of all processes that share it,
-    // so this opens the pipe or terminal once more, for itself.
+    // A blocked write() could not be cancelled. Setting O_NONBLOCK would affect every process that shares the
+    // descriptor, so reopen the pipe or terminal privately.
     const std::string path = "/proc/self/fd/" + std::to_string(descriptor);
     const int fd = ::open(path.c_str(), O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     if (fd < 0) return;
@@ -47,7 +47,7 @@ std::ptrdiff_t Output::take(std::string_view bytes) const {
     } else if (kind_ == Kind::kPlain) {
         wrote = ::write(descriptor_, bytes.data(), bytes.size());
     } else {
-        // A pipe that is ready takes this much at once.
+        // A writable pipe accepts PIPE_BUF bytes without blocking.
         pollfd ready{.fd = descriptor_, .events = POLLOUT, .revents = 0};
         if (::poll(&ready, 1, 0) == 0) return -EAGAIN;
         wrote = ::write(descriptor_, bytes.data(), std::min<std::size_t>(bytes.size(), PIPE_BUF));

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where a command prints. That may be a pipe which nobody reads any more, or which takes nothing for a long time:
-// neither may keep the command from ending. Thread rule: one thread.
+// A command's output. A broken or stalled pipe must not keep the command from exiting. Thread rule: one thread.
 #pragma once
 
 #include <cstddef>
@@ -23,11 +22,11 @@ public:
         std::size_t bytes = 0;  // all, unless there is an error
         Result<void> result = ok();
     };
-    // Waits until the output has taken everything. kClosed: nobody reads the pipe any more. kCancelled: a second after
-    // stop_requested() became true the output had not taken it. kNoSpace, kIo.
+    // Waits until all bytes are written. Errors: kClosed (broken pipe), kCancelled (still blocked a second after
+    // stop_requested()), kNoSpace, kIo.
     Written write(std::string_view bytes);
 
-    // Whether nobody reads the pipe any more.
+    // Whether the pipe's reader has closed it.
     bool closed() const;
     // Waits until the next program has taken everything out of a pipe; does nothing for other outputs. Fails like
     // write().
@@ -42,7 +41,7 @@ private:
         kWaits,
     };
 
-    // How many bytes it took without waiting, or the error number, negative.
+    // Writes without blocking. Returns the number of bytes written, or -errno.
     std::ptrdiff_t take(std::string_view bytes) const;
 
     const std::string name_;

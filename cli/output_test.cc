@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Pipes that nobody reads, and files that are no ordinary ones. Nothing here may name a device of the machine as a file
-// to save to.
+// Tests broken pipes and special files. No test here may save to a real device.
 #include <gtest/gtest.h>
 
 #include <fcntl.h>
@@ -107,7 +106,7 @@ TEST_F(SavedFileTest, IsWhatALinkLeadsTo) {
     save("link", "new\n");
     EXPECT_EQ(contents("far/target"), "new\n");
     EXPECT_TRUE(std::filesystem::is_symlink(path("link")) && std::filesystem::is_symlink(path("far/near")));
-    // To what is not there yet.
+    // A link whose target does not exist yet.
     std::filesystem::create_symlink(path("far/later"), path("early"));
     save("early", "made\n");
     EXPECT_EQ(contents("far/later"), "made\n");

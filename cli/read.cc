@@ -49,7 +49,7 @@ Result<void> read_events(const ReadArguments& arguments, EventReader& reader, co
         if (stop_requested()) return ok();
         auto next = reader.next(std::chrono::milliseconds{0});
         if (next.ok() && next->outcome == EventReader::Outcome::kTimedOut) {
-            // Nothing at hand: show what there is before waiting.
+            // No event is ready, so flush the output before waiting.
             MR_TRY_VOID(printer.flush());
             MR_TRY_VOID(printer.save_now_and_then());
             if (output.closed()) return Error{ErrorCode::kClosed, "nobody reads the output any more"};
@@ -77,7 +77,7 @@ EventFormat format_of(const CommandLine& line, const ReadArguments& arguments) {
 int fail_to_read(const CommandLine& line, const Error& error) {
     const int code = fail(line, error);
     const bool is_about_until = error.detail().starts_with("the position to end at");
-    // The position that reading began at, or came to, does not fit the stream any more.
+    // The start position or the current position is no longer valid for the stream.
     if (error.is(ErrorCode::kFailedPrecondition) && !is_about_until) {
         std::cerr
             << "Go on with --from head to get all events there are, some of them perhaps again, or with --from tail to "
@@ -108,7 +108,7 @@ Result<ReaderOptions> locate_span(const ReadSpan& span, bool follow, StreamManag
 int read_alone(const CommandLine& line, const ReadArguments& arguments, const ReadSpan& span) {
     std::optional<SavedFile> save_to;
     if (arguments.save_position && arguments.save_position->empty()) {
-        // A variable of a script that has no value. The first release did not mind.
+        // Probably an unset shell variable. Only warn, because the first release accepted it.
         std::cerr << "--save-position names no file: the position will not be saved" << std::endl;
     } else if (arguments.save_position) {
         auto opened = SavedFile::open(*arguments.save_position);
@@ -138,7 +138,7 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
     };
     note(read_events(arguments, **reader, output, printer));
     note(printer.flush());
-    // Also after a failure: what was printed before it is not wanted again.
+    // Save even after a failure, so that the next run does not repeat printed events.
     note(printer.save());
     return code;
 }

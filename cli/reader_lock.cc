@@ -11,7 +11,7 @@
 namespace millrace::cli {
 namespace {
 
-// As the server that holds the lock has left it there.
+// Reads the process id that the lock's holder wrote into the file.
 std::string holder_in(int descriptor) {
     char text[32] = {};
     const ssize_t count = ::pread(descriptor, text, sizeof text, 0);
@@ -25,7 +25,7 @@ std::string holder_in(int descriptor) {
 ReaderLock ReaderLock::take(const std::string& directory) {
     ReaderLock lock;
     const std::string path = directory + "/LOCK";
-    // Not made where it is missing: a server that runs as another user could not open it then.
+    // Never create the file: a server that runs as another user could then not open it.
     int descriptor = ::open(path.c_str(), O_RDWR | O_CLOEXEC);
     const bool writable = descriptor >= 0;
     if (!writable) descriptor = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
@@ -45,7 +45,7 @@ ReaderLock ReaderLock::take(const std::string& directory) {
         return lock;
     }
     lock.held_ = true;
-    // For the message of a server that cannot start meanwhile.
+    // Record our process id, so that a server that cannot start can name us.
     const std::string number = std::to_string(::getpid()) + "\n";
     lock.named_ =
         writable && ::ftruncate(descriptor, 0) == 0 && ::pwrite(descriptor, number.data(), number.size(), 0) > 0;
@@ -53,7 +53,7 @@ ReaderLock ReaderLock::take(const std::string& directory) {
 }
 
 ReaderLock::~ReaderLock() {
-    // As a server does at its end. Still locked, so that it is not the next server's number.
+    // Clear the process id, as a server does. Do it while still locked, to avoid erasing the next holder's.
     if (named_ && file_.number() >= 0 && ::ftruncate(file_.number(), 0) != 0) return;
 }
 

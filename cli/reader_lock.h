@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps servers from a data directory while a command reads it, as far as the directory lets it, and says whether one
-// runs there. A server locks DIRECTORY/LOCK for itself (common/runtime/disk.h); commands share a lock on that file,
-// which also those may take that can only read it, through a read-only mount too. Thread rule: one thread at a time.
+// Keeps servers out of a data directory while a command reads it, where possible, and detects a running server. A
+// server locks DIRECTORY/LOCK exclusively (common/runtime/disk.h). Commands take a shared lock, which needs only read
+// access and works on a read-only mount.
+// Thread rule: one thread at a time.
 #pragma once
 
 #include <string>
@@ -13,7 +14,7 @@ namespace millrace::cli {
 
 class ReaderLock {
 public:
-    // Reads and locks a file: not on a shard.
+    // Blocks on file I/O, so do not call it on a shard.
     static ReaderLock take(const std::string& directory);
     ReaderLock(ReaderLock&&) noexcept = default;
     ReaderLock& operator=(ReaderLock&&) = delete;
@@ -21,9 +22,9 @@ public:
 
     // No server runs, and none can start while this object lives.
     bool held() const { return held_; }
-    // The server that runs, such as "process 123"; empty when none does, as far as can be seen.
+    // The running server, such as "process 123". Empty if none was detected.
     const std::string& server() const { return server_; }
-    // Why there is neither a lock nor a server.
+    // Why locking failed although no server was detected.
     const std::string& trouble() const { return trouble_; }
 
 private:
@@ -31,7 +32,7 @@ private:
 
     Descriptor file_;
     bool held_ = false;
-    bool named_ = false;  // the file has this process's number
+    bool named_ = false;  // the file contains this process's id
     std::string server_;
     std::string trouble_;
 };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// docs/cli-reference.md, from the commands themselves. Pure.
+// Generates docs/cli-reference.md from the command tree. Pure.
 #pragma once
 
 #include <string>

@@ -28,7 +28,7 @@ Task<Result<std::string>> run_counted(std::shared_ptr<CountedHandler> counted, r
 }
 
 rpc::Handler counting(rpc::Handler handler, const std::string& method, Clock& clock) {
-    // No coroutine itself: what it captures would be gone before the call ends.
+    // This lambda must not be a coroutine, because its captures could be destroyed before the call ends.
     return [counted = std::make_shared<CountedHandler>(std::move(handler), method, clock)](rpc::Request request) {
         return run_counted(counted, std::move(request));
     };

@@ -12,7 +12,7 @@
 namespace millrace::cli {
 
 struct RpcMetrics {
-    // `method`: the last part of the name of one that is served, or "other".
+    // `method`: the last component of a served method's name, or "other".
     explicit RpcMetrics(const std::string& method);
 
     telemetry::Counter& calls;
@@ -20,7 +20,7 @@ struct RpcMetrics {
     telemetry::ErrorCounters errors;
 };
 
-// What `inner` serves is counted; its channels are handed out as they are. `clock` outlives every call.
+// Wraps `inner` to count the calls that it serves. Outgoing channels are unchanged. `clock` outlives every call.
 std::unique_ptr<rpc::Rpc> count_calls(std::unique_ptr<rpc::Rpc> inner, Clock& clock);
 
 }  // namespace millrace::cli

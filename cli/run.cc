@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// From arguments to an action: commands that do not exist and options that nobody knows are found
-// here, with a hint at what was probably meant.
+// Turns arguments into an action. Reports unknown commands and options, and suggests the likely one.
 #include <algorithm>
 #include <iostream>
 #include <optional>
@@ -19,7 +18,7 @@
 namespace millrace::cli {
 namespace {
 
-// Walks the command words, as far as they are words. `command` gets those that exist.
+// Checks the leading command words, and collects the valid ones in `command`.
 std::optional<std::string> check_command_words(const CLI::App& root, const std::vector<std::string>& arguments,
                                                std::string& command) {
     const CLI::App* app = &root;
@@ -61,7 +60,7 @@ int print_reference() {
     CommandLine line;
     add_commands(app, line);
     std::string page = reference_page(app);
-    page.pop_back();  // print_line() ends it
+    page.pop_back();  // print_line() adds the newline
     return print_line(line, page) ? kDone : kFailed;
 }
 
@@ -87,11 +86,11 @@ int run(const std::vector<std::string>& given) {
         std::vector<std::string> reversed{arguments.rbegin(), arguments.rend()};
         app.parse(reversed);
     } catch (const CLI::Success& success) {
-        // Help or version, asked for.
+        // The user asked for help or the version.
         std::ostringstream page;
         const int code = app.exit(success, page, std::cerr);
         std::string text = page.str();
-        if (text.ends_with('\n')) text.pop_back();  // print_line() ends it
+        if (text.ends_with('\n')) text.pop_back();  // print_line() adds the newline
         return code == 0 && print_line(line, text) ? kDone : kFailed;
     } catch (const CLI::ParseError& error) {
         const std::vector<std::string> extras = chosen(app).remaining();
@@ -108,8 +107,8 @@ int run(const std::vector<std::string>& given) {
         if (!sentence.empty() && sentence.back() != '.') sentence += '.';
         return complain(line.command, sentence);
     }
-    // Not CLI11's own environment handling: that looks at the options of all commands, which share some names, and
-    // would overrule what was given to the one command that runs.
+    // Avoid CLI11's environment handling. It applies to the options of all commands, which share some names, and would
+    // override the flags of the running command.
     if (line.settings != nullptr) {
         if (auto loaded = load_settings(line, *line.settings, line.settings_may_be_missing); !loaded) {
             const std::string hint = line.settings_hint.empty() ? "" : "\n" + line.settings_hint;

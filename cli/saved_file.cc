@@ -21,7 +21,7 @@ constexpr int kLinksMax = 40;
 
 bool same_file(const struct stat& a, const struct stat& b) { return a.st_dev == b.st_dev && a.st_ino == b.st_ino; }
 
-// Of a file that need not be there. Nothing: the links lead round in a circle.
+// Follows symbolic links to a file that need not exist. Returns an empty string if they form a cycle.
 std::string behind_links(std::string path) {
     for (int i = 0; i < kLinksMax; ++i) {
         std::string to(PATH_MAX, '\0');
@@ -33,18 +33,18 @@ std::string behind_links(std::string path) {
     return {};
 }
 
-// A rename cannot take the place of a file that is mounted by itself.
+// A rename cannot replace a file that is itself a mount point.
 bool is_mount_point(const std::string& path) {
     struct statx about{};
     return ::statx(AT_FDCWD, path.c_str(), 0, STATX_BASIC_STATS, &about) == 0 &&
            (about.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
 
-// A file beside the target that is to take its place; gone again unless it did.
+// A temporary file that will replace the target. The destructor removes it unless it was renamed.
 class Successor {
 public:
     explicit Successor(const std::string& target) : path_{target + ".tmp" + std::to_string(::getpid())} {
-        ::unlink(path_.c_str());  // of a process that was killed
+        ::unlink(path_.c_str());  // a killed process may have left one
         const int fd = ::open(path_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
         if (fd < 0)
             error_ = errno;
@@ -58,7 +58,7 @@ public:
         if (there_) ::unlink(path_.c_str());
     }
 
-    int error() const { return error_; }  // why there is none; 0: there is
+    int error() const { return error_; }  // errno from creating the file, or 0
     int number() const { return file_.number(); }
     bool take_place_of(const std::string& target) {
         if (::rename(path_.c_str(), target.c_str()) == 0) there_ = false;
@@ -117,7 +117,7 @@ Result<SavedFile> SavedFile::open(const std::string& path) {
 Result<void> SavedFile::save(std::string_view contents) {
     if (target_.empty()) {
         const auto written = Output{opened_.number(), "'" + given_ + "'"}.write(contents).result;
-        // Not the code of a closed stdout.
+        // Report kIo, so that callers do not mistake this for a closed stdout.
         return written ? ok() : Error{ErrorCode::kIo, written.error().detail()};
     }
     auto replaced = replace(contents);
@@ -129,7 +129,7 @@ Result<void> SavedFile::replace(std::string_view contents) const {
     const auto failed = [this](int number) { return system_error("cannot write '" + given_ + "'", number); };
     struct stat old{};
     const bool exists = ::lstat(target_.c_str(), &old) == 0;
-    // Other names of the file, and rights beyond the usual ones, would be lost.
+    // A rename would lose the file's hard links and ACL.
     if (exists && (old.st_nlink > 1 || ::getxattr(target_.c_str(), "system.posix_acl_access", nullptr, 0) > 0))
         return failed(EMLINK);
     Successor next{target_};
@@ -152,7 +152,7 @@ Result<void> SavedFile::overwrite(std::string_view contents) const {
     if (fd < 0) return system_error(doing, errno);
     const Descriptor file{fd};
     MR_TRY_VOID(Output(fd, "'" + given_ + "'").write(contents).result);
-    // Last, so that the new line is whole whatever is left behind it after a crash.
+    // Truncate last, so that a crash leaves the new line intact, at worst followed by old bytes.
     if (::ftruncate(fd, static_cast<off_t>(contents.size())) != 0 || ::fdatasync(fd) != 0)
         return system_error(doing, errno);
     return ok();

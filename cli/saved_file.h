@@ -30,8 +30,8 @@ private:
     Result<void> overwrite(std::string_view contents) const;
 
     std::string given_;   // for messages
-    std::string target_;  // behind all links; empty for what is no ordinary file
-    Descriptor opened_;   // that
+    std::string target_;  // the path with links resolved; empty for a pipe or device
+    Descriptor opened_;   // the pipe or device
 };
 
 }  // namespace millrace::cli

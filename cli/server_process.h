@@ -25,7 +25,7 @@ int run_server_process(const ServerSettings& settings, std::function<Task<int>(A
 Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Runtime runtime, const ServerSettings& settings,
                                                                  std::function<const telemetry::Health&()> health);
 
-// Of a start that failed; names the setting when the port is taken.
+// Describes a failed start, and names the setting if the port is in use.
 Error port_error(std::string_view what, const config::SettingBase& setting, Error error);
 std::uint16_t port_of(const ServerSettings::Number& setting);
 

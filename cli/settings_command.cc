@@ -53,7 +53,7 @@ std::string settings_page() {
 int show_settings(const CommandLine& line, bool markdown) {
     if (markdown) {
         std::string page = settings_page();
-        page.pop_back();  // print_line() ends it
+        page.pop_back();  // print_line() adds the newline
         return print_line(line, page) ? kDone : kFailed;
     }
     ServerSettings server;
@@ -83,7 +83,7 @@ void add_settings_command(CLI::App& root, CommandLine& line) {
         "  millrace settings --config /etc/millrace.conf\n"
         "  MILLRACE_CACHE_BYTES=1GiB millrace settings --output json");
     command->callback([&line, markdown] {
-        // Who has a wrong setting wants to read about it.
+        // Skip loading, so that a user with an invalid setting can still read the reference.
         if (*markdown) line.settings = nullptr;
         line.action = [&line, markdown] { return show_settings(line, *markdown); };
     });

@@ -41,14 +41,14 @@ Result<void> load_settings(const CommandLine& line, config::SettingsSet& setting
     const ServerSettings server;
     const NodeSettings node;
     std::vector<const config::SettingsSet*> others{&client, &server};
-    // A server on its own that ignored the cluster's settings would pass for a node.
+    // A standalone server rejects cluster settings; ignoring them would let it be mistaken for a node.
     const bool is_server = dynamic_cast<const ServerSettings*>(&settings) != nullptr;
     const bool is_node = dynamic_cast<const NodeSettings*>(&settings) != nullptr;
     if (!is_server || is_node || allow_missing) others.push_back(&node);
     for (const config::SettingsSet* set : others) {
         for (const std::string& name : set->names()) sources.other_names.push_back(name);
     }
-    // Of the test programs.
+    // Variables of the test programs.
     sources.other_variables = {"MILLRACE_SEED", "MILLRACE_SEEDS", "MILLRACE_FIRST_SEED", "MILLRACE_PROBES",
                                "MILLRACE_SIM_TRACE"};
     sources.allow_missing = allow_missing;

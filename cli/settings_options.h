@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Settings on the command line: the flags that CLI11 shows and takes, and everything that they are loaded from.
+// Exposes settings as CLI11 flags, and loads them from all their sources.
 #pragma once
 
 #include <string>

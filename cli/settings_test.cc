@@ -100,7 +100,7 @@ TEST_F(SettingsOfTheProgram, UnknownVariablesAreErrorsAndServiceLinksAreNot) {
     const Outcome unknown = outcome_of({"settings"});
     EXPECT_EQ(unknown.code, 2);
     EXPECT_NE(unknown.err.find("Did you mean 'MILLRACE_CONTROLLER'?"), std::string::npos) << unknown.err;
-    // The error sends its reader there.
+    // The error message refers the user to this command.
     EXPECT_EQ(outcome_of({"settings", "--markdown"}).code, 0);
 }
 
@@ -185,7 +185,7 @@ TEST(Metrics, HaveNamesThatSayRoomAndUnit) {
     }
 }
 
-// A root of a file system with what the kernel would say.
+// A fake root directory with the kernel's files.
 class MemoryLimits : public testing::Test {
 protected:
     ~MemoryLimits() override { std::filesystem::remove_all(root_); }
@@ -224,7 +224,7 @@ TEST_F(MemoryLimits, OfVersionOneAndOfContainersThatSeeTheirOwnGroupOnly) {
          "42 32 0:39 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw");
     file("/sys/fs/cgroup/memory/memory.limit_in_bytes", "268435456");
     EXPECT_EQ(found(), "256 /sys/fs/cgroup/memory/memory.limit_in_bytes");
-    // One that is mounted whole.
+    // A hierarchy that is mounted at its root.
     file("/proc/self/mountinfo", "36 32 0:33 / /sys/fs/cgroup/memory ro master:9 - cgroup cgroup rw,memory");
     file("/sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712");
     file("/sys/fs/cgroup/memory/docker/0a\\x2d1/memory.limit_in_bytes", "134217728");

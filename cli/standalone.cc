@@ -33,8 +33,8 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
     gate.spawn(runtime.executor, [&]() -> Task<void> {
         if (!co_await signals->wait()) co_return;
         if (starting) {
-            // A start may take long, or wait for a storage that hangs. Nothing was acknowledged yet: it may end as in a
-            // crash.
+            // Startup may be slow or hang on the storage. Nothing has been acknowledged yet, so exiting immediately is
+            // safe.
             MR_LOG_INFO("stopped while starting");
             (void)log_line::flush(kLogPatience);
             exit_at_once(kDone);
@@ -49,11 +49,11 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
     if (!started) {
         code = fail(line, started.error());
     } else {
-        // A server serves also where nobody reads its stdout, or where the disk behind it is full.
+        // Keep serving even if stdout is a broken pipe or a full disk.
         if (auto told = write_all(kStandardOutput, server.ready_line() + "\n"); !told) {
             MR_LOG_INFO("ready line not printed", {"line", server.ready_line()}, {"reason", told.error()});
         }
-        // Nothing that is still in memory may be acknowledged any more: no orderly stop.
+        // Exit without an orderly stop, because nothing still in memory may be acknowledged.
         const auto die = [&line](std::string_view what, const Error& error) {
             (void)log_line::flush(kLogPatience);
             fail(line, {error.code(), std::string{what} + " failed: " + error.detail() +
@@ -72,7 +72,7 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
     }
     signals->cancel();
     co_await gate.close();
-    // A second signal ends the process at once, should stopping take too long for somebody.
+    // From here on, a second signal ends the process immediately.
     signals.reset();
     co_await server.stop();
     co_return code;

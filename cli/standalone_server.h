@@ -34,16 +34,16 @@ public:
     StandaloneServer(Runtime runtime, const ServerSettings& settings, ServerParts parts);
     ~StandaloneServer();
 
-    // The parts, each when those that it needs serve; health and metrics first. On failure stop() is still due.
+    // Starts health and metrics, then the other parts in dependency order. Call stop() even after a failure.
     Task<Result<void>> start();
-    // In the opposite order. REQUIRES: start() has ended.
+    // Stops the parts in reverse order. REQUIRES: start() has ended.
     Task<void> stop();
 
-    // REQUIRES: started, with the part. Complete when a write of theirs has failed, if ever; stop() abandons them.
+    // Each completes if a write of its part fails; stop() abandons them. REQUIRES: the part has started.
     Task<Error> journal_failed() { return store_->failed(); }
     Task<Error> metadata_failed() { return metadata_->failed(); }
 
-    // "ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT", of the parts that there are.
+    // "ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT", without the parts that are absent.
     std::string ready_line() const;
 
 private:
@@ -52,7 +52,7 @@ private:
     Task<Result<void>> start_controller();
     Task<void> watch_process();
     Task<void> watch_metadata();
-    // As the parts are now.
+    // The current health of all parts.
     const telemetry::Health& health();
 
     const Runtime runtime_;

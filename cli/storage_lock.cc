@@ -17,7 +17,7 @@ namespace millrace::cli {
 namespace {
 
 constexpr std::string_view kTitle = "millrace storage owner 1 ";
-// No path has it.
+// A separator that cannot occur in a path.
 constexpr char kEnd = '\0';
 
 // The contents of the file OWNER.
@@ -74,13 +74,13 @@ bool is_served(const std::string& data_directory) {
 Result<void> claim_storage(const std::string& storage, const std::string& data_directory) {
     const std::string mark = "/STORAGE";
     const std::string here = absolute(storage);
-    if (!is_same_file(here + mark, storage + mark)) return ok();  // there is none yet
+    if (!is_same_file(here + mark, storage + mark)) return ok();  // the storage does not exist yet
     const Owner mine{here, absolute(data_directory)};
     const std::string path = here + "/OWNER";
     const Owner last = read_owner(path);
     if (last == mine) return ok();
-    // The file in a copy of the storage names the place of the original. And a mount can give one data directory two
-    // paths: then the lock is our own.
+    // Two cases are not conflicts. A copied storage has an OWNER file that names the original. And a mount can give our
+    // own data directory a second path.
     if (!last.storage.empty() && is_same_file(last.storage + mark, here + mark) &&
         !is_same_file(last.data_directory + "/LOCK", data_directory + "/LOCK") && is_served(last.data_directory)) {
         return Error{

@@ -10,10 +10,9 @@
 
 namespace millrace::cli {
 
-// Refuses (kInUse) when a server runs on another data directory that used this storage last; then notes
-// `data_directory` as its user, in the file OWNER (docs/formats/storage-directory.md). No file stays open, so that a
-// broken file system can be unmounted. A storage that is not there, or cannot be read or written, is no error here.
-// Blocks while the file system hangs.
+// Records `data_directory` as the storage's user in the file OWNER (docs/formats/storage-directory.md). Fails with
+// kInUse if a server is running on another directory that used the storage last. Keeps no file open, so that a broken
+// file system can be unmounted. Ignores a missing or inaccessible storage, but blocks while the file system hangs.
 Result<void> claim_storage(const std::string& storage, const std::string& data_directory);
 
 }  // namespace millrace::cli

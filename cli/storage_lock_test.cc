@@ -14,7 +14,7 @@
 namespace millrace::cli {
 namespace {
 
-// As a server holds it.
+// Locks the directory as a server does.
 Descriptor lock_data_directory(const std::filesystem::path& directory) {
     Descriptor file{::open((directory / "LOCK").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644)};
     struct flock whole{};

@@ -42,7 +42,7 @@ int show_epochs(const CommandLine& line, const EpochsArguments& arguments) {
         const auto description = streams.describe(name);
         if (!description) return fail(line, description.error());
         const TerminalSize terminal = terminal_size(kStandardOutput);
-        // A column is never narrower than this, so that no more would fit.
+        // The minimum column width, which limits how many epochs can fit.
         constexpr std::size_t kColumnLeast = 4;
         std::size_t at_most =
             line.json() ? std::numeric_limits<std::size_t>::max() : terminal.columns / kColumnLeast + 1;

@@ -14,7 +14,7 @@ using Json = nlohmann::ordered_json;
 using Scaling = ScalingPolicy::By;
 using Retention = RetentionPolicy::By;
 
-// "7d" or "10GiB", as the policy counts.
+// Parses a duration ("7d") or a size ("10GiB"), depending on the policy's type.
 Result<std::int64_t> parse_kept(std::string_view option, const std::string& text, Retention type) {
     const auto wrong = [&](const Error& error) {
         return Error{ErrorCode::kInvalidArgument, std::string{option} + " " + text + ": " + error.detail()};
@@ -99,7 +99,7 @@ Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config) {
         const Scaling type = *words.scaling == "fixed" ? Scaling::kHand
                              : *words.scaling == "kib" ? Scaling::kKibibytes
                                                        : Scaling::kEvents;
-        // Rates of another unit mean nothing.
+        // Reset the target rate when its unit changes.
         if (type != config.scaling.by)
             config.scaling = {.by = type, .target_rate = 0, .split_max = type == Scaling::kHand ? 0 : 2};
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A stream's configuration as the command line says and shows it. Pure, but for the options.
+// Parses and formats a stream's configuration for the command line. Pure, except for add_policy_options().
 #pragma once
 
 #include <optional>
@@ -17,7 +17,7 @@ class App;
 
 namespace millrace::cli {
 
-// What was said; the rest is left as it is.
+// The options that the user gave. Unset ones leave the configuration unchanged.
 struct PolicyWords {
     std::optional<std::int32_t> min_segments;
     std::optional<std::string> scaling;
@@ -34,7 +34,7 @@ struct PolicyWords {
 // Adds the options for scaling, retention and watermarks. `words` outlives the parse.
 void add_policy_options(CLI::App& command, PolicyWords& words);
 
-// `config` changed as the words say. kInvalidArgument: an amount that is none, or one that does not go with the policy.
+// Applies the options to `config`. kInvalidArgument: an amount is malformed or does not suit the policy.
 Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config);
 
 // {"type": "fixed"}, {"type": "events", "target_rate": 1000, "scale_factor": 2}

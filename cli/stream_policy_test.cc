@@ -38,7 +38,7 @@ TEST(StreamPolicy, ReadsRatesAndAmounts) {
     EXPECT_EQ(spelled(config->scaling), "to be split at 100 events/s (scale factor 2)");
     EXPECT_EQ(spelled(config->retention), "to keep at least 168h and at most 720h");
 
-    // Amounts of another kind do not stay.
+    // Changing the policy's type discards the old amounts.
     PolicyWords size;
     size.retention = "size";
     size.keep_at_least = "10GiB";

@@ -37,7 +37,7 @@ int show_version(const CommandLine& line, bool json_wanted) {
 
 void add_version_command(CLI::App& root, CommandLine& line) {
     CLI::App* version = root.add_subcommand("version", "Print the version of the program and of its protocols");
-    // Not the setting of this name: who has a wrong setting wants to know the version, too.
+    // A plain option rather than the setting, so that the command works even with invalid settings.
     const auto output = std::make_shared<std::string>("table");
     version->add_option("--output", *output, "Output format")
         ->check(CLI::IsMember({"table", "json"}).description(""))

@@ -23,7 +23,7 @@ struct WireCheckArguments {
     bool from_hex = false;
 };
 
-// Lines, written some at a time.
+// Buffers output lines.
 class WireLines {
 public:
     Result<void> add(std::string_view line) {
@@ -40,7 +40,7 @@ private:
     std::string text_;
 };
 
-// What was printed is shown before more input is waited for.
+// Flushes the output before waiting for more input.
 Result<void> check_all(int descriptor, bool from_hex, WireStream& stream, WireLines& lines) {
     std::vector<char> buffer(kWireReadBytes);
     HexText hex;
@@ -76,7 +76,7 @@ int wire_check(const CommandLine& line, const WireCheckArguments& arguments) {
     WireLines lines;
     WireStream stream{side, [&lines](std::string_view text) { return lines.add(text); }};
     Result<void> done = check_all(input.number(), arguments.from_hex, stream, lines);
-    // What came before the damage is shown in any case.
+    // Print the intact part even after damage.
     Result<void> shown = lines.add(stream.summary());
     if (shown) shown = lines.flush();
     if (done && !shown) done = std::move(shown);

@@ -188,7 +188,7 @@ TEST(WireStream, FindsDamageInAppendBlocks) {
     const Checked miscounted = checked_hex(block + end_of_2);
     EXPECT_EQ(miscounted.error, "");
     EXPECT_THAT(miscounted.lines.at(1), HasSubstr("; these are 1 event)"));
-    // Bytes that no reader of events would understand are for the segment store as good as others.
+    // The segment store also accepts bytes that are not events.
     const Checked raw = checked_hex(
         "00000003 00000013 112233445566778899aabbccddeeff00 616263"
         "00000004 0000002c 112233445566778899aabbccddeeff00 00000003 00000000 00000001"

@@ -155,7 +155,7 @@ Result<std::string> WireStream::note_append(const wire::Append& append) {
                                            : " to " + wire::quoted(append.writer->segment);
     const Bytes data = append.data.joined();
     const EventRun run = events_at_front(data);
-    // Bytes that are no events are fine too, and then nobody can count.
+    // An append may hold raw bytes, so compare the counts only if it parses as events.
     if (run.bytes == data.size() && run.events != static_cast<std::uint64_t>(append.event_count) && run.events != 0) {
         note += "; these are " + counted(run.events, "event");
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What `millrace wire-check` does with the bytes of one direction of a data-port connection: cuts
-// them into frames, prints each on a line, follows append blocks, and stops at the first damage.
+// The core of `millrace wire-check`. It splits one direction of a data-port connection into frames, prints one per
+// line, tracks append blocks, and stops at the first damage.
 // Memory: one frame (16 MiB), an append block that is open, and the writers of a connection.
 // Thread rule: one thread.
 #pragma once
@@ -32,13 +32,13 @@ public:
 
     WireStream(WireSide side, Print print) : side_{side}, print_{std::move(print)} {}
 
-    // kCorrupt: damage; the detail says at which byte of the stream, what is there and what should be.
-    // Otherwise the printer's error.
+    // kCorrupt gives the offset of the damage, and the actual and expected contents. Other errors come from the
+    // printer.
     Result<void> feed(ByteView bytes);
-    // The stream ends here. kCorrupt: in the middle of something.
+    // Ends the stream. kCorrupt: a frame or an append block is incomplete.
     Result<void> finish();
 
-    // "3 frames in 115 bytes: ..."; also after damage, of what came before it.
+    // "3 frames in 115 bytes: ...". After damage, it covers the intact part.
     std::string summary() const;
 
 private:
@@ -52,8 +52,8 @@ private:
 
     const WireSide side_;
     const Print print_;
-    ByteBuffer pending_;        // of the frame that is not whole yet
-    std::uint64_t offset_ = 0;  // of the frame that is being looked at
+    ByteBuffer pending_;        // the start of an incomplete frame
+    std::uint64_t offset_ = 0;  // where the current frame starts
 
     wire::AppendAssembler assembler_;
     std::optional<std::uint64_t> open_block_;  // its offset
@@ -66,8 +66,7 @@ private:
     std::uint64_t unannounced_writers_ = 0;
 };
 
-// "00 ff" and the like to bytes, a piece at a time: hex digits, blanks, and comments from '#' to the
-// end of the line.
+// Decodes hex text such as "00 ff" incrementally. Allows blanks, and comments from '#' to the end of the line.
 class HexText {
 public:
     // Appends the bytes to `out`. kCorrupt names line and column of anything else.

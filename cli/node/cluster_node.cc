@@ -68,7 +68,7 @@ Task<Result<void>> ClusterNode::open_controller() {
 
 Task<void> ClusterNode::close_controller() {
     if (!controller_) co_return;
-    // Calls on an ended session cannot succeed. They only get the time to say so.
+    // Calls on an expired session cannot succeed, so give them only enough time to return their errors.
     const bool is_over = controller_session_->state() == metadata::SessionState::kExpired;
     co_await controller_->close(Deadline::after(runtime_.clock, is_over ? cluster::View::kTick : options_.stop_grace));
     controller_.reset();
@@ -79,7 +79,7 @@ Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
     gate_.spawn(runtime_.executor, [this, ready] { return follow_cluster(ready); });
     Result<void> result = ok();
     while (!ending_ && result) {
-        // A controller lives in one session, so that none of its old beliefs survives. A store only registers again.
+        // Restart the controller with each new session, so that it keeps no stale state. A store only registers again.
         if (controller_ && view_.is_current() && view_.session() != controller_session_) {
             co_await close_controller();
             result = co_await open_controller();
@@ -149,7 +149,7 @@ Task<void> ClusterNode::close() {
     // A store on a hanging file system never closes. It must not stay the leader meanwhile.
     if (membership_) membership_->withdraw();
     if (store_) co_await store_->close();
-    // This also ends the calls of the other two to a ZooKeeper that hangs.
+    // This also aborts calls of the membership and the view to an unresponsive ZooKeeper.
     co_await sessions_.close();
     if (membership_) co_await membership_->close();
     co_await view_.close();

@@ -33,7 +33,7 @@ struct ClusterNodeOptions {
 
 class ClusterNode {
 public:
-    // Logs whose bookies are away may take long to open. After this time the node counts as serving all the same.
+    // Opening a log can be slow while its bookies are down. After this time the node counts as serving anyway.
     static constexpr std::chrono::seconds kOpeningPatience{10};
     // A node that ends waits this long for others to take its containers.
     static constexpr std::chrono::seconds kLeavePatience{15};
@@ -44,7 +44,7 @@ public:
     // Call one or both, the store first: a client that insists on its old address should get an answer there early.
     // kInUse: the port is taken. kClosed: end() was called.
     Task<Result<void>> start_store(segmentstore::ClusterStoreOptions options);
-    // Waits while ZooKeeper is away.
+    // Waits while ZooKeeper is unreachable.
     Task<Result<void>> start_controller(controller::ControllerOptions options);
 
     // Serves until end(), then passes the containers on. Calls `ready` once. An error: the controller cannot restart.

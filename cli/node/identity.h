@@ -27,12 +27,12 @@ ByteBuffer encode_identity(const NodeIdentity& identity);
 // kCorrupt; kUnsupported when a newer version wrote it.
 Result<NodeIdentity> decode_identity(ByteView bytes);
 
-// Empty: the directory is new. kFailedPrecondition: it belongs to a server that is no node. kCorrupt, kUnsupported,
-// those of Disk.
+// Empty if the directory is new. Errors: kFailedPrecondition (it belongs to a standalone server), kCorrupt,
+// kUnsupported, those of Disk.
 Task<Result<std::optional<NodeIdentity>>> read_identity(Disk& disk, std::string directory);
 Task<Result<void>> write_identity(Disk& disk, std::string directory, NodeIdentity identity);
 
-// Refuses (kFailedPrecondition) a directory that belongs to a node; for servers that are none.
+// For standalone servers: fails with kFailedPrecondition if the directory belongs to a cluster node.
 Task<Result<void>> refuse_nodes_directory(Disk& disk, std::string directory);
 
 }  // namespace millrace::cli

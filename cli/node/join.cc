@@ -140,7 +140,7 @@ private:
                       ", which cannot change; this node has --" + name + " " + std::to_string(wanted));
     }
 
-    // One node at a time: two would make two storages in one directory.
+    // Only one node may form the cluster at a time, or two would format storage in the same directory.
     Task<Result<bool>> begin_to_form() {
         const std::string path{kFormingPath};
         const Result<metadata::ChangeId> alone = co_await store_.create(path, "", metadata::Lifetime::kEphemeral);
@@ -152,13 +152,13 @@ private:
             co_return false;
         }
         if (!alone.error().is(ErrorCode::kAlreadyExists)) co_return alone.error();
-        // It may be our own, of an attempt that ended because ZooKeeper did not answer.
+        // The lock may be ours, left by an attempt that ZooKeeper did not answer.
         MR_CO_TRY(const std::optional<metadata::Stat> forming, co_await store_.stat(path, Freshness::kLatest));
         co_return forming && forming->ephemeral_owner == store_.unsettled().session();
     }
 
-    // The storage too is made, or was by a node that did not come to the end of this. The file CLUSTER says for which
-    // cluster, also before there is anything else in it.
+    // Creates the storage, or adopts the one that an interrupted node created. The file CLUSTER identifies its cluster
+    // even while the storage is otherwise empty.
     Task<Result<storage::StorageId>> new_storage() {
         const std::string& root = request_.storage_root;
         Disk& disk = runtime_.remote_disk;
@@ -172,7 +172,7 @@ private:
         const std::string mine = request_.place + "\n";
         MR_CO_TRY(const bool used, co_await (*storage)->used());
         MR_CO_TRY(const std::vector<std::string> names, co_await disk.list(root));
-        // Objects, or the file that a server on its own leaves.
+        // Look for objects, or for a standalone server's OWNER file.
         const bool taken = std::any_of(names.begin(), names.end(), [](const std::string& name) {
             return name == "OWNER" ||
                    (name.size() == 8 && name.find_first_not_of("0123456789abcdef") == std::string::npos);
@@ -199,7 +199,7 @@ private:
     Task<Result<void>> form() {
         const Result<storage::StorageId> storage = co_await new_storage();
         if (!storage) {
-            // Another node may have a better one.
+            // Release the lock, because another node may have usable storage.
             (void)co_await store_.remove(std::string{kFormingPath});
             co_return Error{storage.error()}.while_doing("the cluster's long-term storage");
         }
@@ -233,7 +233,7 @@ private:
     const ClusterRequest& request_;
 };
 
-// `attempt` gets a session. Repeated in the next one when that was over, or when ZooKeeper did not answer.
+// Runs `attempt` in the current session. Retries if the session ends or ZooKeeper does not answer.
 template <class T, class Attempt>
 Task<Result<T>> insist(Runtime runtime, metadata::Sessions& sessions, Attempt attempt) {
     for (;;) {

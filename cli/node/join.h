@@ -21,7 +21,7 @@ namespace millrace::cli {
 struct ClusterRequest {
     std::string place;                     // of the cluster in ZooKeeper, for messages
     std::string data_directory;            // for messages
-    std::optional<NodeIdentity> identity;  // of a node that was here before
+    std::optional<NodeIdentity> identity;  // set if the node has joined before
     std::string storage_root;              // empty for a controller, which cannot make a cluster
     // For a new cluster. An existing one must have the same values where the user gave them.
     std::uint32_t containers = 16;
@@ -39,16 +39,16 @@ struct Cluster {
     ClusterId id() const;
 };
 
-// Waits while ZooKeeper is away, and while another node makes the cluster. Errors: kFailedPrecondition (something
-// belongs to another cluster or was settled otherwise), kNotFound (the storage is not there), kUnsupported, kCorrupt,
-// kClosed (the sessions were), those of Disk.
+// Waits while ZooKeeper is unreachable or another node creates the cluster.
+// Errors: kFailedPrecondition (a resource belongs to another cluster, or a setting differs), kNotFound (the storage is
+// missing), kUnsupported, kCorrupt, kClosed (the sessions were closed), those of Disk.
 Task<Result<Cluster>> join_cluster(Runtime runtime, metadata::Sessions& sessions, ClusterRequest request);
 
-// kFailedPrecondition: it is not there, or belongs to something else. `settings` outlives the call.
+// kFailedPrecondition: the storage is missing or is not this cluster's. `settings` outlives the call.
 Task<Result<std::unique_ptr<storage::FileStorage>>> open_cluster_storage(Runtime runtime, std::string root,
                                                                          const records::ClusterSettings& settings);
 
-// A number that the cluster gives to no other node from now on: `wanted`, or a new one if that is 0. kClosed, kCorrupt.
+// Reserves a node number: `wanted`, or a new one if that is 0. Errors: kClosed, kCorrupt.
 Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions& sessions, std::uint32_t wanted);
 
 }  // namespace millrace::cli

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The cluster as one node sees it.
+// Metrics for one node's view of the cluster.
 #pragma once
 
 #include "common/telemetry/metrics.h"
