@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Changes that happen together or not at all. Later ones win over earlier ones of the same batch.
-// Thread rule: a value, of whoever holds it.
+// An atomic batch of changes. Within a batch, later changes override earlier ones.
+// Thread rule: a value; one thread at a time.
 #pragma once
 
 #include <cstddef>
@@ -19,19 +19,18 @@ public:
     enum class Kind : std::uint8_t { kPut, kRemove, kRemoveRange };
 
     void put(std::string_view key, std::string_view value) { add(Kind::kPut, key, value); }
-    // Of a key that is not there: nothing.
+    // Does nothing if the key is absent.
     void remove(std::string_view key) { add(Kind::kRemove, key, {}); }
-    // All keys in [begin, end); an empty `end` means to the last key. Nothing when the range is empty. Costs the same
-    // whatever the number of keys.
+    // Removes all keys in [begin, end), at constant cost. An empty `end` means no upper bound.
     void remove_range(std::string_view begin, std::string_view end) {
         if (end.empty() || begin < end) add(Kind::kRemoveRange, begin, end);
     }
-    // The other batch's changes after these.
+    // Appends the other batch's changes.
     void append(const WriteBatch& other);
 
     bool empty() const { return entries_.empty(); }
     std::size_t count() const { return entries_.size(); }
-    // Of keys and values.
+    // The total size of keys and values.
     std::size_t bytes() const { return memory_.size(); }
     bool removes_ranges() const { return removes_ranges_; }
     void clear() {
@@ -44,7 +43,7 @@ public:
     std::size_t key_bytes_most() const { return key_bytes_most_; }
     std::size_t value_bytes_most() const { return value_bytes_most_; }
 
-    // visit(kind, key, value) in order; of a range the key is its begin and the value its end.
+    // Calls visit(kind, key, value) for each change in order. For a range, `key` is its start and `value` its end.
     template <class Visit>
     void for_each(Visit&& visit) const {
         std::size_t at = 0;

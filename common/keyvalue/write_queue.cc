@@ -96,7 +96,7 @@ Task<void> WriteQueue::write_groups() {
         ++groups_;
         done_ += members.size();
         if (waiting_.empty()) writing_ = false;
-        // Wakes, later, who may destroy this queue: nothing of it is touched after the last.
+        // The woken writers run later and may destroy this queue, so do not touch it after the last group.
         const bool last = !writing_;
         for (const auto& member : members) member->done.set(result);
         progressed_.notify_all();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One write at a time: what waits while a group is being written makes up the next one, in order.
+// Group commit: batches that arrive while one group is being written form the next group, in order.
 // For implementations of Store. Thread rule: executor-confined. Lifetime: no write() or settled() outlives it.
 #pragma once
 
@@ -19,17 +19,17 @@ class WriteQueue {
 public:
     struct Group {
         std::vector<WriteBatch> batches;
-        bool synced = false;                   // at least one of them
-        Purpose purpose = Purpose::kOrdinary;  // of each
+        bool synced = false;                   // at least one batch needs a sync
+        Purpose purpose = Purpose::kOrdinary;  // the same for all batches
     };
-    // Called with one group at a time; its result is that of each of its writes.
+    // Writes one group at a time. Every write in the group gets its result.
     using WriteGroup = UniqueFunction<Task<Result<void>>(std::shared_ptr<const Group>)>;
 
     WriteQueue(Executor executor, WriteGroup write_group)
         : executor_{std::move(executor)}, write_group_{std::move(write_group)} {}
 
-    // kTooLarge, kUnavailable (too many wait), or what write_group said. The caller waits for all its calls before the
-    // end.
+    // Errors: kTooLarge, kUnavailable (the queue is full), those of write_group. All calls must complete before
+    // destruction.
     Task<Result<void>> write(WriteBatch batch, Durability durability, Purpose purpose = Purpose::kOrdinary);
     // Completes when all writes called before have returned.
     Task<void> settled();
@@ -58,10 +58,10 @@ private:
     Signal progressed_;
 };
 
-// Of an ordinary write to the store in `directory`, while fewer than `keep_free` bytes are free.
+// The error for an ordinary write while fewer than `keep_free` bytes are free.
 Error lack_of_space(const std::string& directory, std::uint64_t free, std::uint64_t keep_free);
 
-// The bounds that hold for every batch.
+// Checks the size limits of a batch.
 Result<void> check_batch(const WriteBatch& batch);
 Result<void> check_key(std::string_view key);
 Result<void> check_limit(const PageLimit& limit);

@@ -14,10 +14,10 @@ namespace millrace::keyvalue {
 
 namespace {
 
-// While the background is behind, a write asks again so often; its thread is free meanwhile.
+// The retry interval during a write stall. The pool thread stays free meanwhile.
 constexpr std::chrono::milliseconds kStallPause{2};
-// A write that has waited so long asks for a compaction, again and again: RocksDB 7.8 can forget to plan the one that
-// would let it go on (rocksdb issue 10257, mended in 8.7).
+// A stalled write requests a compaction at this interval, because RocksDB 7.8 can fail to schedule the one that would
+// unblock it (rocksdb issue 10257, fixed in 8.7).
 constexpr std::chrono::minutes kStuck{1};
 
 rocksdb::Slice slice(std::string_view text) { return {text.data(), text.size()}; }
@@ -52,14 +52,13 @@ rocksdb::WriteBatch merge(const DbHandle& handle, const WriteQueue::Group& group
     return merged;
 }
 
-// Lets RocksDB look again whether there is something to compact. The range has no key of a store in it, so that nothing
-// is compacted that need not be.
+// Makes RocksDB reconsider its compactions. The range contains no user key, so it causes no extra work.
 void plan_compaction(DbHandle& handle) {
     const rocksdb::Slice nothing;
     handle.db->SuggestCompactRange(handle.db->DefaultColumnFamily(), &nothing, &nothing).PermitUncheckedError();
 }
 
-// All up to `sequence` is synced. Calls overlap.
+// Records that the log is synced through `sequence`. Calls may run concurrently.
 void note_synced(DbHandle& handle, std::uint64_t sequence) {
     std::uint64_t known = handle.synced_through.load();
     while (known < sequence && !handle.synced_through.compare_exchange_weak(known, sequence)) {
@@ -73,7 +72,7 @@ rocksdb::Status sync_log(DbHandle& handle) {
     return status;
 }
 
-// A store with a log needs no more than the log's sync.
+// For a store with a log, syncing the log is enough.
 Result<void> flush_handle(DbHandle& handle) {
     rocksdb::Status status;
     if (handle.options.log) {
@@ -186,7 +185,7 @@ Task<Result<void>> Core::write_group(std::shared_ptr<const WriteQueue::Group> gr
             rocksdb::WriteOptions options;
             options.disableWAL = !handle->options.log;
             options.sync = group->synced;
-            // A thread of the pool is not for waiting.
+            // Fail instead of blocking a pool thread during a write stall.
             options.no_slowdown = true;
             // An empty batch would not reach the log.
             const rocksdb::Status status = (*merged)->Count() > 0 ? handle->db->Write(options, &**merged)
@@ -251,7 +250,7 @@ Task<Result<void>> Core::compact() {
         if (!status.ok()) return to_error(status, "compacting " + handle.options.directory);
         return ok();
     });
-    // What failed in the background stops the store by itself.
+    // A background failure stops the store through the listener.
     co_return compacted;
 }
 
@@ -317,7 +316,7 @@ Task<void> Core::close() {
     co_await gate_.close();
     if (!first || !handle_) co_return;
     if (!failed_) {
-        // Who needs to know calls flush() before.
+        // Ignore the result; a caller that needs it calls flush() first.
         (void)co_await flush_inside();
     }
     co_await run_blocking(runtime_.blocking,

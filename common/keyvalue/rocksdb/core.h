@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One open RocksDB database: what a Store, its snapshots and its pins share. The facades outside only forward.
+// One open RocksDB database. A Store, its snapshots and its pins share it and forward their calls to it.
 // Thread rule: the executor of its runtime; functions on DbHandle: pool threads.
 #pragma once
 
@@ -25,17 +25,17 @@
 
 namespace millrace::keyvalue {
 
-// Hears of failures in the background, on RocksDB's threads.
+// Receives background failures on RocksDB's threads.
 class FailureListener final : public rocksdb::EventListener {
 public:
     void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* status) override;
-    // After a full disk RocksDB would go on by itself, whatever Options::max_bgerror_resume_count says.
+    // Otherwise RocksDB resumes by itself after a full disk, regardless of Options::max_bgerror_resume_count.
     void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason, rocksdb::Status, bool* auto_recovery) override {
         *auto_recovery = false;
     }
 
     std::optional<Error> error() const;
-    // `notify` is posted to `executor` at the first failure, also one that was already there.
+    // Posts `notify` to `executor` at the first failure, or immediately if one has already occurred.
     void attach(Executor executor, UniqueFunction<void()> notify);
 
 private:
@@ -45,7 +45,7 @@ private:
     UniqueFunction<void()> notify_ MR_GUARDED_BY(mutex_);
 };
 
-// What pool threads work with. Outlives the calls that use it.
+// The state that pool threads use. Outlives their calls.
 struct DbHandle {
     std::shared_ptr<const SharedParts> shared;
     StoreOptions options;
@@ -78,14 +78,14 @@ public:
     Task<Error> failed();
     Task<void> close();
 
-    // Reads: of now, or of a snapshot of this core.
+    // These read the snapshot `at`, or the current state if it is empty.
     Task<Result<std::optional<std::string>>> get(std::string key, std::optional<SnapshotId> at);
     Task<Result<std::vector<std::optional<std::string>>>> multi_get(std::vector<std::string> keys,
                                                                     std::optional<SnapshotId> at);
     Task<Result<Page>> scan(std::string begin, std::string end, PageLimit limit, std::optional<SnapshotId> at);
 
     Task<Result<SnapshotId>> take_snapshot();
-    // Later, in the background. Any time, also after close().
+    // Releases the snapshot in the background. Safe at any time, even after close().
     void drop_snapshot(SnapshotId id);
 
     struct Pin {
@@ -106,7 +106,7 @@ private:
     void stop(Error error);
     void release_soon(UniqueFunction<void(DbHandle&)> release);
 
-    // `work(handle)` on the pool, inside the gate.
+    // Runs `work(handle)` on the blocking pool, inside the gate.
     template <class F, class R = std::invoke_result_t<F&, DbHandle&>>
     Task<R> on_pool(F work) {
         MR_CO_TRY(const Gate::Pass pass, enter());
@@ -131,7 +131,7 @@ private:
 // The keys of the database: a letter, then the caller's key (docs/formats/keyvalue.md).
 inline constexpr char kUserKeys = 'k';
 inline std::string stored_key(std::string_view key) { return std::string{kUserKeys}.append(key); }
-// The end of a range; empty is the last key of the caller.
+// Converts the end of a range. An empty `end` maps to just past all user keys.
 inline std::string stored_end(std::string_view end) {
     return end.empty() ? std::string{static_cast<char>(kUserKeys + 1)} : stored_key(end);
 }

@@ -79,7 +79,7 @@ Result<ByteBuffer> read_piece(rocksdb::FileSystem& files, const std::string& pat
 }
 
 Result<std::unique_ptr<Directory>> Directory::look(std::shared_ptr<rocksdb::FileSystem> files, std::string path) {
-    // FileExists() would take what may not be read for missing. Here, what is missing is no damage.
+    // Read the file, because FileExists() reports an unreadable file as missing. Here a missing file is not damage.
     if (const Result<ByteBuffer> current = read_piece(*files, path + "/db/CURRENT", 0, 1); !current) {
         if (!current.error().is(ErrorCode::kCorrupt)) return current.error();
         return Error{ErrorCode::kNotFound, "there is no store in " + path};
@@ -155,7 +155,7 @@ Result<void> Directory::remove_unmade_store() { return remove_files(db_path(), {
 
 Result<void> Directory::destroy() {
     MR_TRY_VOID(remove_restoring());
-    // Without CURRENT nothing else of it is looked at, should this be interrupted.
+    // Remove CURRENT first, so that the remaining files are ignored if this is interrupted.
     MR_TRY_VOID(remove_files(db_path(), "CURRENT"));
     unlock();
     files_->DeleteFile(path_ + "/reserve", kPlain, nullptr).PermitUncheckedError();

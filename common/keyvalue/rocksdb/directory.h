@@ -17,11 +17,11 @@ namespace millrace::keyvalue {
 
 class Directory {
 public:
-    // Takes the directory, made if need be with its parents; kInUse names the process that has it. With `must_exist`
-    // kNotFound when there is no store in it.
+    // Locks the directory, creating it and its parents if needed. kInUse names the process that holds the lock.
+    // kNotFound: `must_exist` is set and there is no store.
     static Result<std::unique_ptr<Directory>> take(std::shared_ptr<rocksdb::FileSystem> files, std::string path,
                                                    bool must_exist);
-    // Only to read it, whoever has it. kNotFound when there is no store in it.
+    // Opens the directory for reading, without locking it. kNotFound: there is no store.
     static Result<std::unique_ptr<Directory>> look(std::shared_ptr<rocksdb::FileSystem> files, std::string path);
     Directory(const Directory&) = delete;
     Directory& operator=(const Directory&) = delete;
@@ -33,11 +33,11 @@ public:
     rocksdb::FileSystem& files() { return *files_; }
 
     Result<bool> has_store();
-    // What a restore that was not finished left behind.
+    // Removes the remains of an unfinished restore.
     Result<void> remove_restoring();
-    // A database that never came into being. REQUIRES: !has_store().
+    // Removes a database whose creation did not finish. REQUIRES: !has_store().
     Result<void> remove_unmade_store();
-    // The store, what is beside it, and the directory itself. Ends the ownership.
+    // Removes the store, its auxiliary files and the directory, and releases the lock.
     Result<void> destroy();
     // Whether files can be written there without the page cache.
     bool grants_direct_io();

@@ -6,7 +6,7 @@
 #include "common/keyvalue/rocksdb/restore.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 
-// Since RocksDB 8 cache.h only names the class.
+// Since RocksDB 8, cache.h only forward-declares the class.
 #if __has_include(<rocksdb/advanced_cache.h>)
 #include <rocksdb/advanced_cache.h>
 #endif
@@ -20,7 +20,7 @@ constexpr std::string_view kFormat = "1";
 
 rocksdb::Slice text(std::string_view words) { return {words.data(), words.size()}; }
 
-// A new database gets its format, another one must have it.
+// Writes the format marker into a new database, or checks it in an existing one.
 Result<void> check_format(DbHandle& handle) {
     const std::string& directory = handle.options.directory;
     std::string found;
@@ -36,7 +36,7 @@ Result<void> check_format(DbHandle& handle) {
     if (!first->status().ok()) return to_error(first->status(), "reading the format of " + directory);
     if (first->Valid())
         return Error{ErrorCode::kUnsupported, "the database in " + directory + " is none of ours: no format"};
-    // Nobody could have written before the format was durable.
+    // The database is new: no data can be written before the format marker is durable.
     if (handle.options.read_only) return ok();
     rocksdb::WriteOptions options;
     options.disableWAL = true;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For this room and its tests: the engine on another environment than the machine's.
+// Creates the engine on a custom rocksdb::Env. Only for this directory and its tests.
 #pragma once
 
 #include <rocksdb/env.h>

@@ -15,9 +15,9 @@ ErrorCode code_of(const rocksdb::Status& status) {
             return ErrorCode::kNotFound;
         case rocksdb::Status::kIOError:
             if (status.subcode() == rocksdb::Status::kNoSpace) return ErrorCode::kNoSpace;
-            // RocksDB knows by its manifest which files there must be.
+            // RocksDB's manifest lists the files that must exist, so a missing one means corruption.
             if (status.subcode() == rocksdb::Status::kPathNotFound) return ErrorCode::kCorrupt;
-            // No subcode tells this one.
+            // RocksDB has no subcode for this error.
             if (status.ToString().find("Permission denied") != std::string::npos) return ErrorCode::kPermissionDenied;
             return ErrorCode::kIo;
         case rocksdb::Status::kInvalidArgument:

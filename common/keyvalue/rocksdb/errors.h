@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What RocksDB's states mean to a caller: the one place that decides.
+// The only place that maps RocksDB statuses to errors.
 #pragma once
 
 #include <rocksdb/status.h>
@@ -11,10 +11,10 @@
 
 namespace millrace::keyvalue {
 
-// REQUIRES: !status.ok(). The detail is "<what>: " and RocksDB's own words, which name the file where there is one.
+// REQUIRES: !status.ok(). The detail is "<what>: " plus RocksDB's message, which names the file if there is one.
 Error to_error(const rocksdb::Status& status, std::string_view what);
 
-// A write was refused, without effect, because the background is behind; it would have had to wait.
+// Whether RocksDB rejected a write, without applying it, because of a write stall.
 bool must_wait(const rocksdb::Status& status);
 
 }  // namespace millrace::keyvalue

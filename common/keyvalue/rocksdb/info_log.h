@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What RocksDB notes about itself, as debug lines of this process. Its own file of notes would fail on a full disk, and
-// RocksDB takes a second write to a file that failed for a mistake of the program, and ends it.
+// Sends RocksDB's info log to this process's debug log. RocksDB's own log file would fail on a full disk, and RocksDB
+// aborts on a second write to a failed file.
 // Thread rule: any thread.
 #pragma once
 
@@ -15,7 +15,7 @@ public:
 
     using rocksdb::Logger::Logv;
     void Logv(rocksdb::InfoLogLevel level, const char* format, va_list arguments) override;
-    // Options and versions.
+    // Drops the dump of options and versions.
     void LogHeader(const char*, va_list) override {}
 };
 

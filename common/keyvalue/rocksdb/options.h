@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How RocksDB is set up: what all databases of an engine share, and what each has of its own.
+// RocksDB's configuration: the parts that an engine's databases share, and each database's own options.
 #pragma once
 
 #include <rocksdb/cache.h>

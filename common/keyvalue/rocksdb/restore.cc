@@ -22,7 +22,7 @@ bool name_of_a_pin(std::string_view name) {
     return name.ends_with(".sst") && all_digits(name.substr(0, name.size() - 4));
 }
 
-// What the calls, one at a time, work on.
+// The state of a restore. Only one call uses it at a time.
 struct Restoring {
     std::shared_ptr<rocksdb::FileSystem> files;
     std::unique_ptr<Directory> directory;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Makes a directory of the files of a pin.
+// Rebuilds a store's directory from pinned files.
 #pragma once
 
 #include <rocksdb/file_system.h>

@@ -68,7 +68,7 @@ public:
         boot();
         return true;
     }
-    // A crash takes a second: so long RocksDB waits after a flush that failed.
+    // Fewer steps with crashes, because RocksDB waits a second after each failed flush.
     int steps() const override { return disk_ ? 25 : 300; }
     bool names_pid(const std::string& detail) override {
         return detail.find("process " + std::to_string(::getpid()) + ",") != std::string::npos;
@@ -78,7 +78,7 @@ public:
 
 private:
     void boot() {
-        // Those of before outlive their stores.
+        // Keep the old environments, which must outlive their stores.
         environments_.push_back(rocksdb::NewCompositeEnv(make_fault_file_system(*disk_)));
         engine_ = make_rocksdb_engine_on(*environments_.back(), EngineOptions{});
     }
@@ -200,7 +200,7 @@ TEST_F(RocksDbEngine, DamageInWhatWasSyncedIsFoundATornEndIsNot) {
     EXPECT_TRUE(refused.error().is(ErrorCode::kCorrupt)) << refused.error().to_string();
     EXPECT_NE(refused.error().detail().find(log.string()), std::string::npos) << refused.error().detail();
     flip(log, 300);
-    // Nobody can have been told of the last one, as far as the log says.
+    // The log holds no evidence that the last batch was acknowledged.
     flip(log, size - 50);
     open(options(true));
     EXPECT_EQ(*get("k8"), std::string(100, 'v'));
@@ -246,7 +246,7 @@ TEST_F(RocksDbEngine, AFailedFlushInTheBackgroundStopsTheStore) {
     ASSERT_TRUE(put("a", "1", Durability::kBuffered).ok());
     ASSERT_TRUE(run_in(harness, [this] { return store->flush(); }).ok());
     harness.disk().fail_in(1, FaultDisk::Fault::kNoSpace, true);
-    // More than the buffer takes, until it is noticed.
+    // Write past the buffer's size until the store notices the failure.
     for (int i = 0; i < 10'000 && !store->stopped(); ++i) {
         if (!put("b" + std::to_string(i), std::string(4000, 'v'), Durability::kBuffered).ok()) break;
     }
@@ -276,7 +276,7 @@ TEST_F(RocksDbEngine, IsReadWhereNothingCanBeWritten) {
     EXPECT_EQ(harness.disk().changes(), before);
 }
 
-// Several times what the reserve holds goes through it, over and over, and a start on the full disk does as well.
+// Writes several times the reserve's size, and restarts on the full disk.
 TEST_F(RocksDbEngine, OnAFullDiskWhatMakesRoomGoesOn) {
     StoreOptions small = options(true);
     small.write_buffer_bytes = 4 * 1024 * 1024;
@@ -313,7 +313,7 @@ TEST_F(RocksDbEngine, OnAFullDiskWhatMakesRoomGoesOn) {
     ASSERT_TRUE(run_in(harness, [this] { return store->look_at_space(); }).ok());
     EXPECT_EQ(store->lack_of_space(), "");
     ASSERT_TRUE(put("b", "1", Durability::kSynced).ok());
-    // It is whole again.
+    // The reserve is full again.
     EXPECT_EQ(std::filesystem::file_size(small.directory + "/reserve"), small.reserve_bytes);
 }
 
@@ -349,7 +349,7 @@ TEST_F(RocksDbEngine, AQuotaThatIsUsedUpIsAFullDisk) {
     open(small);
     harness.disk().limit_by_quota(harness.directory(), 0);
     Result<void> refused = ok();
-    // Until the reserve had to give some.
+    // Continue until the store has drawn on the reserve.
     for (int i = 0; i < 100 && refused; ++i)
         refused = put("a" + std::to_string(i), std::string(10'000, 'v'), Durability::kSynced);
     ASSERT_FALSE(refused.ok());
@@ -402,7 +402,7 @@ TEST_F(RocksDbEngine, DamagedTablesAreNamed) {
     const auto refused = try_open(options(false));
     ASSERT_FALSE(refused.ok());
     EXPECT_TRUE(refused.error().is(ErrorCode::kCorrupt)) << refused.error().to_string();
-    // RocksDB looks for it under an older extension at last, and says that one.
+    // RocksDB tries a legacy file extension last, and reports that name.
     EXPECT_TRUE(std::any_of(tables.begin(), tables.end(), [&](const auto& table) {
         return refused.error().detail().find("/" + table.stem().string() + ".") != std::string::npos;
     })) << refused.error().detail();
@@ -429,7 +429,7 @@ TEST_F(RocksDbEngine, AScanIsNeverShorterForWhatItCannotRead) {
     for (const bool removes_ranges : {false, true}) {
         large.removes_ranges = removes_ranges;
         open(large);
-        // In one page: a new one would begin with another search, which fails as it should.
+        // Use one page: a second page would start with a new seek, which reports the error anyway.
         const Result<Page> page = run_in(harness, [this] { return store->scan("k", "l", {.bytes = 1 << 30}); });
         ASSERT_FALSE(page.ok()) << page->rows.size() << " rows of " << kRows << " seemed to be all";
         EXPECT_TRUE(page.error().is(ErrorCode::kCorrupt)) << page.error().to_string();

@@ -10,13 +10,13 @@ namespace millrace::keyvalue {
 namespace {
 
 constexpr std::uint64_t kGuardMiB = 1024 * 1024;
-// For the database's own files, beside what the newest writes need once more to get from the log into files: their
-// size, or this much, as they are moved early.
+// Space for the database's own files. Flushing the newest writes needs their size again, but at most kNewestMost,
+// because the guard flushes early.
 constexpr std::uint64_t kLeastSpace = 2 * kGuardMiB;
 constexpr std::uint64_t kNewestMost = 4 * kGuardMiB;
-// While space is short, the log is moved to files each time that it has grown by so much.
+// While space is short, flush whenever the log has grown by this much.
 constexpr std::uint64_t kShortLog = kGuardMiB;
-// Beyond any disk; what is below it is set per compaction.
+// Larger than any disk. The guard limits compactions by declaring all of it but the available room a buffer.
 constexpr std::uint64_t kAllSpace = 1ull << 60;
 
 }  // namespace
@@ -44,7 +44,7 @@ Error SpaceGuard::no_space() const { return lack_of_space(directory_, free_, kee
 void SpaceGuard::look() {
     const bool refused = reserve_ && reserve_->held() < reserve_->bytes() && !reserve_->fill();
     std::uint64_t free = 0;
-    // A file system that cannot tell has enough.
+    // Assume enough space if the file system cannot report it.
     if (!files_->GetFreeSpace(directory_, rocksdb::IOOptions{}, &free, nullptr).ok()) free = kAllSpace;
     if (refused) free = 0;
     free_ = free;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a database does about a disk that fills up. Ordinary writes are refused before there is nothing left. What makes
-// room goes on, in the end from a reserve, and the database's background work with it: the log is moved to files early,
-// because only then is its space taken back, and a compaction begins only if its results have room.
-// Thread rule: any thread; all but lack() blocks.
+// Protects a database from a full disk. It refuses ordinary writes before space runs out. Writes that free space and
+// background work continue, from the reserve if necessary. It flushes early, because only a flush frees the log's
+// space, and allows a compaction only if the output fits.
+// Thread rule: any thread; every call except lack() blocks.
 #pragma once
 
 #include <rocksdb/db.h>
@@ -24,13 +24,13 @@ namespace millrace::keyvalue {
 
 class SpaceGuard {
 public:
-    // `files` and `options` as those of the database.
+    // Pass the same `files` and `options` as to the database.
     SpaceGuard(std::shared_ptr<rocksdb::FileSystem> files, const StoreOptions& options);
 
-    // The database's options, before it is opened. It must have ended before this does.
+    // Adjusts the database's options before it opens. The guard must outlive the database.
     void prepare(rocksdb::Options& options);
 
-    // Whether a write of so many bytes may begin now. kNoSpace.
+    // Admits a write of `bytes`, or fails with kNoSpace.
     Result<void> admit(rocksdb::DB& database, Purpose purpose, std::size_t bytes);
     void wrote(rocksdb::DB& database, std::size_t bytes);
     // See Store.
@@ -47,8 +47,8 @@ private:
     const std::shared_ptr<SpaceReserve> reserve_;  // null: none
     std::unique_ptr<rocksdb::Env> environment_;
     std::shared_ptr<rocksdb::SstFileManager> compactions_;
-    std::atomic<std::uint64_t> free_{0};       // bytes, as of the last look, after the reserve took its part
-    std::atomic<std::uint64_t> log_bytes_{0};  // written since the log was last moved to files for lack of space
+    std::atomic<std::uint64_t> free_{0};       // free bytes at the last check, after refilling the reserve
+    std::atomic<std::uint64_t> log_bytes_{0};  // written since the last flush forced by low space
 };
 
 }  // namespace millrace::keyvalue

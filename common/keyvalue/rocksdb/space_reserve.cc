@@ -16,9 +16,9 @@ using rocksdb::IOStatus;
 using rocksdb::Slice;
 
 constexpr std::uint64_t kDiskBlock = 4096;
-// What a file gets at a time when it grows by little, and what a name may need of its directory.
+// The smallest allocation for a growing file, and the space that a new directory entry may need.
 constexpr std::uint64_t kLeastGiven = 64 * 1024;
-// The reserve is filled in steps down to this one: the last bytes of a disk are not worth their calls.
+// The smallest step for refilling the reserve. Smaller ones are not worth the system calls.
 constexpr std::uint64_t kLeastTaken = 64 * 1024;
 
 const IOOptions kPlainCall;
@@ -52,8 +52,7 @@ bool SpaceReserve::fill() {
     const bool first = file_ == nullptr;
     if (!open()) return true;
     if (first) {
-        // A copy of the directory may have the file and none of its blocks: asking for them again costs nothing where
-        // they are.
+        // A copied reserve file may be sparse. Allocating its blocks again costs nothing if they exist.
         std::uint64_t size = 0;
         files_->GetFileSize(path_, kPlainCall, &size, nullptr).PermitUncheckedError();
         if (size > bytes_) file_->Truncate(bytes_, kPlainCall, nullptr).PermitUncheckedError();
@@ -64,7 +63,7 @@ bool SpaceReserve::fill() {
     std::uint64_t free = 0;
     if (!files_->GetFreeSpace(path_, kPlainCall, &free, nullptr).ok()) return true;
     std::uint64_t step = std::min(bytes_ - held_, reserve_share(held_, most_, free) / kDiskBlock * kDiskBlock);
-    // Some of what is free may not be had. What is missing then comes with the next call.
+    // Some of the reported free space may be unavailable. The next call retries the rest.
     const bool promised = step >= kLeastTaken;
     while (step > 0 && (step >= kLeastTaken || step == bytes_ - held_)) {
         if (grow(step)) return true;
@@ -78,7 +77,7 @@ bool SpaceReserve::grow(std::uint64_t bytes) {
     IOStatus status = with_quota(file_->Allocate(held_, bytes, kPlainCall, nullptr));
     std::uint64_t size = 0;
     if (!status.IsNoSpace()) {
-        // Without such a call the file is as long as before, and has to be written.
+        // If the file system cannot preallocate, the file has not grown, so fill it with zeros.
         status = files_->GetFileSize(path_, kPlainCall, &size, nullptr);
         const std::string zeros(size < wanted ? kLeastTaken : 0, '\0');
         for (; status.ok() && size < wanted; size += zeros.size()) {
@@ -138,13 +137,13 @@ public:
         return status;
     }
     IOStatus Close(const IOOptions& options, IODebugContext* context) override {
-        // What was allocated and not written goes back. Should that fail, it goes with the file.
+        // Release the unused preallocated space. If that fails, deleting the file frees it later.
         if (allocated_ > up_to_block(size_)) target()->Truncate(size_, options, context).PermitUncheckedError();
         return target()->Close(options, context);
     }
 
 private:
-    // So that the write finds its blocks: one that meets a full disk half way cannot be taken back.
+    // Allocates before writing, because a write that hits a full disk halfway cannot be undone.
     IOStatus allocate_to(std::uint64_t end) {
         if (end <= allocated_) return IOStatus::OK();
         const std::uint64_t begin = allocated_ / kDiskBlock * kDiskBlock;
@@ -152,7 +151,7 @@ private:
         std::uint64_t length = std::max(needed, kLeastGiven);
         for (;;) {
             IOStatus status = with_quota(target()->Allocate(begin, length, kPlainCall, nullptr));
-            if (!status.IsNoSpace()) break;  // also where files cannot be allocated before they are written
+            if (!status.IsNoSpace()) break;  // includes file systems that cannot preallocate
             if (length > needed) {
                 length = needed;
                 continue;
@@ -207,7 +206,7 @@ public:
     }
 
 private:
-    // Names take space as well, now and then.
+    // Directory operations sometimes need space too.
     template <class F>
     IOStatus with_space(F&& call) {
         IOStatus status = with_quota(call());

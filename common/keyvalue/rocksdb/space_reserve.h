@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Space that a database has when the disk has none: a file beside it that holds real blocks (docs/formats/reserve.md).
-// No other program can take them. When a write finds no space, the file gives some back at that very moment; when files
-// are removed, it takes back what it gave before anybody else asks for space.
+// Emergency disk space for a database: a preallocated file whose blocks no other program can take
+// (docs/formats/reserve.md). The file shrinks when a write finds no space, and regrows as soon as the database removes
+// files.
 // Thread rule: any thread; everything here blocks.
 #pragma once
 
@@ -18,14 +18,15 @@ namespace millrace::keyvalue {
 
 class SpaceReserve {
 public:
-    // Of `bytes` when it is whole. 0: there is none, and nothing is made.
+    // `bytes` is the full size. 0 disables the reserve and creates no file.
     SpaceReserve(std::shared_ptr<rocksdb::FileSystem> files, std::string path, std::uint64_t bytes)
         : files_{std::move(files)}, path_{std::move(path)}, bytes_{bytes} {}
 
-    // Takes what is missing, or as much of it as the disk has. False: the disk gives nothing of what it says is free,
-    // as when the quota of this process is used up.
+    // Refills the reserve as far as free space allows. Returns false if the disk reports free space but grants none,
+    // for example because of a quota.
     bool fill();
-    // Gives so much back to the file system, or what is left above `floor`. False: there was nothing to give.
+    // Releases up to `bytes` to the file system, keeping at least `floor`. Returns false if nothing was left to
+    // release.
     bool give(std::uint64_t bytes, std::uint64_t floor = 0);
 
     std::uint64_t bytes() const { return bytes_; }
@@ -44,8 +45,8 @@ private:
     std::uint64_t most_ MR_GUARDED_BY(mutex_) = 0;  // see reserve_share()
 };
 
-// `files` for one database: each write has its blocks before it begins, from the reserve when the disk has none, so
-// that a full disk never leaves half a write behind. Compactions, which can wait, leave half of the reserve alone.
+// Wraps `files` so that each write allocates its blocks first, from the reserve if necessary. A full disk then never
+// leaves a partial write. Compactions can wait, so they may use only half of the reserve.
 std::shared_ptr<rocksdb::FileSystem> make_reserving_file_system(std::shared_ptr<rocksdb::FileSystem> files,
                                                                 std::shared_ptr<SpaceReserve> reserve);
 

@@ -328,7 +328,7 @@ TEST_P(KeyValueConformance, AStoreThatIsInUseCanBeLookedAt) {
     EXPECT_EQ(run([&] { return (*other)->get("a"); }).value(), "1");
     EXPECT_TRUE(run([&] { return (*other)->verify(); }).ok());
     close_in(harness(), **other);
-    // It has taken nothing away from the owner.
+    // The owner still holds its lock.
     EXPECT_EQ(code(try_open(options(true))), ErrorCode::kInUse);
     ASSERT_TRUE(write(batch, Durability::kSynced).ok());
 }
@@ -366,7 +366,7 @@ TEST_P(KeyValueConformance, PinnedFilesMakeTheSameStoreElsewhere) {
     }
     auto first = pin();
     ASSERT_TRUE(first);
-    // What is written, removed and compacted since does not touch them.
+    // Later writes, removals and compactions do not change the pinned files.
     WriteBatch wipe;
     wipe.remove_range("", "");
     wipe.put("new", "");

@@ -18,7 +18,7 @@ namespace millrace::keyvalue {
 
 namespace {
 
-// As of a store, or of a snapshot: the rows do not change any more.
+// An immutable version of the rows.
 using RowsThen = std::shared_ptr<const FakeRows>;
 
 Page page_of(const FakeRows& rows, const std::string& begin, const std::string& end, PageLimit limit) {
@@ -68,14 +68,14 @@ public:
         if (!options_.read_only) return ok();
         return Error{ErrorCode::kInvalidArgument, "the store " + options_.directory + " was opened to read only"};
     }
-    // A read takes a while, and asks the disk of its process whether that lives.
+    // Simulates read latency, and fails if the process has died.
     Task<Result<void>> read_delay() {
         co_await sleep_for(runtime_.clock, std::chrono::microseconds{random_.between(1, 300)});
         const Result<std::uint64_t> alive = co_await runtime_.disk.free_bytes(options_.directory);
         if (!alive) co_return alive.error();
         co_return ok();
     }
-    // What was written from now on is not in it.
+    // The result does not reflect later writes.
     RowsThen rows_now() const { return rows_; }
 
     Task<Result<void>> write(WriteBatch batch, Durability durability, Purpose purpose) {
@@ -111,7 +111,7 @@ public:
         co_return co_await merge_layers();
     }
 
-    // Ends with what was pinned; the names stay until unpin().
+    // Returns the pinned manifest. Its files stay until unpin().
     Task<Result<FakeManifest>> pin() {
         MR_CO_TRY_VOID(check_writable());
         MR_CO_TRY(const Gate::Pass pass, enter());
@@ -191,7 +191,7 @@ private:
         if (free_ < options_.keep_free_bytes && group->purpose == Purpose::kOrdinary) co_return no_space();
         // A background flush may have failed meanwhile.
         if (failed_) co_return unavailable();
-        // Who reads, or has a snapshot, keeps the rows of then.
+        // Copy on write, so that readers and snapshots keep their version.
         auto rows = rows_.use_count() == 1 ? rows_ : std::make_shared<FakeRows>(*rows_);
         for (const WriteBatch& batch : group->batches) {
             apply_to(*rows, batch);
@@ -290,7 +290,7 @@ private:
     // REQUIRES: flushing_.
     Task<Result<void>> merge_layers_inside() {
         if (manifest_.layers.size() < 2) co_return ok();
-        // The layers, not the rows of now: those may hold batches that are not on disk.
+        // Merge the stored layers, because the rows in memory may include unflushed batches.
         MR_CO_TRY(const FakeState stored, co_await load_fake(runtime_.disk, options_.directory, true));
         WriteBatch all;
         for (const auto& [key, value] : stored.rows) all.put(key, value);
@@ -319,7 +319,7 @@ private:
         co_return ok();
     }
 
-    // What stays, because of an error, is removed at the next open.
+    // The next open removes any layer that an error leaves behind.
     Task<void> remove_layers(std::vector<FakeLayer> layers) {
         for (const FakeLayer& layer : layers) {
             (void)co_await runtime_.disk.remove(options_.directory + "/" + layer.name());
@@ -522,7 +522,7 @@ public:
     Task<Result<std::unique_ptr<Store>>> open(Runtime runtime, StoreOptions options) override {
         const std::string manifest_path = options.directory + "/" + kFakeManifestName;
         if (options.read_only) {
-            // Nothing is made.
+            // Check for the store without creating anything.
             const Result<std::unique_ptr<File>> there = co_await runtime.disk.open(manifest_path, OpenOptions{});
             if (!there && there.error().is(ErrorCode::kNotFound)) {
                 co_return Error{ErrorCode::kNotFound, "there is no store in " + options.directory};
@@ -563,7 +563,7 @@ public:
         if (!names && names.error().is(ErrorCode::kNotFound)) co_return ok();
         if (!names) co_return std::move(names).error();
         MR_CO_TRY(std::unique_ptr<DirectoryLock> lock, co_await runtime.disk.lock_directory(directory));
-        // The manifest first: without it the others are nothing.
+        // Remove the manifest first, so that any leftover files are ignored.
         std::partition(names->begin(), names->end(), [](const std::string& name) { return name == kFakeManifestName; });
         for (const std::string& name : *names) {
             if (name == "LOCK") continue;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The engine of simulations: rows in memory, and what was flushed in files of the runtime's Disk. So a node's crash,
-// full disk, I/O errors, damage and latency are those of its SimDisk, by the seed. Without a log a batch reaches the
-// disk only at a flush, or when the fake, at a random moment, flushes up to a random batch; a crash drops the rest.
+// The engine for simulations. It keeps rows in memory and flushes them to the runtime's Disk, so it sees the SimDisk's
+// seeded crashes, errors, damage and latency. Without a log, a batch reaches the disk only at flush() or in a random
+// background flush; a crash drops the rest.
 // Thread rule: the executor of the runtime.
 #pragma once
 
@@ -13,7 +13,7 @@
 
 namespace millrace::keyvalue {
 
-// Planted bugs: what a suite for stores, or for what is built on them, must catch.
+// Planted bugs that tests of a store, or of code built on one, must catch.
 struct FakeBugs {
     bool keeps_dropped_batch = false;  // a flush in the background leaves out a batch and takes the one behind it
     bool splits_batch = false;         // a flush in the background takes half of its last batch
@@ -21,9 +21,9 @@ struct FakeBugs {
 };
 
 struct FakeOptions {
-    // A write begins to flush in the background once in so many, up to a random batch. 0: never by chance.
+    // One write in this many starts a background flush up to a random batch. 0 disables that.
     std::uint64_t flush_one_in = 8;
-    // Files above which the fake writes everything into one.
+    // The fake merges its files when it has more than this many.
     std::size_t files_most = 6;
     FakeBugs bugs;
 };

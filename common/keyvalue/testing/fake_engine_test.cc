@@ -56,7 +56,7 @@ TEST_P(FakeEngineCrash, LeavesWholeBatchesInOrder) {
 
 INSTANTIATE_TEST_SUITE_P(Seeds, FakeEngineCrash, sim::seeds(), sim::seed_name);
 
-// What a store whose disk fails at random still holds: what was durable, and nothing but whole batches in order.
+// Under random disk failures, a store keeps all durable batches, and only whole batches in order.
 class FakeEngineFaults : public sim::SeededTest {};
 
 TEST_P(FakeEngineFaults, StopsAndLosesNothingDurable) {
@@ -170,7 +170,7 @@ TEST(FakeEngine, NamesTheFileThatIsDamaged) {
     EXPECT_TRUE(refused.error().is(ErrorCode::kCorrupt)) << refused.error().to_string();
 }
 
-// The suite is worth something: each planted bug is found within a few seeds.
+// Tests the suite itself: it must find each planted bug within a few seeds.
 void expect_caught(FakeBugs bugs) {
     std::string caught;
     for (std::uint64_t seed = 1; seed <= 20 && caught.empty(); ++seed) {

@@ -41,7 +41,7 @@ ByteBuffer encode_layer(const WriteBatch& batch);
 // Whole files. `memory` of what is written stays until the call ends.
 Task<Result<ByteBuffer>> read_whole_file(Disk& disk, std::string path);
 Task<Result<void>> write_whole_file(Disk& disk, std::string path, Bytes contents);
-// By a second name, so that a crash leaves the old or the new.
+// Writes a temporary file and renames it, so a crash leaves either the old or the new contents.
 Task<Result<void>> replace_file(Disk& disk, std::string directory, std::string name, Bytes contents);
 
 struct FakeState {

@@ -14,7 +14,7 @@ namespace millrace::keyvalue {
 
 namespace {
 
-// Every batch ever written, and from which on they may still be lost.
+// Tracks all written batches, and which of them a crash may still lose.
 class Model {
 public:
     const FakeRows& rows() const { return now_; }
@@ -24,7 +24,7 @@ public:
         unsure_.push_back(batch);
     }
     std::uint64_t written() const { return written_before_ + unsure_.size(); }
-    // All up to this number are certain.
+    // Marks all batches up to `number` as durable.
     void durable(std::uint64_t number) {
         while (written_before_ < number && !unsure_.empty()) {
             apply_to(certain_, unsure_.front());
@@ -32,7 +32,7 @@ public:
             ++written_before_;
         }
     }
-    // Whether the rows can be what a crash left; takes them as what there is now.
+    // Checks that a crash could have left these rows, and adopts them as the current state.
     bool accept(const FakeRows& left) {
         FakeRows candidate = certain_;
         for (std::size_t kept = 0; candidate != left; ++kept) {
@@ -315,7 +315,7 @@ private:
             fail("scan from " + to_hex(as_bytes(begin)) + " to " + to_hex(as_bytes(end)));
     }
 
-    // The store by its files, into another directory, is the store.
+    // Checks that a restore from pinned files equals the store.
     void copy() {
         const std::string to = harness_.directory() + "/copy";
         const Result<void> copied = run_in(harness_, [this, to]() -> Task<Result<void>> {

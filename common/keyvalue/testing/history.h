@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Random histories of one store against a model: what an engine must hold over writes, reads, snapshots, flushes,
-// closing and opening, pins, and crashes at any moment.
+// Checks one store against a model, over random sequences of writes, reads, snapshots, flushes, reopens, pins and
+// crashes.
 #pragma once
 
 #include <cstdint>
@@ -20,19 +20,19 @@ class Harness {
 public:
     virtual ~Harness() = default;
 
-    // Of the process that lives now.
+    // The engine of the current process.
     virtual Engine& engine() = 0;
     virtual Runtime runtime() = 0;
-    // Exists; for the stores of the test.
+    // An existing directory for the test's stores.
     virtual std::string directory() = 0;
     // Runs a coroutine on the runtime's executor to its end.
     virtual void run(UniqueFunction<Task<void>()> body) = 0;
-    // Runs `body`, which ends also on dead hardware, and cuts the power at some moment in it, at its end at the latest.
-    // The stores of then are still there to be closed. False, having done nothing: this harness cannot.
+    // Runs `body` and cuts the power during it or at its end. `body` must finish even on a dead disk, and the caller
+    // must still close the old stores. Returns false, without running it, if the harness cannot crash.
     virtual bool crash_during(UniqueFunction<Task<void>()> body) = 0;
     // Whether an error's detail says which process has a directory.
     virtual bool names_pid(const std::string& detail) = 0;
-    // Of a random history: about every tenth is a crash.
+    // The length of a random history. About one step in ten is a crash.
     virtual int steps() const { return 300; }
 };
 
@@ -53,7 +53,7 @@ struct HistoryOptions {
     int steps = 300;
 };
 
-// What was wrong; empty when nothing was.
+// Returns the violation, if any.
 std::optional<std::string> run_history(Harness& harness, HistoryOptions options);
 
 }  // namespace millrace::keyvalue

@@ -24,7 +24,7 @@ std::string parent_of_path(const std::string& path) { return std::filesystem::pa
 
 constexpr std::uint64_t kPageBytes = 4096;
 
-// What a file takes, also beyond its end; nothing when it is not there.
+// The disk space of a file, including preallocated blocks; 0 if it does not exist.
 std::uint64_t taken_by(const std::string& path) {
     struct stat status{};
     return ::stat(path.c_str(), &status) == 0 ? static_cast<std::uint64_t>(status.st_blocks) * 512 : 0;
@@ -110,7 +110,7 @@ FaultDisk::Call::Call(FaultDisk& disk, std::uint64_t generation, const std::stri
     under_way_ = std::shared_lock{disk.calls_};
 }
 
-// Called with the mutex held by nobody, within a Call.
+// Call it inside a Call, without holding the mutex.
 IOStatus FaultDisk::change(std::uint64_t generation, const std::string& path, bool* partly) {
     const std::lock_guard lock{mutex_};
     if (dead(generation)) return IOStatus::IOError("no power");
@@ -193,7 +193,7 @@ void FaultDisk::crash() {
         held_.clear();
         released_.notify_all();
     }
-    // What was allowed before ends first: it must not reach the disk after the power is gone.
+    // Wait for running calls, so that none reaches the disk after the power is cut.
     const std::unique_lock none_under_way{calls_};
     const std::lock_guard lock{mutex_};
     for (const auto& [path, file] : files_) lose_bytes(path, file);
@@ -251,7 +251,7 @@ public:
     }
     void PrepareWrite(std::size_t offset, std::size_t length, const IOOptions& options,
                       IODebugContext* context) override {
-        // It would take what the limit leaves without asking.
+        // Skip preallocation under a limit, because it would bypass the accounting.
         if (!disk_.free_bytes()) target()->PrepareWrite(offset, length, options, context);
     }
     IOStatus Allocate(std::uint64_t offset, std::uint64_t length, const IOOptions& options,
@@ -358,7 +358,7 @@ public:
         if (!allowed.ok()) return allowed;
         const bool there = std::filesystem::exists(path);
         const std::string kept = there ? disk_.bury(path) : std::string{};
-        if (there) std::filesystem::remove(path);  // what is kept is not the same file
+        if (there) std::filesystem::remove(path);  // do not overwrite the file kept in the graveyard
         IOStatus status = target()->NewWritableFile(path, options, result, context);
         if (!status.ok()) return status;
         if (there) disk_.note({FaultDisk::NameChange::Kind::kRemoved, path, {}, kept});

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A file system for RocksDB whose power can be cut. What lies in a real directory is the page cache; this notes what of
-// it was synced: bytes of each file, and names by the sync of their directory. A crash then changes the real files: of
-// bytes written since, some pages stay, some become zeros, the end is cut off anywhere; of names made, renamed and
-// removed since, in each directory the first few are kept. Thread rule: any thread.
+// A RocksDB file system that simulates power loss. A real directory plays the page cache, and the disk tracks which
+// bytes and directory entries were synced. A crash then alters the real files: unsynced pages survive or become zeros,
+// and the unsynced tail is cut at a random point. Each directory keeps a prefix of its unsynced creations, renames and
+// removals.
+// Thread rule: any thread.
 #pragma once
 
 #include <rocksdb/env.h>
@@ -28,24 +29,24 @@ class FaultDisk {
 public:
     enum class Fault : std::uint8_t { kIo, kNoSpace };
 
-    // `graveyard` is a directory on the same file system, for what was removed but may come back.
+    // `graveyard` is a directory on the same file system. It holds removed files that a crash may bring back.
     FaultDisk(std::uint64_t seed, std::string graveyard) : random_{seed}, graveyard_{std::move(graveyard)} {}
 
-    // Counted are calls that change something. The n-th from now (1: the next) fails, as do all after it if `for_good`.
+    // Fails the n-th mutating call from now (1: the next), and all later ones if `for_good`.
     void fail_in(std::uint64_t calls, Fault fault, bool for_good = false);
-    // The n-th from now is the last; it may happen in part.
+    // Makes the n-th mutating call from now the last one. It may take effect partly.
     void die_in(std::uint64_t calls);
-    // Calls that make or write files named so wait until release(). Empty: none.
+    // Blocks calls that create or write files with this suffix until release(). An empty suffix blocks nothing.
     void hold(std::string name_ends_with);
     void release();
 
-    // From now on, what lies below `directory` can take so much more. What is given back there is free again.
+    // Lets the files under `directory` grow by only `free_bytes` more. Space freed there becomes available again.
     void limit(std::string directory, std::uint64_t free_bytes);
     void lift_limit() { limit({}, 0); }
-    // The same by a quota: the file system says that there is more, and calls fail in other words.
+    // Like limit(), but as a quota: the file system still reports free space, and calls fail with a quota error.
     void limit_by_quota(std::string directory, std::uint64_t free_bytes);
 
-    // Cuts the power: what the present generation of file systems does from now on has no effect, then the loss.
+    // Cuts the power: disables all existing file systems on this disk, then loses unsynced changes.
     void crash();
     std::uint64_t changes() const;
 
@@ -60,12 +61,12 @@ private:
     };
     struct NameChange {
         enum class Kind : std::uint8_t { kMade, kMadeDirectory, kRenamed, kRemoved } kind;
-        std::string path;    // now (of a removed one: before)
-        std::string before;  // of a renamed one
+        std::string path;    // the current path, or the last one of a removed file
+        std::string before;  // the old path of a renamed file
         std::string kept;    // in the graveyard: what was removed or replaced; may be empty
     };
 
-    // While one lives, no power is cut. Waits for release() first.
+    // Holds off crash() during its lifetime. Waits for release() first.
     class Call {
     public:
         Call(FaultDisk& disk, std::uint64_t generation, const std::string& path);
@@ -74,7 +75,7 @@ private:
         std::shared_lock<std::shared_mutex> under_way_;
     };
 
-    // One call that changes something in this generation, within a Call: what it must answer, ok to go on.
+    // Accounts for one mutating call, inside a Call. Returns the error to inject, or OK to proceed.
     rocksdb::IOStatus change(std::uint64_t generation, const std::string& path, bool* partly = nullptr);
     // Whether this file may have blocks up to `end`. As change(), for space.
     rocksdb::IOStatus room_for(const std::string& path, std::uint64_t end) const;
@@ -86,7 +87,7 @@ private:
     void lose_bytes(const std::string& path, const Tracked& file);
     void undo(const NameChange& change);
 
-    std::shared_mutex calls_;  // before mutex_
+    std::shared_mutex calls_;  // lock before mutex_
     mutable std::mutex mutex_;
     std::condition_variable released_;
     SeededRandom random_;
@@ -103,7 +104,7 @@ private:
     bool by_quota_ = false;
     std::uint64_t buried_ = 0;
     std::map<std::string, Tracked> files_;
-    std::map<std::string, std::vector<NameChange>> names_;  // by directory, since its sync
+    std::map<std::string, std::vector<NameChange>> names_;  // unsynced changes, by directory
 };
 
 // What a process sees until the next crash().
