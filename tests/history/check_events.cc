@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// V1 to V7. Writes and reads are sorted by event and walked side by side, so that all that is known of an event is
-// looked at in one place; then reads are sorted by place; then walked in the order in which readers got them.
+// Rules V1 to V7, in three passes. The first merges writes and reads by event. The second sorts reads by segment and
+// offset. The third follows each reader's own order.
 #include <algorithm>
 #include <map>
 #include <numeric>
@@ -16,7 +16,7 @@ namespace {
 using WriteRow = History::WriteRow;
 using ReadRow = History::ReadRow;
 
-// The records of a write as one.
+// The merged records of one write.
 struct WriteFate {
     bool written = false;
     Outcome outcome = Outcome::kUnknown;
@@ -32,7 +32,7 @@ struct TransactionFate {
 };
 
 struct EventCheck {
-    // Somebody who read a stream to its end.
+    // A reader or group that read a stream to its end.
     struct Complete {
         std::uint32_t stream;  // a name
         std::uint32_t reader = 0;
@@ -55,7 +55,7 @@ struct EventCheck {
     std::map<std::uint32_t, std::vector<std::size_t>> completes_of;  // by stream
     std::map<std::uint32_t, TransactionFate> transactions;
     std::map<std::pair<std::size_t, std::uint32_t>, Seen> seen;  // by complete, transaction
-    std::map<std::uint32_t, std::int64_t> cuts;                  // by segment: before it nothing need be there
+    std::map<std::uint32_t, std::int64_t> cuts;                  // the truncation offset, by segment
     std::map<std::uint32_t, Time> last_cut;                      // by stream: when its last truncation was answered
     std::vector<std::uint32_t> transaction_of_read;              // parallel to reads; empty without transactions
 
@@ -196,8 +196,8 @@ struct EventCheck {
             const bool there = std::any_of(order.begin() + static_cast<std::ptrdiff_t>(begin),
                                            order.begin() + static_cast<std::ptrdiff_t>(end),
                                            [&](std::uint32_t i) { return belongs(complete, h.reads[i]); });
-            // Only what lies behind a cut may be missing: not what follows something of its key that is there,
-            // nor what was begun after the last cut was made.
+            // An event may be missing only if it could have been truncated. That is impossible if an earlier event of
+            // its key survives, or if its write began after the last truncation.
             const auto last = last_cut.find(complete.stream);
             const bool could_be_cut =
                 last != last_cut.end() && !lower_seen[nth] &&
@@ -321,7 +321,7 @@ struct EventCheck {
         }
     }
 
-    // Streams with acknowledged events that nobody read to the end: then nothing was proved.
+    // Reports streams that have acknowledged events but no complete read, because the run proves nothing about them.
     void judge_coverage() {
         std::map<std::uint32_t, std::uint64_t> acked;
         for (const WriteRow& write : h.writes) {
@@ -380,7 +380,7 @@ struct EventCheck {
         }
     }
 
-    // V3, and the rest of V6: who began after a cut does not see what is before it.
+    // V3, and the rest of V6: a reader that starts after a truncation sees no truncated event.
     void by_reader() {
         std::unordered_map<std::uint64_t, std::uint64_t> last;  // (reader, flow) -> sequence
         last.reserve(h.flows.size());

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// V8. A reading is certain when its reader did not crash, or passed a checkpoint after it: its group knows of it then,
-// and nobody else may get the event. What a reader got between its last checkpoint and its crash may be given to
-// another one again. That every event is given to somebody is judged with V1, for groups that read to the end.
+// Rule V8. A read is certain if its reader did not crash, or passed a checkpoint after it; no other reader may then get
+// the event. Events between a reader's last checkpoint and its crash may be delivered again. V1 checks that a group
+// which reads to the end gets every event.
 #include <algorithm>
 #include <map>
 #include <numeric>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace_check_history [--cut-off-ok] FILE...: judges the history that the files make together ("-": standard input).
-// Prints what is wrong and one line of counts. Exit: 0 all is well, 1 violations, 2 no history.
+// millrace_check_history [--cut-off-ok] FILE...: checks the combined history of the files ("-": standard input). Prints
+// the violations and a line of counts. Exit code: 0 no violations, 1 violations, 2 unreadable history.
 #include <cstdio>
 #include <fstream>
 #include <iostream>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// V9. An acknowledgement may arrive late, so its time alone proves nothing: wrong is one whose request was taken after
-// an owner of a higher epoch had acknowledged something, or that has the place of such a one in the log.
+// Rule V9. An acknowledgement may arrive late, so its time alone proves nothing. It violates the rule if its request
+// began after an owner of a higher epoch acknowledged something, or if its log position conflicts with that owner's.
 #include <algorithm>
 #include <map>
 
@@ -35,7 +35,7 @@ void check_epochs(const History& history, Findings& findings,
 }
 
 void check_acks_in_time(const std::string& resource, std::vector<const OwnerAck*> acks, Findings& findings) {
-    // By epoch, the highest first: what is left behind is the earliest end of any higher epoch.
+    // Visit the highest epoch first, and track the earliest acknowledgement of all higher epochs.
     std::sort(acks.begin(), acks.end(),
               [](const auto* a, const auto* b) { return std::tie(b->epoch, a) < std::tie(a->epoch, b); });
     const OwnerAck* earliest = nullptr;  // of higher epochs

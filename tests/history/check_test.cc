@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: the checker finds each kind of wrong, and nothing in what is right.
-// Method: for every rule histories that are right in the ways that are easily taken for wrong, and the same
-// ones doctored.
+// Goal: the checker finds every kind of violation and reports no false ones.
+// Method: for each rule, correct histories that look suspicious, and broken variants of them.
 #include "tests/history/check.h"
 
 #include <gmock/gmock.h>
@@ -101,7 +100,7 @@ TEST(V1, FindsAnAcknowledgedEventThatIsMissing) {
     EXPECT_EQ(found[0].rule, Rule::kAckedIsThere);
     EXPECT_EQ(found[0].event, "s/t w/a #3");
     EXPECT_THAT(found[0].evidence, HasSubstr("reader r"));
-    // Of a key of which nothing is there, too.
+    // Also when all events of a key are missing.
     EXPECT_RULES(without<Read>(simple(), [](const Read& read) { return read.key == "b"; }), 1);
 }
 
@@ -301,7 +300,7 @@ TEST(V7, FindsWhatWasSeenBeforeTheCommit) {
 }
 
 TEST(V7, FindsAPieceThatIsTorn) {
-    // An event of another lies between the two in segment 0.
+    // An event from outside the transaction lies between its two events in segment 0.
     EXPECT_RULES(changed<Write>(transactional(Outcome::kAcked),
                                 [](Write& write) {
                                     if (write.key == "a")
@@ -360,7 +359,7 @@ TEST(V8, TakesEventsOfACrashedReaderAgain) {
     // What lies before the checkpoint is not given again.
     Record again = read_of("g3", "0", 40, "a", 2);
     EXPECT_RULES(with({Reader{"g3", "g"}}, with(all, {again})), 8);
-    // g1 did get #4: nobody else must.
+    // g1 did get #4, so no other reader has to.
     EXPECT_CLEAN(without<Read>(all, [](const Read& read) { return read.reader == "g2" && read.sequence == 4; }));
 }
 
@@ -380,7 +379,7 @@ TEST(V8, FindsASegmentWithTwoReaders) {
                                      }),
                  8);
     EXPECT_RULES(without<Assignment>(good, [](const Assignment& one) { return one.revision == 1; }), 8);
-    // Taken from one who crashed.
+    // The segment is taken over from a crashed reader.
     EXPECT_CLEAN(
         with(without<Assignment>(good, [](const Assignment& one) { return one.revision == 2; }), {ReaderCrash{"g2"}}));
 }
@@ -392,7 +391,7 @@ std::vector<Record> owned() {
                 {Ownership{"c", "n1", 1, 10}, Ownership{"c", "n2", 2, 50},
                  OwnerAck{.resource = "c", .owner = "n1", .epoch = 1, .position = 5, .begin = 20, .end = 30},
                  OwnerAck{.resource = "c", .owner = "n2", .epoch = 2, .position = 6, .begin = 60, .end = 70},
-                 // It was taken before, and its acknowledgement was late.
+                 // The request began before the takeover; only its acknowledgement was late.
                  OwnerAck{.resource = "c", .owner = "n1", .epoch = 1, .position = 5, .begin = 40, .end = 90}});
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the parts of the checker share: where violations go, and how things of a history are called in them.
+// Collects the checker's violations, and formats the names that appear in them.
 // Thread rule: one thread.
 #pragma once
 
@@ -16,7 +16,8 @@ public:
         auto& found = found_[static_cast<std::size_t>(rule)];
         if (++found.count <= kViolationsKept) found.kept.push_back({rule, std::move(event), std::move(evidence)});
     }
-    // Whether the text of another one would be kept: making it costs more than finding it.
+    // If the rule has reached its limit, counts the violation and returns true. The caller then skips the costly
+    // formatting.
     bool full(Rule rule) {
         auto& found = found_[static_cast<std::size_t>(rule)];
         if (found.count < kViolationsKept) return false;

@@ -276,7 +276,7 @@ public:
         fail("'" + std::string{name} + "' is '" + std::string{*raw} + "'");
     }
 
-    // Empty: all was well, and nothing is left over.
+    // Returns the error, or an empty string if all fields were valid and consumed.
     std::string finish() {
         for (std::size_t i = 0; i < count_; ++i) {
             if (!fields_[i].used) fail("'" + std::string{fields_[i].name} + "' is given twice or is no field of it");
@@ -376,7 +376,7 @@ bool begin_record(std::string_view kind, Record& record) {
     return true;
 }
 
-// What its fields alone cannot say.
+// Checks the constraints that parsing single fields cannot.
 std::string problem_of(const Record& record) {
     if (const auto* end = std::get_if<ReadToEnd>(&record);
         end != nullptr && end->reader.empty() == end->group.empty()) {
@@ -393,7 +393,7 @@ Error bad_line(std::uint64_t number, const std::string& problem) {
 
 std::string to_line(const Record& record) {
     LineMaker maker{kind_of(record)};
-    // The functions take what they could change; a maker changes nothing.
+    // Pass a copy, because fields() takes a mutable record even when it only formats.
     std::visit([&](auto copy) { fields(maker, copy); }, record);
     return maker.take();
 }

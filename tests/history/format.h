@@ -15,7 +15,7 @@ std::string to_line(const Record& record);
 // kCorrupt says what is wrong with it.
 Result<Record> parse_line(std::string_view line);
 
-// Writes a file: its head at once, its end with finish(), without which readers take it for cut off.
+// Writes a history file. Without the end marker from finish(), readers treat the file as truncated.
 class HistoryWriter {
 public:
     // `out` outlives it.
@@ -28,8 +28,8 @@ private:
     std::uint64_t records_ = 0;
 };
 
-// Adds the records of one file, or of several one after the other. `may_be_cut_off`: of a program that was
-// killed; a missing end and half a last line are then no error. kCorrupt names the line.
+// Adds the records of one file, or of concatenated files. `may_be_cut_off` tolerates the missing end marker and partial
+// last line of a killed program. kCorrupt names the line.
 Result<void> read_history(std::istream& in, bool may_be_cut_off, History& into);
 
 }  // namespace millrace::history

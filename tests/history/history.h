@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// All records of a run, packed: names are kept once, a write or a read costs 48 bytes, so that some millions
-// of events fit. Records of one reader, and of one resource, are added in their order; apart from that any order will
-// do. Thread rule: one thread.
+// All records of a run, packed so that millions of events fit: names are interned, and a write or read takes 48 bytes.
+// Add the records of each reader and each resource in order; otherwise order does not matter.
+// Thread rule: one thread.
 #pragma once
 
 #include <deque>
@@ -14,11 +14,11 @@
 
 namespace millrace::history {
 
-// Texts as small numbers, in order of arrival.
+// Interns strings as small numbers, in order of arrival.
 class Names {
 public:
     std::uint32_t number(std::string_view text);
-    // REQUIRES: it has a number.
+    // REQUIRES: the text is already interned.
     std::uint32_t find(std::string_view text) const;
     const std::string& text(std::uint32_t number) const { return texts_[number]; }
     std::size_t size() const { return texts_.size(); }
@@ -28,7 +28,7 @@ private:
     std::unordered_map<std::string_view, std::uint32_t> numbers_;
 };
 
-// Tuples of numbers as one number.
+// Interns tuples of numbers.
 class Tuples {
 public:
     struct Tuple {
@@ -38,7 +38,7 @@ public:
         bool operator==(const Tuple&) const = default;
     };
     std::uint32_t number(Tuple tuple);
-    // REQUIRES: it has a number.
+    // REQUIRES: the tuple is already interned.
     std::uint32_t find(Tuple tuple) const;
     const Tuple& tuple(std::uint32_t number) const { return tuples_[number]; }
     std::size_t size() const { return tuples_.size(); }
@@ -96,8 +96,7 @@ public:
     std::vector<ReaderRow> readers;
     std::vector<WriteRow> writes;
     std::vector<ReadRow> reads;
-    // The checkpoints that its reader had passed at each read of a reader in a group: parallel to reads
-    // when there are groups at all, else empty.
+    // For each read, how many checkpoints its reader had passed. Parallel to `reads`, or empty if there are no groups.
     std::vector<std::uint32_t> read_intervals;
     std::vector<ReadToEnd> reads_to_end;
     std::vector<Truncation> truncations;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the parts of a test log about a run, one record per fact. The checker judges nothing but these. Written by
-// writers, readers and the tests themselves; docs/formats/history.md says how they look in a file.
+// The facts that writers, readers and tests log about a run. They are the checker's only input; docs/formats/history.md
+// describes their file format.
 //
-// Times are nanoseconds of any one clock, virtual or real, and may be left out (kNoTime): rules that need one then
-// do not judge. Names are free text; a stream is named with its scope.
+// Times are nanoseconds on a single clock, virtual or real. Rules that need a time skip records with kNoTime. Names are
+// free text; a stream's name includes its scope.
 // Thread rule: values.
 #pragma once
 
@@ -36,7 +36,7 @@ struct Write {
     Time end = kNoTime;         // the outcome was known
 };
 
-// A reader, before its first event. One name is one life: what goes on after a crash is another reader.
+// Declares a reader before its first event. A reader that restarts after a crash needs a new name.
 struct Reader {
     std::string reader{};
     std::string group{};  // empty: it reads alone
@@ -89,7 +89,7 @@ struct Checkpoint {
     std::string checkpoint{};
 };
 
-// The reader ended without saying where it was.
+// The reader ended without storing its position.
 struct ReaderCrash {
     std::string reader{};
 };
@@ -105,7 +105,7 @@ struct Assignment {
     bool acquired = true;  // else released
 };
 
-// Somebody became the owner of something (a container, a log). One record per takeover.
+// A takeover of a resource, such as a container or a log.
 struct Ownership {
     std::string resource{};
     std::string owner{};
@@ -123,7 +123,7 @@ struct OwnerAck {
     Time end = kNoTime;          // the acknowledgement left
 };
 
-// Something with a bound: bytes of memory, files, nanoseconds of recovery, segments leaked, workflows stuck.
+// A measurement with a limit: memory, files, recovery time, leaked segments or stuck workflows.
 struct Measure {
     std::string name{};
     std::string of{};  // which node or process
@@ -133,7 +133,7 @@ struct Measure {
 
 struct Fault {
     std::string fault{};    // its class
-    std::string process{};  // which one it ends; empty: none
+    std::string process{};  // the process that it kills, if any
 };
 
 enum class ExitKind : std::uint8_t { kOrdered, kInjected, kFailStop, kOther };
@@ -141,7 +141,7 @@ enum class ExitKind : std::uint8_t { kOrdered, kInjected, kFailStop, kOther };
 struct Exit {
     std::string process{};
     ExitKind kind = ExitKind::kOther;
-    std::string reason{};  // of kFailStop: which; of kOther: what is known
+    std::string reason{};  // the FailStop's reason, or details for kOther
 };
 
 // A reason for which a process may end itself.
