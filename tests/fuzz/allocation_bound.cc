@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The address sanitizer tells of all memory. Without it the global operator new and delete are replaced, in the
-// programs that link this.
+// Uses the address sanitizer's allocation hooks if available. Otherwise it replaces the global operator new and delete
+// in the programs that link this file.
 #include "tests/fuzz/allocation_bound.h"
 
 #include <algorithm>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How much memory a decoder may take for its input. A length that is believed before the bytes are there shows as
-// memory out of proportion. Counts what this thread takes and gives back: everything in programs with the address
-// sanitizer, as the fuzzers are; operator new and delete (so not the aligned buffers of I/O) in others.
+// Limits a decoder's memory use, to catch allocations based on an unchecked length. With the address sanitizer, as in
+// the fuzzers, it counts all allocations of this thread. Otherwise it counts only operator new and delete, which
+// excludes aligned I/O buffers.
 // Lifetime: around the decoding, one at a time in a thread.
 #pragma once
 
@@ -12,11 +12,11 @@ namespace millrace::fuzz {
 
 class AllocationBound {
 public:
-    // At most so many bytes at once more than now.
+    // Allows a peak of `bytes` above the current use.
     explicit AllocationBound(std::size_t bytes);
     AllocationBound(const AllocationBound&) = delete;
     AllocationBound& operator=(const AllocationBound&) = delete;
-    // Stops the process when it was more.
+    // Aborts the process if the limit was exceeded.
     ~AllocationBound();
 
 private:

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Whatever is accepted must mean the same after another way over the wire.
+// Every accepted input must survive a round trip through the encoder and decoder.
 #include <string>
 #include <utility>
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a container's log says. Only one form of each operation is accepted, so encoding gives the same bytes again.
+// Fuzzes a container's log. Each operation has only one valid encoding, so re-encoding must reproduce the input.
 #include <algorithm>
 #include <variant>
 #include <vector>
@@ -25,7 +25,7 @@ using container::ReplayedOperation;
 constexpr std::size_t kOperationLengthAt = 1;
 constexpr std::size_t kOperationChecksumAt = 5;
 
-// Length and checksum as they would be for these bytes.
+// Repairs the operation's length and checksum.
 void make_operation_fit(ByteBuffer& operation) {
     if (operation.size() < container::kOperationHeaderBytes) return;
     overwrite(operation, kOperationLengthAt, static_cast<std::uint32_t>(operation.size()));
@@ -54,7 +54,7 @@ void check_operation(ByteView bytes) {
     MR_CHECK(head->segment == append->segment && head->offset == append->offset && head->total_bytes == own.size());
 }
 
-// What an append's extents give is its data, wherever the operation was cut.
+// An append's extents must yield its data, wherever the operation was split.
 void check_extents(const ReplayedOperation& replayed, const std::vector<Bytes>& entries, ByteView data) {
     const auto* append = std::get_if<Append>(&replayed.decoded.operation.what);
     if (append == nullptr || append->offset < 0 || append->offset > INT64_MAX / 2) return;
@@ -75,7 +75,7 @@ void check_extents(const ReplayedOperation& replayed, const std::vector<Bytes>& 
     MR_CHECK(std::ranges::equal(found, data));
 }
 
-// Cut into entries of `step` bytes of operations each; what comes out is what went in.
+// Splits the operations into entries of `step` bytes, and checks that reassembly restores them.
 void check_cut(const std::vector<ByteBuffer>& operations, std::size_t step) {
     ByteBuffer stream;
     std::vector<std::size_t> ends;
@@ -113,7 +113,7 @@ void check_cut(const std::vector<ByteBuffer>& operations, std::size_t step) {
     }
 }
 
-// As a log would give them: each with its length before it. The first byte says whether the log begins here.
+// Feeds length-prefixed entries to the assembler. The first byte says whether the log starts here.
 void feed_entries(ByteView input) {
     LittleEndianReader in{input};
     OperationAssembler assembler{(in.u8() & 1) != 0};
@@ -133,8 +133,8 @@ void feed_entries(ByteView input) {
     }
 }
 
-// Operations of the input that decode once their checksums fit: what their headers say is their length, or all the
-// rest.
+// Returns the input's operations that decode after checksum repair. Each takes the length in its header, or else the
+// rest of the input.
 std::vector<ByteBuffer> operations_in(ByteView input) {
     std::vector<ByteBuffer> operations;
     while (input.size() >= container::kOperationHeaderBytes) {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A controller on records that somebody else wrote: every call gets an answer or an error, and what is being done to
-// the stream ends or fails. The input is the length of a stream's record, the record, and that of its first epoch.
+// The first entry runs a controller on arbitrary records. Every call must return a reply or an error, and every
+// workflow must finish or fail. Its input is the length of a stream's record, that record, and the first epoch's
+// record.
 //
-// And a controller in order, whom somebody sends anything: the answer is one that the protocol has, and afterwards all
-// is at rest. The input is the number of a call in the table of calls, and the bytes of its request.
+// The second sends an arbitrary request to a healthy controller. The reply must be valid in the protocol, and the
+// controller must become idle again. Its input is an index into the table of calls, then the request.
 #include <chrono>
 #include <string>
 
@@ -120,7 +121,7 @@ Task<void> change_all(service::Service& service) {
     (void)co_await service.delete_stream(info);
 }
 
-// Something for every call: a stream that was scaled, its marks, a reader group.
+// Creates a target for every call: a scaled stream, its watermarks and a reader group.
 Task<void> set_up(service::Service& service) {
     pb::ScopeInfo scope;
     scope.set_scope(kStream.scope);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the tests feed to the entries: the kept corpus, each of its files with bytes flipped, cut out and doubled, and
+// Test inputs for the fuzz entries: the stored corpus, mutations of it (flipped, removed and duplicated bytes), and
 // random bytes. A new kind of entry needs a table here (wire, disk) and seeds.
 // Thread rule: one thread.
 #pragma once

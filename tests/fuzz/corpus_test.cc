@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The slice of fuzzing that every test run does, for what comes from peers: the corpus and its mutations, and random
-// conversations with theirs.
+// A short fuzz run of the network entries, part of every test run: the corpus, random conversations, and mutations of
+// both.
 #include <gtest/gtest.h>
 
 #include "common/wire/event.h"

@@ -18,7 +18,7 @@ constexpr unsigned kBatchesMax = 8;
 constexpr unsigned kRecordsMax = 6;
 constexpr std::uint32_t kLogs = 3;
 
-// In the bytes that open a file and a batch: ways to differ.
+// Flags in the first description byte of a file or batch. They select deviations from a valid journal.
 struct FileTraits {
     enum : std::uint8_t {
         kSkipsNumbers = 1,

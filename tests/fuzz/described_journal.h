@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Journal directories from a few bytes. The bytes say what is in each file, batch by batch, and in which ways it
-// differs from what a journal would have written; where they say nothing it is what a journal would have written, with
-// all its checksums. The last of them overwrite single bytes of the files. So mutations stay near to what recovery may
-// meet. Thread rule: pure.
+// Builds a journal directory from a compact description. The input lists each file's batches and their deviations from
+// a valid journal; everything else is valid, including checksums. The input's last bytes overwrite single bytes of the
+// files. Mutations thus stay close to the states that recovery really meets. Pure.
 #pragma once
 
 #include <map>
@@ -13,7 +12,7 @@
 
 namespace millrace::fuzz {
 
-// By name. Any input describes a directory; what it does not say is zero.
+// Returns the files by name. Every input is valid; missing bytes count as zero.
 std::map<std::string, ByteBuffer> described_journal(ByteView input);
 
 }  // namespace millrace::fuzz

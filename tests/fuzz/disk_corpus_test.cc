@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The slice of fuzzing that every test run does, for what comes from disks: the corpus, its mutations, random bytes.
+// A short fuzz run of the disk entries, part of every test run: the corpus, its mutations and random bytes.
 #include <gtest/gtest.h>
 
 #include "common/telemetry/log.h"
@@ -31,7 +31,7 @@ const Entries& whole_readers() {
 
 class DiskFuzz : public ::testing::Test {
 protected:
-    // Damage is what this is about; a line for each would be all that is seen.
+    // Nearly every input is damaged, so warnings would flood the output.
     void SetUp() override { log_line::set_level(log_line::Level::kError); }
     void TearDown() override { log_line::set_level(log_line::Level::kInfo); }
 };

@@ -8,7 +8,7 @@
 #include "common/telemetry/log.h"
 #include "tests/fuzz/entries.h"
 
-// Damage is what this is about; a line for each would be all that is seen.
+// Nearly every input is damaged, so warnings would flood the output.
 extern "C" int LLVMFuzzerInitialize(int*, char***) {
     millrace::log_line::set_level(millrace::log_line::Level::kError);
     return 0;

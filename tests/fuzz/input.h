@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the entries do with their input before it is decoded.
+// Helpers that prepare an entry's input for decoding.
 // Thread rule: pure.
 #pragma once
 
@@ -11,7 +11,7 @@
 
 namespace millrace::fuzz {
 
-// Of exactly its own size on the heap: a step beyond it is seen.
+// Copies the bytes into an exactly sized heap buffer, so that the sanitizer catches overruns.
 inline ByteBuffer own_buffer(ByteView bytes) {
     ByteBuffer copy(bytes.size());
     std::ranges::copy(bytes, copy.begin());
@@ -20,13 +20,13 @@ inline ByteBuffer own_buffer(ByteView bytes) {
 }
 inline Bytes own_copy(ByteView bytes) { return Bytes{own_buffer(bytes)}; }
 
-// A field in the order of this machine, as its files have it; nothing where the buffer has already ended.
+// Writes a field in native byte order, as the files store it. Does nothing beyond the buffer's end.
 template <class T>
 void overwrite(ByteBuffer& into, std::size_t at, T value) {
     if (at + sizeof value <= into.size()) std::memcpy(into.data() + at, &value, sizeof value);
 }
 
-// What is refused is damaged, or of a version that nobody knows.
+// A decoder may reject input only as corrupt or as an unsupported version.
 inline void check_refusal(const Error& error) {
     MR_CHECK(error.is(ErrorCode::kCorrupt) || error.is(ErrorCode::kUnsupported));
 }

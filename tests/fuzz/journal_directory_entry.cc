@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A journal is read by two: who only looks (JournalView), and who starts on it (Journal). Whatever the directory, both
-// refuse it or both give the same; and what a start gave, with what was appended then, the next start gives again.
+// Compares the read-only JournalView with a real Journal. The journal must reject any directory that the view rejects,
+// and if both accept it they must return the same contents. A restart must then return those contents again, plus the
+// new appends.
 #include <cstdio>
 #include <map>
 #include <optional>
@@ -72,7 +73,7 @@ Task<std::optional<Contents>> look(Runtime runtime) {
     co_return contents;
 }
 
-// What a start finds in these logs, each of which then gets one more entry. Empty: it refused the directory.
+// Opens the journal, reads these logs and appends one entry to each. Returns nothing if it rejects the directory.
 Task<std::optional<Contents>> start_and_append(Runtime runtime, std::vector<ContainerId> ids) {
     JournalOptions options;
     options.directory = kJournalDirectory;
@@ -138,7 +139,7 @@ void journal_directory(ByteView input) {
     const auto started =
         world.run([&] { return start_and_append(node.runtime(), seen ? ids_of(*seen) : std::vector<ContainerId>{}); });
     if (!seen) MR_CHECK(!started);
-    // A start looks closer at what it writes anew.
+    // A real start checks the data that it rewrites more strictly than a view does.
     if (!seen || !started) return;
     check_equal(*started, taken_over(*seen));
     node.crash();

@@ -79,7 +79,7 @@ void check_batch(ByteView bytes, std::uint64_t salt) {
     MR_CHECK(std::ranges::equal(again.first(used), bytes.first(used)));
 }
 
-// Checksums of bodies, of record headers and of the batch header; sizes and counts are as given.
+// Repairs the checksums of bodies, record headers and the batch header. Leaves sizes and counts unchanged.
 void make_batch_fit(ByteBuffer& bytes, std::uint64_t salt) {
     LittleEndianReader in{bytes.view().subspan(32)};
     const std::size_t records_bytes = in.u32();

@@ -2,8 +2,8 @@
 //
 //     millrace_make_corpus DIRECTORY
 //
-// Writes the seeds below DIRECTORY (tests/fuzz/corpus of the tree), one folder for each entry. Files
-// that are there and no seeds stay: findings of the fuzzers are kept as tests.
+// Writes the seeds to DIRECTORY (normally tests/fuzz/corpus), one folder per entry. It leaves other files alone,
+// because fuzzer findings stay there as regression tests.
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>

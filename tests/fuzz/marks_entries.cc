@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Small files and names that say whose the others are. Only one form of each is accepted, in the newest format.
+// Fuzzes the small files and names that identify a store's data. In the newest format, each has only one valid
+// encoding.
 #include <algorithm>
 
 #include "common/base/crc32c.h"
@@ -20,7 +21,7 @@ void check_marks(ByteView bytes) {
     const ByteBuffer own = own_buffer(bytes);
     if (const auto format = segmentstore::decode_store_format(own.view())) {
         const ByteBuffer again = segmentstore::encode_store_format(*format);
-        // An older format comes back as the newest, with the same in it.
+        // An older format re-encodes as the newest one, with the same contents.
         MR_CHECK(own.size() < again.size() || std::ranges::equal(again, own));
         const auto same = segmentstore::decode_store_format(again.view());
         MR_CHECK(same.ok() && same->containers == format->containers && same->storage == format->storage &&

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The embedded metadata store's rows. The key-value store below has checksums of its own, so that what is wrong here
-// was written wrongly, or by somebody else.
+// Fuzzes the embedded metadata store's rows. The key-value store has its own checksums, so bad rows would come from a
+// bug or another program.
 #include <string>
 #include <vector>
 
@@ -41,7 +41,7 @@ void check_row(ByteView row) {
 keyvalue::WriteBatch rows_in(ByteView input) {
     LittleEndianReader in{input};
     keyvalue::WriteBatch batch;
-    // So that most inputs are a store at all; later rows win.
+    // Start with valid defaults, so that most inputs open as a store. Later rows override them.
     batch.put(embedded::kFormatKey, embedded::kFormatValue);
     batch.put(embedded::kPositionKey, embedded::encode_position(metadata::ChangeId{7}));
     for (std::size_t i = 0; i < kRowsMax && in.remaining() > 0; ++i) {
@@ -55,7 +55,7 @@ keyvalue::WriteBatch rows_in(ByteView input) {
     return batch;
 }
 
-// What was wrong is said by the call that meets it; the others go on.
+// A bad row fails only the calls that read it.
 Task<void> use(metadata::MetadataStore& store) {
     for (const std::string path : {"/", "/a", "/a/b", "/c"}) {
         const auto node = co_await store.get(path);

@@ -55,8 +55,7 @@ void make_snapshot_fit(ByteBuffer& bytes) {
     std::ranges::copy(end, bytes.end() - container::kSnapshotEndBytes);
 }
 
-// Trailer and header keep what they say of counts; the checksums, and the lengths that follow from the size, are put
-// right.
+// Repairs the checksums and the lengths that follow from the size. Leaves the counts in header and trailer unchanged.
 void make_data_fit(ByteBuffer& bytes) {
     if (bytes.size() < kObjectHeaderBytes + kObjectTrailerBytes) return;
     const std::size_t trailer_at = bytes.size() - kObjectTrailerBytes;

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The inputs that the fuzzers start from: one of each kind of thing that a peer may rightly send, or a disk hold.
-// make_corpus.cc writes them below tests/fuzz/corpus, where they are kept; a test sees to it that
-// what is kept is what is made here.
+// The fuzzers' seed inputs: one valid example of each message and disk format. make_corpus.cc writes them to
+// tests/fuzz/corpus, and a test checks that the stored files are up to date.
 // Thread rule: pure.
 #pragma once
 
@@ -14,7 +13,7 @@
 namespace millrace::fuzz {
 
 struct Seed {
-    std::string entry;  // of entries.h; the folder
+    std::string entry;  // a name from entries.h; also the folder
     std::string name;   // the file
     ByteBuffer bytes;
 };

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A container's state in long-term storage, and what names it. The body's checksum is checked by who reads it, so the
-// decoder sees everything.
+// Fuzzes snapshots and their anchors. The caller verifies a body's checksum, so every input reaches the decoder.
 #include <algorithm>
 
 #include "segmentstore/container/snapshot.h"

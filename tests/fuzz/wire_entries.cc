@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Whatever is accepted must mean the same after another way over the wire, and every memory that a
-// decoder sees is of exactly the size that it may look at.
+// Every accepted input must survive a round trip through the encoder and decoder. Decoders get exactly sized buffers,
+// so that the sanitizer catches overruns.
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -47,8 +47,7 @@ std::optional<wire::Frame> next_frame(ByteView& input) {
     return frame;
 }
 
-// What a connection's owner does with a message; false ends the connection. `appended` gets the
-// bytes of appends.
+// Handles a message as a session would, and adds append data to `appended`. Returns false to end the connection.
 bool assemble(wire::AppendAssembler& assembler, const wire::Message& message, ByteBuffer& appended) {
     if (const auto* setup = std::get_if<wire::SetupAppend>(&message)) return assembler.setup_append(*setup).ok();
     if (const auto* block = std::get_if<wire::AppendBlock>(&message)) {
@@ -126,7 +125,7 @@ void events(ByteView input) {
     }
     MR_CHECK(whole_ok == pieces_ok && of_whole == of_pieces);
     MR_CHECK(whole.consumed_bytes() == pieces.consumed_bytes());
-    // What was handed out, put together again, is what was fed.
+    // Re-encoding the events must reproduce the input.
     ByteBuffer again;
     for (const Bytes& event : of_whole) wire::encode_event(event, again);
     MR_CHECK(again.size() == whole.consumed_bytes() && std::ranges::equal(again, input.first(again.size())));
