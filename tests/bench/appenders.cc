@@ -83,7 +83,7 @@ private:
         wire::encode(append, out);
     }
 
-    // By hand: a general decoder would be a part of what is measured.
+    // Parse by hand, so that the general decoder's cost stays out of the measurement.
     void take_ack(ByteView payload) {
         BigEndianReader in{payload};
         in.bytes(writer_.bytes.size());

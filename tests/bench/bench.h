@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the measuring programs share: sockets by plain system calls, and the figures of several rounds.
+// Helpers for the benchmarks: raw socket calls, and statistics over several rounds.
 #pragma once
 
 #include <arpa/inet.h>

@@ -28,12 +28,11 @@ public:
     BenchServers(std::string millrace, std::string directory);
 
     bool has_redis() const { return has_redis_; }
-    // Those that this machine has, another one first in each round, so that nobody profits from the others' warm
-    // machine.
+    // The servers available on this machine. The order rotates each round, so that none always gets a warm machine.
     std::vector<Kind> turns(int round) const;
 
-    // Waits until it serves. `more`: options of a store.
-    // A store goes on with what the last one left; the others begin empty.
+    // Starts a server and waits until it is ready. `more` holds extra options for a store. A store reuses the previous
+    // store's data; other servers start empty.
     Running start(Kind kind, const std::vector<std::string>& more = {}) const;
     void clear_store() const;
 

@@ -121,7 +121,7 @@ public:
         });
     }
 
-    // `call` for each of `streams` streams by `callers` at once; the seconds that each took.
+    // Runs `call` for each stream, from `callers` concurrent callers. Returns each call's duration in seconds.
     std::vector<double> each(const BenchedCall& call, std::size_t streams, std::size_t callers) {
         return block_on(asio_.executor(), [this, call, streams, callers]() -> Task<std::vector<double>> {
             std::vector<double> times;

@@ -36,8 +36,8 @@ namespace {
 
 constexpr std::size_t kHeaderBytes = wire::kFrameHeaderBytes;
 
-// The yardstick: one thread, level-triggered epoll, one buffer a connection. Whole frames go back as they
-// came, in one send; what the socket does not take waits in the buffer, and meanwhile nothing is read.
+// The baseline: one thread, level-triggered epoll, one buffer per connection. It echoes whole frames in one send, and
+// stops reading while unsent bytes remain.
 class BareServer {
 public:
     BareServer() {
@@ -74,7 +74,7 @@ private:
         int fd = -1;
         std::vector<std::byte> bytes = std::vector<std::byte>(256 * 1024);
         std::size_t end = 0;    // received
-        std::size_t whole = 0;  // of it in whole frames
+        std::size_t whole = 0;  // received bytes that form whole frames
         std::size_t sent = 0;
         bool waits_to_write = false;
     };
@@ -149,7 +149,7 @@ private:
     std::thread thread_;
 };
 
-// Ours: a shard, its network, a Connection a peer with the resources that a store gives it.
+// Our transport: one shard, and one Connection per peer, configured as in a store.
 class TransportServer {
 public:
     TransportServer() {
@@ -319,7 +319,7 @@ void compare(const Load& load, int rounds, std::chrono::milliseconds time) {
     for (int round = 0; round < rounds; ++round) {
         Figures bare;
         Figures ours;
-        // Who is first changes, so that neither profits from the other's warm machine.
+        // Alternate the order, so that neither server always gets a warm machine.
         for (const bool own : {round % 2 == 0, round % 2 != 0}) {
             if (own)
                 ours = measure(TransportServer{}.port(), load, time);

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A figure over the rounds of a run: printed with its spread and its target, and written down for who makes tables of
-// many runs.
+// One benchmark result across all rounds. It is printed with its spread and target, and logged for comparing runs.
 #pragma once
 
 #include <fstream>

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests on the data port and their replies, one after the other, by plain system calls that wait. An error ends the
-// program.
+// Sequential requests on the data port, using blocking system calls. Any error ends the program.
 #pragma once
 
 #include "common/base/bytes.h"
@@ -24,7 +23,7 @@ ByteBuffer call(int socket, const Request& request, wire::FrameType expected) {
     return receive_frame(socket, expected);
 }
 
-// The first words of a connection.
+// Performs the Hello exchange.
 void say_hello(int socket);
 
 }  // namespace millrace::bench

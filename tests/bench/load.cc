@@ -31,7 +31,7 @@ double own_cpu_seconds() {
 // One connection's part of the load.
 struct Lane {
     Appender* appender = nullptr;
-    std::uint64_t first = 0;  // event of this run
+    std::uint64_t first = 0;  // the first event of this run
     std::uint64_t turn = 0;   // which connection's turn at a fixed rate
     std::uint64_t sent = 0;   // events
     SteadyClock::time_point sent_at;
@@ -52,7 +52,7 @@ public:
             lanes_[i].sent = lanes_[i].first = appenders[i]->acknowledged();
             watch(lanes_[i], EPOLLIN, EPOLL_CTL_ADD);
         }
-        // Waits until something is due end then and not when the kernel finds it convenient.
+        // Minimize timer slack, so that waits end on time.
         checked(::prctl(PR_SET_TIMERSLACK, 1));
     }
     LoadRun(const LoadRun&) = delete;
@@ -84,7 +84,7 @@ public:
             }
         }
         const Mark last = mark();
-        // What comes late belongs to the latencies all the same.
+        // Late acknowledgements still count towards the latencies.
         ending_ = true;
         while (acknowledged() < sent()) take_events();
         const double seconds = seconds_between(first->at, last.at);
@@ -117,7 +117,7 @@ private:
     }
 
     bool paced() const { return load_.events_per_second > 0; }
-    // How many of all connections' events, and when the one with this number among them is.
+    // The schedule across all connections: how many events are due now, and when a given event is due.
     std::uint64_t due() const {
         return static_cast<std::uint64_t>(seconds_between(begin_, SteadyClock::now()) * load_.events_per_second) + 1;
     }
@@ -125,7 +125,7 @@ private:
         const double nanoseconds = static_cast<double>(number) * 1e9 / load_.events_per_second;
         return begin_ + std::chrono::nanoseconds{static_cast<std::int64_t>(nanoseconds)};
     }
-    // Only to those whose turn has come: hundreds of connections are looked at as often as one is.
+    // Visits only the connections with an event due, so the cost does not grow with their number.
     void send_due() {
         const std::uint64_t all = due();
         for (std::uint64_t number = all - std::min<std::uint64_t>(all - turned_, lanes_.size()); number < all;
@@ -186,7 +186,7 @@ private:
         return {.tv_sec = 0, .tv_nsec = std::clamp<long>(left.count(), 0, kIdle.tv_nsec)};
     }
 
-    // Those that have room again go on.
+    // Handles socket events, and resumes the connections that have room again.
     void take_events() {
         epoll_event events[64];
         const timespec patience = until_more_is_due();

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A load of appends on one or more connections, by one thread of plain system calls: as many under way as a window
-// allows, or at a fixed rate, whatever the answers. Each event is put together as it is sent. Only what the server has
-// acknowledged counts.
+// Generates appends on one or more connections, from one thread with raw system calls. It either keeps a window full
+// (closed loop) or sends at a fixed rate (open loop). It encodes each event when sending it, and counts only
+// acknowledged events.
 #pragma once
 
 #include <cstdint>
@@ -17,8 +17,7 @@
 
 namespace millrace::bench {
 
-// One connection that appends events of one size, numbered from 0: what it sends and what it takes for an
-// acknowledgement.
+// The protocol side of one connection: it encodes fixed-size events, numbered from 0, and parses acknowledgements.
 class Appender {
 public:
     Appender(std::uint16_t port, std::size_t event_bytes);
@@ -28,13 +27,13 @@ public:
 
     int socket() const { return socket_; }
     std::size_t event_bytes() const { return event_.size(); }
-    // Appends to `out` what stores events [first, first + count) as one.
+    // Encodes events [first, first + count) as one append, at the end of `out`.
     virtual void encode(std::uint64_t first, std::uint64_t count, ByteBuffer& out) = 0;
-    // Takes the whole replies at the front of `in` and answers how many bytes that were. An error ends the program.
+    // Consumes the complete replies at the front of `in` and returns their size. An error ends the program.
     virtual std::size_t take_replies(ByteView in) = 0;
-    // Events.
+    // The number of acknowledged events.
     std::uint64_t acknowledged() const { return acknowledged_; }
-    // After the load: what it left may go. Waits for that.
+    // Deletes the load's data from the server, and waits for the reply.
     virtual void clean_up() = 0;
 
 protected:
@@ -62,7 +61,7 @@ class Latencies {
 public:
     void add(double microseconds) { values_.push_back(microseconds); }
     void clear() { values_.clear(); }
-    // The least that at least `share` (0 .. 1) of all do not exceed. REQUIRES: not empty.
+    // The quantile at `share` (0 .. 1). REQUIRES: not empty.
     double at(double share) const;
 
 private:
@@ -70,15 +69,16 @@ private:
 };
 
 struct Load {
-    std::size_t block_bytes = 64 * 1024;         // of events that are sent as one; at least one event
+    std::size_t block_bytes = 64 * 1024;         // the size of one append; at least one event
     std::size_t window_bytes = 4 * 1024 * 1024;  // not acknowledged, on each connection
     double events_per_second = 0;                // over all connections, which take turns; 0: as fast as it goes
-    std::chrono::microseconds pace{1000};  // with a rate: how often what is due goes out; 0: each event when it is due
-    // Of each event, from when it was due. Without a rate from when it was sent, and the window is one event.
+    std::chrono::microseconds pace{1000};        // with a rate: the send interval; 0: each event when due
+    // Measures each event's latency from its due time. Without a rate, measures from its send time, with a window of
+    // one event.
     bool latencies = false;
     std::chrono::milliseconds warm_up{1000};
     std::chrono::milliseconds time{3000};
-    std::uint64_t events = 0;  // not 0: so many on each connection, however long that takes
+    std::uint64_t events = 0;  // if not 0, the events per connection, with no time limit
 };
 
 struct Figures {
@@ -90,7 +90,7 @@ struct Figures {
     Latencies latencies;  // where the load asks for them
 };
 
-// `server_cpu_seconds` is asked at both ends of the time.
+// Samples `server_cpu_seconds` at the start and end of the measurement.
 Figures run_load(const std::vector<std::unique_ptr<Appender>>& appenders, const Load& load,
                  const std::function<double()>& server_cpu_seconds);
 

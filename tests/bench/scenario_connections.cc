@@ -43,7 +43,7 @@ void measure_connections(StoreBench& bench) {
     }
     Figure p99_ratio{bench.log, "B7", "append p99, 500 connections to 10", at_most(1.5)};
     Figure cpu_ratio{bench.log, "B7", "server CPU per MB, 500 connections to 10", at_most(1.3)};
-    // What of it is the load's own, on the same processors.
+    // The latency that the load generator itself causes on the same processors.
     Figure null_p99{bench.log, "B7", "append p99 at the null server, us, 500 connections"};
     for (int round = 0; round < bench.options.rounds; ++round) {
         std::printf("  %d:", round + 1);

@@ -29,8 +29,8 @@ void measure_cost_per_event(StoreBench& bench) {
     null_cost.print();
 }
 
-// Written by the process, journal and long-term storage together, over what came in. Windows that were moved a moment
-// before and after the load blur it by some tens of MB at either end.
+// Write amplification is the bytes written to journal and long-term storage, divided by the bytes received. Windows
+// tiered just before or after the load add an error of some tens of MB at each end.
 void measure_cost_per_megabyte(StoreBench& bench) {
     std::printf("cost: 1 KB, %zu writers at half their rate in blocks, tiering to the same disk\n", kBulkSegments);
     Figure cost{bench.log, "B13", "ms of server CPU per MB, events of 1 KB", at_most(3)};

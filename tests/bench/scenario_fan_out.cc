@@ -16,8 +16,8 @@ namespace {
 
 constexpr std::size_t kReaders[] = {1, 100};
 constexpr std::size_t kBlockBytes = 64 * 1024;
-// How far the writer may be ahead of the slowest reader: little enough that all read from memory, enough that nobody
-// waits for it.
+// The writer's maximum lead over the slowest reader: small enough that all reads hit memory, large enough that no
+// reader waits.
 constexpr std::uint64_t kAheadBytes = 4 * kMiB;
 constexpr std::size_t kScratchBytes = 256 * 1024;
 constexpr std::chrono::milliseconds kWarmUp{500};
@@ -109,7 +109,7 @@ private:
         send_all(writer_->socket(), out_.view());
     }
 
-    // Tells of each reader that got a whole reply, and with null of an acknowledgement.
+    // Calls `on_reply` with each reader that got a complete reply, and with null for an acknowledgement.
     template <class OnReply>
     void take_events(OnReply on_reply) {
         epoll_event events[64];

@@ -11,7 +11,7 @@ void measure_idle(StoreBench& bench) {
     for (int round = 0; round < bench.options.rounds; ++round) {
         bench.servers.clear_store();
         const Running store = bench.servers.start(Kind::kStore);
-        // It goes on with what can wait, such as the next journal file.
+        // Let deferred startup work finish, such as preparing the next journal file.
         const timespec settled{.tv_sec = 2, .tv_nsec = 0};
         ::nanosleep(&settled, nullptr);
         memory.add(static_cast<double>(store.process->resident_bytes()) / static_cast<double>(kMiB));

@@ -11,7 +11,7 @@ void measure_ready(StoreBench& bench) {
     const std::string with_log = "kill -9 with " + std::to_string(log_mib) + " MiB of log to ";
     Figure fresh{bench.log, "B12", "new directory to ready, s", at_most(0.7)};
     Figure replay{bench.log, "B12", with_log + "ready, s"};
-    // 2.5 s for a GiB, and a start has a part that no log makes.
+    // The target is 2.5 s per GiB, but at least 2.5 s because startup has a fixed cost.
     Figure acknowledged{bench.log, "B12", with_log + "the first acknowledgement, s",
                         at_most(log_mib <= 1024 ? 2.5 : 2.5 * log_mib / 1024)};
     Figure of_disk{bench.log, "B12", with_log + "the first acknowledgement, of reading it", at_most(1.5)};

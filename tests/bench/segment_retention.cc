@@ -40,7 +40,7 @@ void SegmentRetention::run() {
     }
 }
 
-// All segments at once: under load each request waits for what came before it.
+// Pipelines the requests for all segments, because under load each one queues behind earlier work.
 void SegmentRetention::truncate() {
     ByteBuffer out;
     for (const std::string& segment : segments_) {

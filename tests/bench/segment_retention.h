@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps so many bytes of each segment: what is older is truncated, some times a second, on a connection and a thread of
-// its own. A load that lasts then takes no more of the disk than a short one.
+// Truncates each segment to its newest bytes several times a second, on its own connection and thread. A long run then
+// needs no more disk space than a short one.
 #pragma once
 
 #include <condition_variable>
@@ -15,7 +15,7 @@ namespace millrace::bench {
 
 class SegmentRetention {
 public:
-    // The segments exist until the end of this.
+    // The segments must outlive this object.
     SegmentRetention(std::uint16_t port, std::vector<std::string> segments, std::uint64_t kept_bytes);
     SegmentRetention(const SegmentRetention&) = delete;
     SegmentRetention& operator=(const SegmentRetention&) = delete;

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A segment store as its clients meet it, against what bounds it: a server of the same frames that stores nothing
-// (millrace bench null-server), Redis that syncs every append, and the machine's disk and loopback (millrace bench
-// limits). The servers are child processes that take turns in rounds, with the same client; only what was acknowledged
-// counts. Prints each round, and of each figure the median, the spread, and whether it meets its target. Scenarios,
-// default all:
+// Benchmarks a segment store from the client's side against three baselines: a server that stores nothing (millrace
+// bench null-server), Redis syncing every append, and the raw disk and loopback (millrace bench limits). The servers
+// run as child processes and take turns with the same client; only acknowledged events count. Prints every round, then
+// each figure's median and spread and whether it meets its target. Scenarios (default: all):
 //
 //     rate         one writer, one segment, 100 B events under way in blocks of several sizes, and each on its own
 //     lone         one event of 100 B under way: its median latency against those of a sync and a ping-pong
@@ -19,8 +18,8 @@
 //     millrace_store_bench MILLRACE DIRECTORY [--rounds N] [--seconds N] [--bulk-seconds N] [--log-mib N]
 //                          [--journal-mib N] [--shape PART_OF_A_NAME] [--json FILE] [SCENARIO...]
 //
-// --shape leaves out the other ways in which the events of `rate` go out. --json appends each round's figures to FILE,
-// a line each. `bulk` and `cost` keep 8 GiB, and need half as much again in DIRECTORY, and the journal.
+// --shape selects the variants of `rate` to run. --json appends one line per figure and round to FILE. `bulk` and
+// `cost` keep 8 GiB, and need 12 GiB plus the journal in DIRECTORY.
 #include <algorithm>
 #include <iterator>
 #include <optional>

@@ -29,7 +29,7 @@ struct BenchOptions {
     int log_mib = 512;
     // Long-term storage must keep up with a bulk load: beyond this the store holds its writers back.
     int journal_mib = 2048;
-    std::string shape;  // of `rate`: a part of its name
+    std::string shape;  // selects the shapes of `rate` whose name contains this
     std::string json;   // file for figures
     std::vector<std::string> scenarios;
 };
@@ -52,16 +52,16 @@ void measure_ready(StoreBench& bench);
 
 std::string bench_segment(std::size_t number);
 using Appenders = std::vector<std::unique_ptr<Appender>>;
-// One to a segment (Redis: to a key) of its own.
+// Creates appenders that each have their own segment (for Redis, their own key).
 Appenders make_appenders(Kind kind, std::uint16_t port, std::size_t count, std::size_t event_bytes);
 // The options of a store whose journal has a bound.
 std::vector<std::string> bounded_journal(const BenchOptions& options);
-// Of 16 segments, so that a load may last.
+// Limits the 16 segments to 8 GiB in total, so that a long run does not fill the disk.
 std::unique_ptr<SegmentRetention> keep_eight_gib(std::uint16_t port);
-// Through all its files, so that none is made while the time counts.
+// Cycles through all journal files, so that none is created during the measurement.
 void fill_journal(const BenchOptions& options, const Appenders& appenders);
 
-// As fast as one writer goes, or as the load says, to a server of its own. `round` makes the segment a new one.
+// Runs one writer against its own server. `round` makes the segment's name unique.
 Figures one_writer(StoreBench& bench, Kind kind, const Load& load, std::size_t event_bytes, Framing framing, int round);
 std::string rate_text(const Figures& figures);
 double ms_per_megabyte(double us_per_event, std::size_t event_bytes);

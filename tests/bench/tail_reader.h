@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One connection that reads a segment as it grows, by plain system calls: a read is always under way, at the end of
-// what the last brought. It counts the bytes and drops them.
+// Tails a segment on one connection with raw system calls, always keeping one read in flight. It counts and discards
+// the bytes.
 #pragma once
 
 #include <cstdint>
@@ -20,9 +20,9 @@ public:
     ~TailReader();
 
     int socket() const { return socket_; }
-    // Takes what has come, through `scratch`, and asks for more after a whole reply. An error ends the program.
+    // Reads available bytes into `scratch`, and sends the next read after a complete reply. An error ends the program.
     void receive(MutableByteView scratch);
-    // Of the segment, in whole replies.
+    // Segment bytes received in complete replies.
     std::uint64_t bytes() const { return bytes_; }
 
 private:
@@ -31,9 +31,9 @@ private:
     const int socket_;
     const std::string segment_;
     ByteBuffer out_;
-    ByteBuffer header_;            // as much of the reply's as has come
+    ByteBuffer header_;            // the reply's header so far
     std::size_t payload_due_ = 0;  // of the reply, once its header is whole
-    std::size_t data_bytes_ = 0;   // of that, the segment's
+    std::size_t data_bytes_ = 0;   // the segment data in that payload
     std::uint64_t bytes_ = 0;
 };
 

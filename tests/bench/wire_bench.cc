@@ -134,7 +134,7 @@ void run(const Traffic& traffic, int rounds) {
         MR_CHECK(taken.payload_bytes == traffic.payload_bytes && taken.events == traffic.events);
         const double copy = seconds_of([&] { std::memcpy(sink.data(), traffic.bytes.data(), traffic.bytes.size()); });
         MR_CHECK(sink.back() == traffic.bytes.view().back());
-        if (i == 0) continue;  // the first round finds memory that was never touched
+        if (i == 0) continue;  // discard the first round, which pays for page faults
         decode_rates.push_back(size / decode / 1e9);
         touched_rates.push_back(size / touched / 1e9);
         copy_rates.push_back(size / copy / 1e9);
