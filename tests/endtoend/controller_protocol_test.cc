@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The controller's protocol on real gRPC, in front of a real segment store: what other clients than ours do, call by
-// call, and that the segment store has done what the answers say.
+// Tests the controller over real gRPC with a real segment store. It replays other clients' calls, and checks that the
+// store's state matches the replies.
 #include <gtest/gtest.h>
 
 #include <set>

@@ -75,7 +75,7 @@ public:
     }
 
     void add_stream(const StreamName& stream, const StreamConfig& config);
-    // Writes one event for each of so many keys, and waits until they are stored.
+    // Writes one event for each of `keys` keys, and waits until they are stored.
     Task<Result<void>> write(StreamName stream, int keys);
     // Replaces `count` neighbouring segments from the `first` on by `parts` equal ones.
     Task<Result<void>> scale(StreamName stream, std::size_t first, std::size_t count, std::size_t parts);

@@ -57,7 +57,7 @@ Task<Result<std::vector<std::string>>> EmbeddedMetadata::do_children(std::string
 Task<Result<ChangeId>> EmbeddedMetadata::do_multi(std::vector<Operation> operations, Nonce nonce, Purpose purpose) {
     MR_CO_TRY_VOID(co_await wait_for_turn());
     Result<ChangeId> result = co_await inner_.multi(std::move(operations), nonce, purpose);
-    // Writes are few: without this hardly a process dies between one and its answer.
+    // Delay some replies. Writes are rare, so a crash would otherwise seldom fall between a write and its reply.
     const bool late = random_.one_in(10);
     co_await sleep_for(runtime_.clock, a_while(late ? kLateMicroseconds : kWriteMicroseconds));
     if (dead_ && result) MR_PROBE("endtoend.metadata.died_after_write");

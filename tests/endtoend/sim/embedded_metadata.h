@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The embedded metadata store of one simulated process: what completed is durable; a write takes effect at one instant
-// between its call and its completion, and the process may die before and after it.
+// The embedded metadata store of one simulated process. A write takes effect, durably, at one instant between its call
+// and its completion; the process may die before or after that instant.
 // The tree belongs to the machine and outlives the processes. Thread rule: the world's thread.
 #pragma once
 

@@ -38,8 +38,8 @@ struct SimCluster::Machine {
     sim::Node* node = nullptr;
     bool has_store = false;
     bool has_controller = false;
-    bool down = false;                 // by an injector, until it says otherwise
-    std::shared_ptr<Process> process;  // that lives now
+    bool down = false;                 // an injector holds it down
+    std::shared_ptr<Process> process;  // the running process
 };
 
 SimCluster::SimCluster(sim::World& world, Options options, history::History& history)
@@ -181,7 +181,7 @@ Task<void> SimCluster::move_containers(std::weak_ptr<Process> process) {
         const ContainerId id{static_cast<std::uint32_t>(random_.between(0, options_.containers))};
         if (!serve(id, false)) co_return;
         ++counts_.container_moves;
-        // Often it is wanted again before it has closed.
+        // Often request the container again before it has closed.
         if (random_.one_in(2)) co_await sleep_for(world_.clock(), std::chrono::milliseconds{random_.between(1, 2000)});
         if (!serve(id, true)) co_return;
     }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Controller and segment store in a simulated world, on one machine or on two, with programs that are killed, lose
-// power, stop themselves when their disk fails, and are started again by something like an init system. Thread rule:
-// the world's thread. Lifetime: the world outlives it; stop() before destruction.
+// A controller and a segment store on one or two simulated machines. Their processes get killed, lose power or stop on
+// disk failures, and a simulated init system restarts them.
+// Thread rule: the world's thread. Lifetime: the world outlives it; stop() before destruction.
 #pragma once
 
 #include <memory>
@@ -23,7 +23,7 @@ public:
         bool one_machine = true;
         std::uint32_t containers = 4;
         std::uint64_t seed = 0;
-        // A disk that fails ends the program that uses it. Where none fails, nothing may end by itself.
+        // Whether disks may fail, which stops their processes. If not, no process may exit by itself.
         bool disks_fail = false;
     };
 

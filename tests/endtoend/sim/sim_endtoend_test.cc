@@ -25,7 +25,7 @@ class SimEndToEnd : public sim::SeededTest {};
 TEST_P(SimEndToEnd, KeepsWhatItAcknowledgedOnceAndInOrder) {
     StreamWorkload workload{seed()};
     EXPECT_EQ(workload.run(), "");
-    // The objects of a process that was killed live until they are buried, and may complain to nobody.
+    // A killed process's objects live until the test destroys them, and may still log errors.
     expect_error_lines("process is dead");
     if (workload.disks_fail()) {
         for (const char* line :
@@ -51,7 +51,7 @@ TEST(SimEndToEndRun, EndsOnTheSameDigestForTheSameSeed) {
     }
 }
 
-// What the workload is there for; none of it may quietly stop happening.
+// The workload must keep reaching these cases.
 constexpr const char* kToBeReached[] = {
     "endtoend.metadata.died_after_write",
     "endtoend.reader_goes_on_from_position",
@@ -71,7 +71,7 @@ TEST(SimEndToEndRun, MeetsWhatItIsThereFor) {
     std::uint64_t truncations = 0;
     std::uint64_t reconnects = 0;
     std::uint64_t unknown = 0;
-    // Some of it is rare: which seeds do it changes with the code.
+    // Some cases are rare, and the seeds that reach them change with the code.
     constexpr std::uint64_t kSeedsMax = 2000;
     for (std::uint64_t seed = 1; seed <= kSeedsMax; ++seed) {
         StreamWorkload workload{seed};
@@ -105,7 +105,7 @@ TEST(SimEndToEndRun, MeetsWhatItIsThereFor) {
     EXPECT_EQ(missing, std::vector<std::string>{});
 }
 
-// The first seed whose run finds fault; 0 when none does.
+// The first seed that finds a violation, or 0.
 std::uint64_t seed_that_catches_client(client::ClientMutations mutations) {
     for (std::uint64_t seed = 1; seed <= 300; ++seed) {
         StreamWorkload workload{seed, {.plan = {}, .mutations = mutations}};

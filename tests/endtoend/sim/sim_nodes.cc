@@ -264,7 +264,7 @@ std::vector<sim::FaultTarget> SimNodes::targets() {
     return targets;
 }
 
-// Waits ask after every step of the world, so this decodes only after a change.
+// Waiting tests call this after every simulation step, so it decodes only after a change.
 const cluster::ClusterState& SimNodes::state() const {
     if (std::exchange(state_at_, ensemble_.last_change()) == ensemble_.last_change()) return state_;
     state_ = {};

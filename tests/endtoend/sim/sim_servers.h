@@ -40,7 +40,7 @@ public:
 
     // The machines that an injector may harm.
     virtual std::vector<sim::FaultTarget> targets() = 0;
-    // Switches the faults that only these servers know.
+    // Turns the faults that are specific to these servers on or off.
     virtual void set_own_faults(bool on) = 0;
     sim::RpcFaults& rpc_faults() { return *rpc_faults_; }
     std::shared_ptr<const sim::RpcFaults> shared_rpc_faults() const { return rpc_faults_; }
@@ -52,7 +52,7 @@ public:
     // REQUIRES: serving().
     virtual Endpoint store_of(const std::string& segment) const = 0;
     virtual std::vector<std::string> metadata_paths() const = 0;
-    // For the message of a test that waits in vain.
+    // Describes the servers' state, for a test's timeout message.
     virtual std::string describe() const = 0;
     const Counts& counts() const { return counts_; }
 
