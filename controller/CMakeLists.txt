@@ -3,14 +3,14 @@
 # controller: scopes, streams and their segments: the rules, the workflows that survive crashes, and the gRPC service.
 millrace_library(controller
   SOURCES
-    stream/companions.cc stream/cut.cc stream/epoch.cc stream/retention.cc stream/scale.cc stream/state.cc
-    store/cuts.cc store/paths.cc store/reader_groups.cc store/records.cc store/retention.cc store/stream_store.cc
+    stream/companions.cc stream/cut.cc stream/epoch.cc stream/retention_rules.cc stream/scale_rules.cc stream/state.cc
+    store/cuts.cc store/paths.cc store/reader_groups.cc store/records.cc store/retention_records.cc store/stream_store.cc
     store/subscribers.cc store/writers.cc
     segments/requests.cc segments/wire_segments.cc
     workflow/engine.cc workflow/for_all.cc workflow/steps.cc
     retention/age_clock.cc retention/keeper.cc retention/retention.cc retention/tail.cc
-    service/cuts.cc service/handlers.cc service/marks.cc service/protocol.cc service/reader_groups.cc service/scale.cc
-    service/scopes.cc service/segments.cc service/streams.cc service/subscribers.cc service/uuid.cc service/writers.cc
+    service/cut_calls.cc service/handlers.cc service/mark_calls.cc service/protocol.cc service/reader_group_calls.cc service/scale_calls.cc
+    service/scope_calls.cc service/segment_calls.cc service/stream_calls.cc service/subscriber_calls.cc service/uuid.cc service/writer_calls.cc
     scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc
     scaling/rate_record.cc scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc
     time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc
@@ -22,7 +22,7 @@ millrace_library(controller
     tables/table_store.cc
     server/controller.cc
   USES cluster proto rpc metadata transport wire model telemetry runtime base)
-millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_test.cc
+millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc
     time/watermark_test.cc USES controller)
 millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim LABELS sim)

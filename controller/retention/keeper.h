@@ -18,7 +18,7 @@
 #include "controller/retention/retention_metrics.h"
 #include "controller/segments/segments.h"
 #include "controller/store/cuts.h"
-#include "controller/stream/retention.h"
+#include "controller/stream/retention_rules.h"
 #include "controller/workflow/engine.h"
 
 namespace millrace::controller::retention {

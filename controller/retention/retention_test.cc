@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Retention rounds over streams with scripted growth. See workflow/crash_walk_test.cc for crashes,
-// stream/retention_test.cc for the choice of cut, and age_clock_test.cc for wrong clocks.
+// stream/retention_rules_test.cc for the choice of cut, and age_clock_test.cc for wrong clocks.
 #include "controller/retention/retention.h"
 
 #include <gtest/gtest.h>

@@ -12,7 +12,7 @@
 #include "controller/scaling/key_profile.h"
 #include "controller/scaling/options.h"
 #include "controller/scaling/rate_record.h"
-#include "controller/stream/scale.h"
+#include "controller/stream/scale_rules.h"
 
 namespace millrace::controller::scaling {
 

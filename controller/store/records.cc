@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "controller/store/paths.h"
-#include "controller/stream/scale.h"
+#include "controller/stream/scale_rules.h"
 
 namespace millrace::controller::store {
 

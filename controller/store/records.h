@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "controller/stream/epoch.h"
-#include "controller/stream/retention.h"
-#include "controller/stream/scale.h"
+#include "controller/stream/retention_rules.h"
+#include "controller/stream/scale_rules.h"
 #include "controller/stream/state.h"
 #include "proto/records/controller.pb.h"
 

@@ -15,7 +15,7 @@
 #include <set>
 
 #include "common/runtime/random.h"
-#include "controller/stream/scale.h"
+#include "controller/stream/scale_rules.h"
 
 namespace millrace::controller::stream {
 namespace {

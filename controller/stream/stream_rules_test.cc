@@ -6,7 +6,7 @@
 #include <set>
 
 #include "controller/stream/epoch.h"
-#include "controller/stream/scale.h"
+#include "controller/stream/scale_rules.h"
 #include "controller/stream/state.h"
 
 namespace millrace::controller::stream {

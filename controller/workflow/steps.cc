@@ -10,7 +10,7 @@
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
 #include "controller/stream/companions.h"
-#include "controller/stream/scale.h"
+#include "controller/stream/scale_rules.h"
 #include "controller/workflow/for_all.h"
 
 namespace millrace::controller::workflow {

@@ -6,7 +6,7 @@
 #include "common/base/crc32c.h"
 #include "common/metadata/embedded/rows.h"
 #include "controller/store/records.h"
-#include "controller/stream/scale.h"
+#include "controller/stream/scale_rules.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 #include "segmentstore/container/entry.h"

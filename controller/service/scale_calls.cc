@@ -9,7 +9,7 @@
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
 #include "controller/store/records.h"
-#include "controller/stream/scale.h"
+#include "controller/stream/scale_rules.h"
 
 namespace millrace::controller::service {
 

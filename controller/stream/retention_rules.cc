@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "controller/stream/retention.h"
+#include "controller/stream/retention_rules.h"
 
 #include <algorithm>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "controller/stream/scale.h"
+#include "controller/stream/scale_rules.h"
 
 #include <algorithm>
 #include <optional>
