@@ -3,7 +3,7 @@
 // Segments and writers share few connections, and trouble with one of them leaves the others alone.
 #include <gtest/gtest.h>
 
-#include "client/writer/writer_fixture.h"
+#include "client/writer/testing/writer_fixture.h"
 
 namespace millrace::client::testing {
 namespace {

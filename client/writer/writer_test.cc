@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "client/testing/oversized_event.h"
-#include "client/writer/writer_fixture.h"
+#include "client/writer/testing/writer_fixture.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::client::testing {

@@ -3,7 +3,7 @@
 // The times and positions that a writer reports for watermarks.
 #include <gtest/gtest.h>
 
-#include "client/writer/writer_fixture.h"
+#include "client/writer/testing/writer_fixture.h"
 
 namespace millrace::client::testing {
 namespace {

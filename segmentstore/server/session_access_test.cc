@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tests tokens, and the ownership checks of replaceable owners.
-#include "segmentstore/server/session_fixture.h"
+#include "segmentstore/server/testing/session_fixture.h"
 
 namespace millrace::segmentstore {
 namespace {

@@ -3,7 +3,7 @@
 // Writers of one connection: set-ups, appends in every form, conditional appends.
 #include <limits>
 
-#include "segmentstore/server/session_fixture.h"
+#include "segmentstore/server/testing/session_fixture.h"
 
 namespace millrace::segmentstore {
 namespace {

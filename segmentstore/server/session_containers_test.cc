@@ -2,7 +2,7 @@
 //
 // Containers that open, close and stall while connections live. There are two, each with a log of its own, and what
 // happens to the second must not concern the first.
-#include "segmentstore/server/session_fixture.h"
+#include "segmentstore/server/testing/session_fixture.h"
 
 namespace millrace::segmentstore {
 namespace {

@@ -4,7 +4,7 @@
 #include <limits>
 #include <set>
 
-#include "segmentstore/server/session_fixture.h"
+#include "segmentstore/server/testing/session_fixture.h"
 
 namespace millrace::segmentstore {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tests back-pressure: peers that do not read, throttled writers and full disks.
-#include "segmentstore/server/session_fixture.h"
+#include "segmentstore/server/testing/session_fixture.h"
 
 namespace millrace::segmentstore {
 namespace {

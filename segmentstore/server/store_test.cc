@@ -9,8 +9,8 @@
 
 #include "common/runtime/asio/asio_runtime.h"
 #include "segmentstore/server/segment_store.h"
-#include "segmentstore/server/store_fixture.h"
 #include "segmentstore/server/store_format.h"
+#include "segmentstore/server/testing/store_fixture.h"
 #include "tests/sim/world.h"
 
 namespace millrace::segmentstore {

@@ -9,7 +9,7 @@
 #include "common/model/segment_name.h"
 #include "segmentstore/log/testing/shared_log.h"
 #include "segmentstore/server/segment_store.h"
-#include "segmentstore/server/store_fixture.h"
+#include "segmentstore/server/testing/store_fixture.h"
 #include "segmentstore/storage/testing/shared_storage.h"
 #include "tests/sim/world.h"
 

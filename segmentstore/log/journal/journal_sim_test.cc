@@ -4,7 +4,7 @@
 // unacknowledged ones survives. Method: JournalWorkload by seed. Journals with one broken rule test the checker itself.
 #include <gtest/gtest.h>
 
-#include "segmentstore/log/journal/journal_workload.h"
+#include "segmentstore/log/journal/testing/journal_workload.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::log {

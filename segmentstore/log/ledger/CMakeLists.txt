@@ -20,7 +20,7 @@ millrace_test(ledger_logs
   USES ledger ledger_bookies ledger_records ledger_testing metadata_testing sim
   LABELS sim)
 millrace_test(ledgers_sim
-  SOURCES ledgers_sim_test.cc ledgers_workload.cc
+  SOURCES ledgers_sim_test.cc testing/ledgers_workload.cc
   USES ledger ledger_bookies ledger_records ledger_testing metadata_testing sim
   LABELS sim
   RUNS release)

@@ -7,7 +7,7 @@
 #include <cstdlib>
 
 #include "common/telemetry/log.h"
-#include "segmentstore/log/ledger/ledgers_workload.h"
+#include "segmentstore/log/ledger/testing/ledgers_workload.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::ledger {

@@ -9,7 +9,7 @@
 #include "segmentstore/log/bookkeeper/ledger_metadata.h"
 #include "segmentstore/log/bookkeeper/ledger_paths.h"
 #include "segmentstore/log/ledger/log_record_format.h"
-#include "segmentstore/log/ledger/log_records_workload.h"
+#include "segmentstore/log/ledger/testing/log_records_workload.h"
 #include "tests/sim/seeded_test.h"
 #include "tests/sim/world.h"
 

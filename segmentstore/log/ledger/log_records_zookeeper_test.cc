@@ -12,7 +12,7 @@
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/block_on.h"
 #include "segmentstore/log/ledger/log_records.h"
-#include "segmentstore/log/ledger/log_records_workload.h"
+#include "segmentstore/log/ledger/testing/log_records_workload.h"
 
 namespace millrace::ledger {
 namespace {

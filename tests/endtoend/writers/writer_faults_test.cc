@@ -3,7 +3,7 @@
 // Transactions and large events in the simulator, one fault at a time.
 #include "client/streams/stream_admin.h"
 #include "client/transaction/transaction_core.h"
-#include "client/writer/writer_fixture.h"
+#include "client/writer/testing/writer_fixture.h"
 #include "common/wire/frame.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 

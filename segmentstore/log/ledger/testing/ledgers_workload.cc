@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/log/ledger/ledgers_workload.h"
+#include "segmentstore/log/ledger/testing/ledgers_workload.h"
 
 #include <algorithm>
 #include <cstring>

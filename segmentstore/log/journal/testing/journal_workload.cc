@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/log/journal/journal_workload.h"
+#include "segmentstore/log/journal/testing/journal_workload.h"
 
 #include <algorithm>
 
