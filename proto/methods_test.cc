@@ -135,7 +135,6 @@ TEST(ControllerMethods, AreOnThePageAsTheyAreInTheTable) {
         EXPECT_EQ(said.reply, row.reply) << row.name;
         EXPECT_EQ(said.needs, needs(row)) << row.name;
         EXPECT_EQ(said.token, token(row.token)) << row.name;
-        EXPECT_EQ(said.offered, row.offer == Offer::kOffered ? "yes" : "not yet") << row.name;
     }
 }
 

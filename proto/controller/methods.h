@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The calls of the controller's protocol (docs/protocol/controller.md): the names under which they travel, what
-// they carry, what a caller must be allowed to, and which of them this version answers. Without protobuf's
-// headers, so that clients and servers can name a call without including them. Constants; any thread.
+// Lists the calls of the controller's protocol (docs/protocol/controller.md) with their messages and permissions.
+// This file needs no protobuf headers, so it is cheap to include. Constants; any thread.
 #pragma once
 
 #include <array>
@@ -23,11 +22,10 @@ inline std::string controller_method(std::string_view name) {
     return path;
 }
 
-// On what a caller must hold its permission: the one that the request names. Streams that clients keep for themselves
-// count as what they serve:
+// The kind of object on which the caller needs the permission. An internal stream counts as the object that it serves:
 // "_RGx" as the reader group x, "_MARKx" as the stream x.
 enum class Resource : std::uint8_t { kNone, kRoot, kScope, kStream, kKeyValueTable };
-// What else decides.
+// Exceptions to the permission.
 enum class Rule : std::uint8_t {
     kAlways,
     kReadWithoutToken,        // kRead is enough when the request's accessOperation is NONE
@@ -44,8 +42,6 @@ enum class Token : std::uint8_t {
     kReadUpdate,   // for reading and writing
     kByOperation,  // for what the request's accessOperation says; "" where it is NONE
 };
-// Whether this version answers the call, or answers that it does not.
-enum class Offer : std::uint8_t { kOffered, kNotYet };
 
 struct ControllerMethod {
     std::string_view name;
@@ -55,7 +51,6 @@ struct ControllerMethod {
     Resource resource;
     Rule rule;
     Token token;
-    Offer offer;
 
     std::string path() const { return controller_method(name); }
 };
@@ -63,97 +58,95 @@ struct ControllerMethod {
 // Every call of the protocol has a row.
 inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
     {"getControllerServerList", "ServerRequest", "ServerResponse", Permission::kNone, Resource::kNone, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"createStream", "StreamConfig", "CreateStreamStatus", Permission::kReadUpdate, Resource::kScope,
-     Rule::kReadForInternalStreams, Token::kNone, Offer::kOffered},
+     Rule::kReadForInternalStreams, Token::kNone},
     {"updateStream", "StreamConfig", "UpdateStreamStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"truncateStream", "StreamCut", "UpdateStreamStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"sealStream", "StreamInfo", "UpdateStreamStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"deleteStream", "StreamInfo", "DeleteStreamStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"getCurrentSegments", "StreamInfo", "SegmentRanges", Permission::kReadUpdate, Resource::kStream,
-     Rule::kReadWithoutToken, Token::kByOperation, Offer::kOffered},
+     Rule::kReadWithoutToken, Token::kByOperation},
     {"getEpochSegments", "GetEpochSegmentsRequest", "SegmentRanges", Permission::kReadUpdate, Resource::kStream,
-     Rule::kAlways, Token::kReadUpdate, Offer::kOffered},
+     Rule::kAlways, Token::kReadUpdate},
     {"getSegments", "GetSegmentsRequest", "SegmentsAtTime", Permission::kReadUpdate, Resource::kStream,
-     Rule::kReadWithoutToken, Token::kByOperation, Offer::kOffered},
+     Rule::kReadWithoutToken, Token::kByOperation},
     {"getSegmentsImmediatlyFollowing", "SegmentId", "SuccessorResponse", Permission::kRead, Resource::kStream,
-     Rule::kAlways, Token::kEmpty, Offer::kOffered},
+     Rule::kAlways, Token::kEmpty},
     {"getSegmentsImmediatelyFollowing", "SegmentId", "SuccessorResponse", Permission::kRead, Resource::kStream,
-     Rule::kAlways, Token::kEmpty, Offer::kOffered},
+     Rule::kAlways, Token::kEmpty},
     {"getSegmentsBetween", "StreamCutRange", "StreamCutRangeResponse", Permission::kRead, Resource::kStream,
-     Rule::kAlways, Token::kRead, Offer::kOffered},
-    {"scale", "ScaleRequest", "ScaleResponse", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
-     Offer::kOffered},
+     Rule::kAlways, Token::kRead},
+    {"scale", "ScaleRequest", "ScaleResponse", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone},
     {"checkScale", "ScaleStatusRequest", "ScaleStatusResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
-    {"getURI", "SegmentId", "NodeUri", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone,
-     Offer::kOffered},
+     Token::kNone},
+    {"getURI", "SegmentId", "NodeUri", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone},
     {"isSegmentValid", "SegmentId", "SegmentValidityResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"isStreamCutValid", "StreamCut", "StreamCutValidityResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"createTransaction", "CreateTxnRequest", "CreateTxnResponse", Permission::kReadUpdate, Resource::kStream,
-     Rule::kAlways, Token::kReadUpdate, Offer::kOffered},
+     Rule::kAlways, Token::kReadUpdate},
     {"commitTransaction", "TxnRequest", "TxnStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"abortTransaction", "TxnRequest", "TxnStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"pingTransaction", "PingTxnRequest", "PingTxnStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"checkTransactionState", "TxnRequest", "TxnState", Permission::kRead, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"listCompletedTransactions", "ListCompletedTxnRequest", "ListCompletedTxnResponse", Permission::kRead,
-     Resource::kStream, Rule::kAlways, Token::kNone, Offer::kOffered},
+     Resource::kStream, Rule::kAlways, Token::kNone},
     {"createScope", "ScopeInfo", "CreateScopeStatus", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"listScopes", "ScopesRequest", "ScopesResponse", Permission::kRead, Resource::kRoot, Rule::kListsReadable,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"checkScopeExists", "ScopeInfo", "ExistsResponse", Permission::kRead, Resource::kScope, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"checkStreamExists", "StreamInfo", "ExistsResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"listStreamsInScope", "StreamsInScopeRequest", "StreamsInScopeResponse", Permission::kRead, Resource::kScope,
-     Rule::kListsReadable, Token::kNone, Offer::kOffered},
+     Rule::kListsReadable, Token::kNone},
     {"deleteScope", "ScopeInfo", "DeleteScopeStatus", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"deleteScopeRecursive", "ScopeInfo", "DeleteScopeStatus", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"getDelegationToken", "StreamInfo", "DelegationToken", Permission::kReadUpdate, Resource::kStream,
-     Rule::kByOperation, Token::kByOperation, Offer::kOffered},
+     Rule::kByOperation, Token::kByOperation},
     {"removeWriter", "RemoveWriterRequest", "RemoveWriterResponse", Permission::kReadUpdate, Resource::kStream,
-     Rule::kAlways, Token::kNone, Offer::kOffered},
+     Rule::kAlways, Token::kNone},
     {"noteTimestampFromWriter", "TimestampFromWriter", "TimestampResponse", Permission::kReadUpdate, Resource::kStream,
-     Rule::kAlways, Token::kNone, Offer::kOffered},
+     Rule::kAlways, Token::kNone},
     {"createKeyValueTable", "KeyValueTableConfig", "CreateKeyValueTableStatus", Permission::kReadUpdate,
-     Resource::kScope, Rule::kAlways, Token::kNone, Offer::kOffered},
+     Resource::kScope, Rule::kAlways, Token::kNone},
     {"getCurrentSegmentsKeyValueTable", "KeyValueTableInfo", "SegmentRanges", Permission::kReadUpdate,
-     Resource::kKeyValueTable, Rule::kAlways, Token::kReadUpdate, Offer::kOffered},
+     Resource::kKeyValueTable, Rule::kAlways, Token::kReadUpdate},
     {"listKeyValueTablesInScope", "KVTablesInScopeRequest", "KVTablesInScopeResponse", Permission::kRead,
-     Resource::kScope, Rule::kListsReadable, Token::kNone, Offer::kOffered},
+     Resource::kScope, Rule::kListsReadable, Token::kNone},
     {"getKeyValueTableConfiguration", "KeyValueTableInfo", "KeyValueTableConfigResponse", Permission::kRead,
-     Resource::kKeyValueTable, Rule::kAlways, Token::kNone, Offer::kOffered},
+     Resource::kKeyValueTable, Rule::kAlways, Token::kNone},
     {"deleteKeyValueTable", "KeyValueTableInfo", "DeleteKVTableStatus", Permission::kReadUpdate,
-     Resource::kKeyValueTable, Rule::kAlways, Token::kNone, Offer::kOffered},
+     Resource::kKeyValueTable, Rule::kAlways, Token::kNone},
     {"listSubscribers", "StreamInfo", "SubscribersResponse", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"updateSubscriberStreamCut", "SubscriberStreamCut", "UpdateSubscriberStatus", Permission::kReadUpdate,
-     Resource::kStream, Rule::kAlways, Token::kNone, Offer::kOffered},
+     Resource::kStream, Rule::kAlways, Token::kNone},
     {"createReaderGroup", "ReaderGroupConfiguration", "CreateReaderGroupResponse", Permission::kReadUpdate,
-     Resource::kScope, Rule::kReadForReaderGroups, Token::kNone, Offer::kOffered},
+     Resource::kScope, Rule::kReadForReaderGroups, Token::kNone},
     {"getReaderGroupConfig", "ReaderGroupInfo", "ReaderGroupConfigResponse", Permission::kRead, Resource::kScope,
-     Rule::kAlways, Token::kNone, Offer::kOffered},
+     Rule::kAlways, Token::kNone},
     {"deleteReaderGroup", "ReaderGroupInfo", "DeleteReaderGroupStatus", Permission::kReadUpdate, Resource::kScope,
-     Rule::kReadForReaderGroups, Token::kNone, Offer::kOffered},
+     Rule::kReadForReaderGroups, Token::kNone},
     {"updateReaderGroup", "ReaderGroupConfiguration", "UpdateReaderGroupResponse", Permission::kReadUpdate,
-     Resource::kScope, Rule::kReadForReaderGroups, Token::kNone, Offer::kOffered},
+     Resource::kScope, Rule::kReadForReaderGroups, Token::kNone},
     {"getStreamConfiguration", "StreamInfo", "StreamConfig", Permission::kRead, Resource::kStream, Rule::kAlways,
-     Token::kNone, Offer::kOffered},
+     Token::kNone},
     {"listStreamsInScopeForTag", "StreamsInScopeWithTagRequest", "StreamsInScopeResponse", Permission::kRead,
-     Resource::kScope, Rule::kListsReadable, Token::kNone, Offer::kOffered},
+     Resource::kScope, Rule::kListsReadable, Token::kNone},
 }};
 
 // By gRPC's spelling. Null: the protocol has no such call.

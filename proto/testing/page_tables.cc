@@ -116,7 +116,7 @@ Page parse_page(std::string_view text) {
                 }
             }
         } else if (table == "Call") {
-            page.methods.push_back({cells[0], cells[1], cells[2], cells[3], cells[4], cells[5]});
+            page.methods.push_back({cells[0], cells[1], cells[2], cells[3], cells[4]});
         }
     }
     return page;

@@ -21,7 +21,7 @@ struct PageField {
 };
 
 struct PageMethod {
-    std::string name, request, reply, needs, token, offered;
+    std::string name, request, reply, needs, token;
 };
 
 struct Page {

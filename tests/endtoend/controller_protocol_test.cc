@@ -238,13 +238,8 @@ TEST_F(ControllerProtocol, EveryCallIsAnsweredAlsoAnEmptyOne) {
         const Result<std::string> reply = call(row.name, "");
         if (reply) continue;
         const ErrorCode code = reply.error().code();
-        if (row.offer == proto::Offer::kNotYet) {
-            EXPECT_EQ(code, ErrorCode::kUnsupported) << row.name;
-            EXPECT_NE(reply.error().detail().find(row.name), std::string::npos) << reply.error().to_string();
-        } else {
-            EXPECT_TRUE(code == ErrorCode::kInvalidArgument || code == ErrorCode::kNotFound)
-                << row.name << ": " << reply.error().to_string();
-        }
+        EXPECT_TRUE(code == ErrorCode::kInvalidArgument || code == ErrorCode::kNotFound)
+            << row.name << ": " << reply.error().to_string();
     }
 }
 
