@@ -97,7 +97,7 @@ Page parse_page(std::string_view text) {
         std::vector<std::string> cells = split(std::string_view{line}.substr(1, line.rfind('|') - 1), " | ");
         if (table.empty()) {
             table = cells.front();
-            if (table == "Call" && cells.size() != 6) table = "something else";
+            if (table == "Call" && cells.size() != 5) table = "something else";
         } else if (table == "Message" && cells.size() == 2) {
             std::vector<PageField>& fields = page.messages[cells[0]];
             if (!fields.empty()) page.mistakes.push_back(line);
