@@ -6,6 +6,7 @@ import select
 import subprocess
 
 import maven
+from crashes import serve_crashes
 from harness import MILLRACE, SystemTest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -75,3 +76,10 @@ class JavaCases(SystemTest):
             check=False,
         )
         self.assertEqual(done.returncode, 0, done.stdout[-4000:] + done.stderr[-1000:])
+
+    def assert_survives(self, case, crash):
+        """Runs a case that asks for one crash and checks the outcome itself."""
+        process = self.launch(case, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        crashes = serve_crashes(process, crash)
+        self.assert_done(process, case)
+        self.assertEqual(crashes, 1)

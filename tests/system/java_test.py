@@ -82,6 +82,28 @@ class JavaTest(JavaCases):
         self.assert_nothing_went_wrong_here()
         self.assertEqual(self.store.terminate(), 0)
 
+    def crash(self):
+        self.assert_calls_are_offered()
+        self.store.kill()
+        self.store.start()
+
+    def case_with_crash(self, name):
+        self.store.start()
+        self.assert_survives(name, self.crash)
+        self.assert_nothing_went_wrong_here()
+
+    def test_transactions(self):
+        self.case_with_crash("transactions")
+
+    def test_tables(self):
+        self.case_with_crash("tables")
+
+    def test_large_events(self):
+        self.case_with_crash("large_events")
+
+    def test_recursive_deletion(self):
+        self.case_with_crash("recursive_deletion")
+
     def test_scopes_and_streams(self):
         self.case("lives")
 
@@ -125,9 +147,7 @@ class JavaTest(JavaCases):
         self.assert_done(self.launch("times", stdin=subprocess.DEVNULL), "times")
         with windows.stdin:
             self.assert_says(windows, "crash")
-            self.assert_calls_are_offered()
-            self.store.kill()
-            self.store.start()
+            self.crash()
         self.assert_done(windows, "time_windows")
         self.assert_history_is_right("times", "time_windows")
         self.assert_nothing_went_wrong_here()
@@ -174,9 +194,7 @@ class JavaTest(JavaCases):
 
         def harm(alive):
             for _ in range(KILLS):
-                self.assert_calls_are_offered()
-                self.store.kill()
-                self.store.start()
+                self.crash()
                 self.acknowledged_later(alive)
 
         self.assertGreater(self.survive(harm), 100)

@@ -19,7 +19,11 @@ record Cpp(Cluster cluster) {
     }
 
     List<String> millrace(String... arguments) throws Exception {
-        return lines(finish(command(arguments), new byte[0]));
+        return lines(output(arguments));
+    }
+
+    byte[] output(String... arguments) throws Exception {
+        return finish(command(arguments), new byte[0]);
     }
 
     byte[] peer(byte[] input, String... arguments) throws Exception {
