@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Installs what testing Millrace needs beyond building it: Java and Maven, for the client that users have, ZooKeeper (the
+# Installs what testing Millrace needs beyond building it: Java and Maven, Pravega's Python client, ZooKeeper (the
 # package starts no server), rsync for commands of the pages, the shells that complete commands, and the tools of lint.sh.
 # Runs as root or with sudo; does nothing when everything is there.
 set -euo pipefail
@@ -17,4 +17,14 @@ if [[ $("$root/build/lint/bin/ruff" --version 2>/dev/null) != "ruff $ruff_versio
     say "ruff: installing $ruff_version into build/lint"
     /usr/bin/python3 -m venv "$root/build/lint"
     "$root/build/lint/bin/pip" install --quiet "ruff==$ruff_version"
+fi
+
+# Pravega's Python client has no wheel for newer Pythons or for ARM. python_test.py skips itself there.
+pravega=pravega==0.3.8
+if [[ "$(/usr/bin/python3 --version) $(uname -m)" != "Python 3.11."*" x86_64" ]]; then
+    say "$pravega: left out, because its tests need Python 3.11 on x86-64"
+elif [[ $("$root/build/python/bin/pip" freeze 2>/dev/null) != *"$pravega"* ]]; then
+    say "$pravega: installing into build/python"
+    /usr/bin/python3 -m venv "$root/build/python"
+    "$root/build/python/bin/pip" install --quiet --only-binary :all: "$pravega"
 fi

@@ -88,6 +88,8 @@ millrace_system_test(compose compose_test.py)
 set_tests_properties(system.compose PROPERTIES SKIP_REGULAR_EXPRESSION "compose_test.py: skipped" TIMEOUT 1200)
 set_property(TEST system.bookies system.cluster_script system.cluster system.cluster_kill_loop APPEND PROPERTY ENVIRONMENT
   "REAL_BOOKIES=$<TARGET_FILE:millrace_real_bookies>" "BOOKIES_BUILD=${CMAKE_BINARY_DIR}/bookies")
+millrace_system_test(python python_test.py)
+set_tests_properties(system.python PROPERTIES SKIP_REGULAR_EXPRESSION "OK .skipped=")
 millrace_system_test(java java_test.py)
 set_tests_properties(system.java system.cluster PROPERTIES TIMEOUT 1200)
 set_property(TEST system.java system.cluster APPEND PROPERTY ENVIRONMENT
