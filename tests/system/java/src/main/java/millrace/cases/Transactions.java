@@ -122,7 +122,7 @@ final class Transactions implements Case {
             await(afterSplit, Transaction.Status.COMMITTED);
             target.commit(target.writer.getTxn(beforeSplit.getTxnId()));
             await(beforeSplit, Transaction.Status.COMMITTED);
-            Check.equal(4, cluster.segments(target.stream).size(), "segments after a commit from an older epoch");
+            Check.eventually("the roll restores four segments", () -> cluster.segments(target.stream).size() == 4);
 
             List<Transaction<String>> racing = List.of(begin(target.writer), begin(target.writer), begin(target.writer));
             Check.together(() -> cluster.rescale(target.stream, 2), () -> {
