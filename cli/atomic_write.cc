@@ -8,14 +8,15 @@ namespace {
 
 constexpr std::int64_t kAtomicRetryPauseNs = 100'000'000;
 
+bool is_outage(const Error& error) { return error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kTimedOut); }
+
 Result<void> outlast_outage(const CommandLine& line, const std::function<Result<void>()>& call) {
     const std::int64_t begin = now_ns();
     const std::int64_t limit = line.client.retry_timeout->count();
     bool warned = false;
     while (true) {
         Result<void> result = call();
-        if (result || !(result.error().is(ErrorCode::kUnavailable) || result.error().is(ErrorCode::kTimedOut)))
-            return result;
+        if (result || !is_outage(result.error())) return result;
         const std::int64_t spent = now_ns() - begin;
         if (stop_requested() || (limit > 0 && spent >= limit)) return result;
         if (spent >= line.client.timeout->count() && !std::exchange(warned, true)) {
@@ -52,6 +53,8 @@ AtomicOutcome end_atomic_write(const CommandLine& line, const StreamName& stream
     const auto visible = outlast_outage(line, [&] { return transaction.wait_until_visible(std::chrono::seconds{1}); });
     if (visible) return AtomicOutcome::kVisible;
     fail(line, visible.error());
+    // For example, the stream was deleted meanwhile.
+    if (!is_outage(visible.error())) return AtomicOutcome::kUnknown;
     remark(line, "the input is committed and will become visible. Do not write it again");
     return AtomicOutcome::kCommitted;
 }

@@ -130,6 +130,7 @@ int write_command(const CommandLine& line, const WriteArguments& arguments) {
                                     {"seconds", static_cast<double>(now_ns() - begin) / 1e9}};
         if (arguments.atomic) json.update({{"transaction", report.transaction}, {"status", report.status}});
         if (!print_line(line, json.dump())) code = kFailed;
+        if (arguments.atomic && code != report.code) remark(line, "the input is committed. Do not write it again");
     }
     std::cerr << "acknowledged " << report.known.acknowledged << " events" << std::endl;
     return code;

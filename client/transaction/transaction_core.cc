@@ -61,7 +61,7 @@ Task<Result<std::shared_ptr<TransactionCore>>> TransactionalWriterCore::begin() 
         if (current.empty()) co_return sealed_stream_error(stream_);
         created = co_await calls_.create(options_.lease, controller.normally());
     }
-    if (!created) co_return std::move(created).error().while_doing("beginning a transaction on " + stream_.to_string());
+    if (!created) co_return std::move(created).error();
     co_return start(created->id, created->parents);
 }
 

@@ -64,6 +64,11 @@ class AtomicWriteTest(SystemTest):
         self.assertIn({"transaction": report["transaction"], "status": "committed"}, listed["transactions"])
         self.refused(self.cli("transaction", "abort", "s/t", report["transaction"]), 1, "already committed")
 
+    def test_a_failed_report_does_not_hide_the_commit(self):
+        result = self.cli("write", "s/t", "--atomic", "--output", "json", stdin=b"one\n", redirections=">/dev/full")
+        self.refused(result, 1, "Do not write it again")
+        self.expect(b"one\n")
+
     def test_bad_line_in_the_middle(self):
         result = self.cli(
             "write", "s/t", "--atomic", "--key-regex", r"^key\d+", stdin=lines(0, 3000) + b"bad\n" + lines(0, 9)
