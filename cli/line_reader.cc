@@ -83,9 +83,9 @@ Result<bool> LineReader::fill() {
     // The second byte is waited for only if the first may begin the mark.
     if (got == 1 && byte(0) >= 0xfe) MR_TRY_VOID(read_more());
     if (end_ >= 2 && ((byte(0) == 0xff && byte(1) == 0xfe) || (byte(0) == 0xfe && byte(1) == 0xff))) {
-        return Error{ErrorCode::kInvalidArgument,
-                     "the input is UTF-16, as its first two bytes say; convert it: 'iconv -f UTF-16 -t UTF-8 FILE | "
-                     "millrace write ...'"};
+        return Error{
+            ErrorCode::kInvalidArgument,
+            "the input is UTF-16, as its first two bytes say; convert it with 'iconv -f UTF-16 -t UTF-8 FILE'"};
     }
     return end_ > 0;
 }

@@ -91,7 +91,7 @@ Result<std::uint64_t> load_table_lines(Table& table, TableText format, const std
         if (!line) loader.fail(number, line.error());
         if (!line || line->end) break;
         if (number == 1 && line->text.starts_with("\xef\xbb\xbf")) line->text.remove_prefix(3);  // a byte-order mark
-        if (line->text.empty() || line->text == "\r") continue;
+        if (line->text.find_first_not_of("\t\r") == std::string_view::npos) continue;
         auto entry = format.parse_line(line->text);
         if (!entry) loader.fail(number, entry.error());
         if (!entry || !loader.put(number, std::move(*entry))) break;

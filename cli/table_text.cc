@@ -59,6 +59,10 @@ Result<TablePut> TableText::parse_line(std::string_view line) const {
         return hex ? parse_argument(text) : unescape_field(text);
     };
     if (line.ends_with('\r')) line.remove_suffix(1);  // a Windows line end
+    if (line.find('\r') != std::string_view::npos) {
+        return Error{ErrorCode::kInvalidArgument,
+                     R"(a carriage return is inside the line; end lines with LF or CRLF, and write \r in values)"};
+    }
     TablePut put;
     for (std::string* const part : {&put.key.primary, &put.key.secondary}) {
         const std::size_t tab = line.find('\t');
@@ -69,6 +73,10 @@ Result<TablePut> TableText::parse_line(std::string_view line) const {
         MR_TRY(*part, parse_field(line.substr(0, tab)));
         line.remove_prefix(tab + 1);
         if (!with_secondary) break;
+    }
+    line = line.substr(0, line.find_last_not_of('\t') + 1);  // a spreadsheet's empty columns
+    if (line.find('\t') != std::string_view::npos) {
+        return Error{ErrorCode::kInvalidArgument, R"(there are too many columns; write \t for a tab inside a value)"};
     }
     MR_TRY(put.value, parse_field(line));
     return put;
@@ -96,7 +104,9 @@ std::string TableText::field(std::string_view bytes) const {
 
 std::string TableText::key_fields(const TableKey& key) const {
     const TableKey shown = hex ? key : key.trimmed();
-    return with_secondary ? field(shown.primary) + "\t" + field(shown.secondary) : field(shown.primary);
+    // `load` skips a line of nothing but tabs, so an empty key keeps one byte of its padding.
+    const std::string primary = shown.primary.empty() ? "\\x00" : field(shown.primary);
+    return with_secondary ? primary + "\t" + field(shown.secondary) : primary;
 }
 
 }  // namespace millrace::cli

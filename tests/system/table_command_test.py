@@ -86,6 +86,12 @@ class TableCommandTest(TableCase):
         self.refused(self.table("load", stdin=b"\xef\xbb\xbfa\t1\r\n\nno tab\nb\t2\n"), 1, "line 3: a tab is missing")
         self.assertEqual(self.out("list"), b"a\t1\n")
 
+    def test_a_file_from_a_spreadsheet(self):
+        self.out("load", stdin=b"a\t1\t\r\n\t\t\r\nb\t\t\r\n")
+        self.refused(self.table("load", stdin=b"c\t1\tnote\n"), 1, "too many columns")
+        self.refused(self.table("load", stdin=b"c\t1\rd\t2\r"), 1, "carriage return")
+        self.assertEqual(self.out("list"), b"a\t1\nb\t\n")
+
     def test_random_bytes_survive_list_and_load(self):
         chance = random.Random(1)
         entries = {chance.randbytes(size % 65).ljust(64, b"\0"): chance.randbytes(size % 50) for size in range(500)}
@@ -102,7 +108,7 @@ class TableCommandTest(TableCase):
         chance = random.Random(2)
         for _ in range(25):
             text = b"".join(chance.choices([b"\\", b"\\x", b"t", b"0", b"f7", b"\t", b"\xff"], k=3))
-            valid = re.fullmatch(rb"(?:[^\\]|\\[t\\]|\\x[0-9a-f]{2})*", text)
+            valid = re.fullmatch(rb"(?:[^\\\t]|\\[t\\]|\\x[0-9a-f]{2})*\t*", text)
             self.assertEqual(self.table("load", stdin=b"k\t" + text).code, 0 if valid else 1, text)
 
     def test_the_largest_value_and_a_closed_pipe(self):
