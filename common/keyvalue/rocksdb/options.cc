@@ -69,6 +69,8 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     options.target_file_size_base = 16 * 1024 * 1024;
     // Every pin includes the whole manifest, which grows with each flush until it starts anew.
     options.max_manifest_file_size = 4 * 1024 * 1024;
+    // Each container with a table has a store without a log. The default would take 4 MiB of disk for each.
+    if (!store.log) options.manifest_preallocation_size = 64 * 1024;
     options.compression = best_compression();
 
     // What a crash tears off the end is dropped here; whether it was the end is looked at before (log_check.h).
