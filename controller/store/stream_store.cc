@@ -48,6 +48,14 @@ std::size_t weight_of(const records::EpochRecord& record) {
     return 8 + static_cast<std::size_t>(record.segments_size()) + static_cast<std::size_t>(record.sealed_size());
 }
 
+// A roll brings old segment numbers back. It finishes commits that are promised already, so it may use the reserve.
+bool is_roll(const records::StreamRecord& record) {
+    return !record.scale().created().empty() &&
+           std::ranges::any_of(record.current().segments(), [&](const auto& segment) {
+               return segment.number() > record.scale().created(0).number();
+           });
+}
+
 }  // namespace
 
 // Buckets are made when first needed, and there ever after: a change is tried without looking, and again after this
@@ -284,7 +292,8 @@ Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, r
     const BucketedPath listed = intent_path(name);
     const bool frees =
         now.has_truncate() || now.has_seal() || now.has_remove() || (now.has_update() && has_retention(now));
-    const Purpose purpose = intent == Intent::kBegins && !frees ? Purpose::kOrdinary : Purpose::kMakesRoom;
+    const Purpose purpose =
+        intent == Intent::kBegins && !frees && !is_roll(now) ? Purpose::kOrdinary : Purpose::kMakesRoom;
     std::string value = stored(now);
     MR_CO_TRY_VOID(fits(path.node, value));
     // First, so that the error of a lost race differs from all others.

@@ -56,6 +56,20 @@ class FullDiskTest(SystemTest):
     def serving_again(self):
         wait_for(lambda: self.health()["status"] == "serving", "health says that all is well")
 
+    def test_a_transaction_from_before_a_scale_still_commits(self):
+        self.disk("96m")
+        self.at = self.server(*SMALL, name="disk/data")
+        self.cli("scope", "create", "s")
+        self.cli("stream", "create", "s/t")
+        writer = self.enterContext(spawn("write", "s/t", "--atomic", controller=self.at.controller, stdin=subprocess.PIPE, stderr=subprocess.PIPE))
+        self.addCleanup(writer.kill)
+        self.assertIn(b"transaction", writer.stderr.readline())
+        self.cli("stream", "scale", "s/t", "--seal", "0", "--ranges", "0-0.5,0.5-1")
+        self.fill_up()
+        self.degraded("metadata store: ")
+        said = writer.communicate(timeout=PATIENCE_S)[1]
+        self.assertEqual(writer.returncode, 0, said)
+
     def test_of_others_files(self):
         self.disk("96m")
         self.at = self.server(*SMALL, name="disk/data")
