@@ -29,6 +29,12 @@ void move_small_cache(Segment& source, Segment& target) {
     source.cache.clear();
 }
 
+void add_source(Segment& target, const std::shared_ptr<Segment>& source) {
+    target.sources.push_back(source);
+    // Admission has counted this already, except after a restart.
+    target.merge_depth = std::max(target.merge_depth, static_cast<std::uint8_t>(source->merge_depth + 1));
+}
+
 }  // namespace
 
 void SegmentTable::apply_merge(const TableChange& change, Lsn lsn) {
@@ -42,7 +48,7 @@ void SegmentTable::apply_merge(const TableChange& change, Lsn lsn) {
     source->committed.sealed = true;
     source->merged = {target.key, merge.offset, lsn};
     ++merged_sources_;
-    target.sources.push_back(source);
+    add_source(target, source);
     target.committed.length += merge.length;
     target.times.note(change.wall_ms, target.committed.length);
     locate_merge(change.segment, merge, change.merge_entry);
@@ -95,7 +101,7 @@ bool SegmentTable::restore_merges() {
         if (!target || is_merged_by(*target, into.lsn)) return false;
         const std::int64_t free_from = target->sources.empty() ? 0 : end_in_target(*target->sources.back());
         if (into.offset < free_from || source->committed.length > target->committed.length - into.offset) return false;
-        target->sources.push_back(source);
+        add_source(*target, source);
     }
     return true;
 }
