@@ -50,6 +50,9 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     options.max_write_buffer_number = 4;
     options.arena_block_size =
         std::min<std::size_t>(256 * 1024, std::max<std::size_t>(4096, store.write_buffer_bytes / 8));
+    // Each new key of a table is looked up first. A filter spares it the search of the write buffer.
+    options.memtable_whole_key_filtering = !store.log;
+    options.memtable_prefix_bloom_size_ratio = store.log ? 0 : 0.01;
     options.max_open_files = 128;
     rocksdb::BlockBasedTableOptions table;
     table.block_cache = shared.cache;
