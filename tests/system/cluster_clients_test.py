@@ -21,7 +21,7 @@ class ClusterClientsTest(JavaCases):
         directory = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="millrace-clients-"))
         ensemble = Ensemble(f"{directory}/ensemble")
         cls.addClassCleanup(ensemble.close)
-        cls.nodes = Nodes(ensemble.start(), directory, *SERVER_OPTIONS)
+        cls.nodes = Nodes(ensemble.start(), directory, *SERVER_OPTIONS, "--rebalance-after-seconds", "1")
         cls.addClassCleanup(cls.nodes.close)
         cls.nodes.start()
 

@@ -6,6 +6,7 @@ Each case is a process of its own, because a call that hangs in the client's Rus
 
 import asyncio
 import faulthandler
+import os
 import random
 import sys
 import unittest
@@ -34,6 +35,8 @@ def write(writer, label, count=100):
 async def read_slice(reader):
     """Returns no events if none arrive within a second."""
     piece = await reader.get_segment_slice_async()
+    # The client's I/O thread still needs the GIL. A blocking call that gets in first is correct, but takes 30 s.
+    await asyncio.sleep(0.01)
     events = [event.data() for event in piece]
     reader.release_segment(piece)
     return events
@@ -205,3 +208,5 @@ if __name__ == "__main__":
     faulthandler.dump_traceback_later(CASE_S, exit=True)
     address, name = sys.argv[1:]
     asyncio.run(getattr(Cases(address, name), name)())
+    # The client's threads can crash an interpreter that shuts down.
+    os._exit(0)

@@ -59,6 +59,8 @@ class PythonTest(SystemTest):
     def test_the_program_of_the_page(self):
         page = (ROOT / "docs/use/python.md").read_text()
         program = "".join(re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
+        # As in python_cases.py, skip the interpreter's shutdown.
+        program += "import os; sys.stdout.flush(); os._exit(0)"
         server = self.server()
         printed = subprocess.check_output([PYTHON, "-c", program, server.controller], text=True, timeout=PATIENCE_S)
         self.assertEqual(printed, "order 1\norder 2\nany bytes\n")
