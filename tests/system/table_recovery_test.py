@@ -81,7 +81,7 @@ class TableRecoveryTest(SystemTest):
             survived, split = divmod(self.start().info()[1] - length, 5)
             self.assertEqual(split, 0)
             self.assertGreaterEqual(survived, acknowledged)
-            self.note(sum(batches[:survived], []), range(length, length + 5 * survived))
+            self.note([row for batch in batches[:survived] for row in batch], range(length, length + 5 * survived))
             self.check()
         self.assertEqual(self.store.terminate(), 0)
         self.done(run("admin", "verify", self.store.directory))
