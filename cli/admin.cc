@@ -36,12 +36,12 @@ struct AdminArguments {
     std::string segment;
 };
 
-// A store that runs changes its files while they are read: what looks wrong then is looked at again.
+// A running store changes its files during the inspection, so apparent damage is checked again.
 constexpr int kLooks = 5;
 constexpr std::chrono::milliseconds kBetweenLooks{300};
 
 Task<Result<ReaderLock>> exclude(Runtime runtime, StorePlace place) {
-    // What may be no data directory at all is told so.
+    // First report a path that is not a data directory.
     MR_CO_TRY_VOID(co_await segmentstore::read_store_format(runtime, place.data_directory));
     co_return co_await run_blocking(runtime.blocking,
                                     [directory = place.data_directory] { return ReaderLock::take(directory); });
@@ -60,7 +60,7 @@ Task<Result<std::unique_ptr<StoreView>>> open_view(Runtime runtime, StorePlace p
     co_return std::move(view);
 }
 
-// Tables of what a view shows.
+// Fills an output table from a StoreView.
 using FillTable = Task<Result<void>> (*)(Runtime runtime, StoreView& view, const AdminArguments& arguments,
                                          AdminTable& table);
 
@@ -127,7 +127,7 @@ Task<Result<void>> extents_table(Runtime, StoreView& view, const AdminArguments&
                            "object " + storage::ObjectName{id, extent.object.epoch, extent.object.sequence}.to_string(),
                            extent.position});
             }
-            // What is in both is read from long-term storage.
+            // Bytes that are in both the log and long-term storage are read from the storage.
             const std::int64_t logged = std::max(segment->extents.begin(), segment->tiered.end());
             for (std::int64_t at = logged; at < segment->extents.end();) {
                 const container::Extent* extent = segment->extents.find(at);
@@ -143,7 +143,7 @@ Task<Result<void>> extents_table(Runtime, StoreView& view, const AdminArguments&
 }
 
 std::string state_of(const container::ObjectTable::Object* object, bool anchored) {
-    // Also when the next snapshot is planned, with which this one will be dead.
+    // The anchored snapshot is in use even if its replacement is already planned.
     if (anchored) return "in use";
     if (object == nullptr) return "left over";
     if (object->dead_since != container::Lsn{}) return "dead";
@@ -161,7 +161,7 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
             const container::ObjectId object{name.epoch, name.sequence};
             const auto* known = container->objects().find(object);
             const auto looked = co_await inspect::look_at_object(view.storage(), name);
-            // Of a store that runs.
+            // A running store may have removed the object meanwhile.
             if (!looked && looked.error().is(ErrorCode::kNotFound)) continue;
             if (!looked) {
                 table.row({name.to_string(), std::string{}, 0, 0, 0, "damaged: " + looked.error().detail()});
@@ -176,7 +176,7 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
     co_return ok();
 }
 
-// Which logs a batch has entries of, and what else is in it.
+// Describes a batch: the logs that have entries in it, and its other records.
 std::string describe_records(const log::WholeBatch& batch) {
     std::string text;
     const auto add = [&text](const std::string& part) { text += (text.empty() ? "" : ", ") + part; };
@@ -247,7 +247,7 @@ Task<int> show_journal(Runtime runtime, const CommandLine& line, const AdminArgu
     co_return table.print(line) ? kDone : kFailed;
 }
 
-// What looked wrong every time.
+// Keeps only the damage that both passes found.
 void keep_common(std::vector<std::string>& damage, const std::vector<std::string>& again) {
     std::erase_if(damage,
                   [&](const std::string& one) { return std::find(again.begin(), again.end(), one) == again.end(); });
@@ -255,7 +255,7 @@ void keep_common(std::vector<std::string>& damage, const std::vector<std::string
 
 constexpr std::string_view kMetadata = "metadata store: ";
 
-// What the streams are; a segment store that runs alone has none. The first thing that is wrong ends the look.
+// Verifies the stream metadata, and stops at the first error. A segment store that runs alone has no metadata.
 Task<inspect::VerifyReport> look_at_metadata(Runtime runtime, std::string directory) {
     inspect::VerifyReport report;
     const auto note = [&report](const Error& error) { report.add(error, kMetadata); };
@@ -282,14 +282,14 @@ Task<inspect::VerifyReport> look_at_metadata(Runtime runtime, std::string direct
     co_return report;
 }
 
-// Of a store that runs, damage is only what every look has found.
+// For a running store, reports only the damage that every pass finds.
 template <class Look>
 Task<inspect::VerifyReport> look_until_sure(Runtime runtime, bool running, Look look) {
     inspect::VerifyReport report = co_await look();
     for (int looks = 2; running && !report.clean() && looks <= kLooks; ++looks) {
         co_await sleep_for(runtime.clock, kBetweenLooks);
         inspect::VerifyReport again = co_await look();
-        // Who could not look has seen nothing to the contrary.
+        // An incomplete pass does not disprove earlier findings.
         if (report.looked_at_all && !again.looked_at_all) continue;
         if (report.looked_at_all) keep_common(again.damage, report.damage);
         report = std::move(again);
@@ -300,7 +300,7 @@ Task<inspect::VerifyReport> look_until_sure(Runtime runtime, bool running, Look 
 Task<int> verify(Runtime runtime, const CommandLine& line, const AdminArguments& arguments) {
     const StorePlace& place = arguments.place;
     auto exclusion = co_await exclude(runtime, place);
-    // Any other error is damage that the report tells of.
+    // Any other error is damage, which the report will list.
     if (!exclusion &&
         (exclusion.error().is(ErrorCode::kNotFound) || exclusion.error().is(ErrorCode::kPermissionDenied))) {
         co_return fail(line, exclusion.error());

@@ -26,7 +26,7 @@ std::string fixed(double value, int digits) {
 
 double rounded(double value, double to) { return std::round(value * to) / to; }
 
-// Of which share of the measured times, and how that is called in JSON and in a table.
+// A latency quantile, with its names in JSON and in a table.
 struct BenchQuantile {
     double share;
     const char* name;

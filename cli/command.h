@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What every command shares: where the controller is, how to print, and how to end.
+// Shared code of all commands: client options, output and exit codes.
 // Exit codes: 0 done, 1 refused or failed, 2 wrong usage; a server also has 74.
-// Errors are one sentence on stderr that names the culprit.
+// An error is one sentence on stderr that names the cause.
 #pragma once
 
 #include <chrono>
@@ -36,8 +36,8 @@ inline constexpr int kUsage = 2;
 // A disk that acknowledgements depend on failed: restart the process (EX_IOERR of sysexits.h).
 inline constexpr int kDiskFailed = 74;
 
-// What the command line said. Parsing chooses an action; run() calls it afterwards, so that nothing
-// happens before the whole line is known to be right.
+// The parsed command line. Parsing only chooses an action. run() calls it afterwards, so nothing happens until the
+// whole line is validated.
 struct CommandLine {
     std::string command;  // "stream create", for messages
     std::function<int()> action;
@@ -45,15 +45,15 @@ struct CommandLine {
     // Settings as the flags gave them, by name, for those that the command has.
     std::vector<std::pair<std::string, std::string>> flags;
     ClientSettings client;
-    // Loaded before the action; a server has others, and null is for commands that need none.
+    // The settings to load before the action. A server substitutes its own; null means that the command needs none.
     config::SettingsSet* settings = &client;
-    bool settings_may_be_missing = false;  // those that are required
+    bool settings_may_be_missing = false;  // tolerate missing required settings
     std::string settings_hint;             // a line that follows an error in the settings
 
     bool json() const { return client.output->word == "json"; }
 };
 
-// All of them, and what `root` itself says and takes.
+// Adds all commands, and the help text and options of `root` itself.
 void add_commands(CLI::App& root, CommandLine& line);
 // Each adds its commands to `root`; `line` outlives the parse and the action.
 void add_standalone_command(CLI::App& root, CommandLine& line);
@@ -92,15 +92,15 @@ void add_retry_option(CLI::App& command, CommandLine& line);
 // The whole program. `arguments` without the program's name.
 int run(const std::vector<std::string>& arguments);
 
-// "millrace <command>: <sentence>" on stderr; returns the exit code. An error of a rule about
-// arguments (kInvalidArgument) found before anything was asked of a server is a wrong usage.
+// Prints "millrace <command>: <sentence>" to stderr and returns the exit code. A kInvalidArgument found before any
+// request to a server is a usage error.
 int fail(const CommandLine& line, const Error& error);
 int fail_usage(const CommandLine& line, const Error& error);
-// The same line for something that is no error.
+// Prints a notice in the same format.
 void remark(const CommandLine& line, const std::string& sentence);
 
 Result<std::unique_ptr<Client>> connect(const CommandLine& line);
-// Parses a stream's name, connects, and calls `act` with a manager: the frame of most commands on streams.
+// Parses a stream's name, connects, and calls `act` with a manager. Most stream commands use this.
 template <class Act>
 int with_stream(const CommandLine& line, const std::string& text, Act act) {
     const auto name = StreamName::parse(text);
@@ -110,11 +110,11 @@ int with_stream(const CommandLine& line, const std::string& text, Act act) {
     return act(*name, (*client)->streams());
 }
 
-// Text to stdout, ended with a newline; false (said on stderr) when that was not possible.
+// Prints the text and a newline to stdout. On failure, reports to stderr and returns false.
 bool print_line(const CommandLine& line, std::string_view text);
 // Prints a confirmation for people. Returns kDone even if stdout was closed from the start, because nobody reads it.
 int report_done(const CommandLine& line, std::string_view text);
-// In UTF-8 also where a text in it, such as a file's name, is not.
+// Returns valid UTF-8 even if a string in `json`, such as a file name, is invalid.
 std::string json_text(const nlohmann::ordered_json& json, int indent = -1);
 // Columns padded to equal width, two blanks between them; the first row heads the table.
 std::string format_table(const std::vector<std::vector<std::string>>& rows);
@@ -126,7 +126,8 @@ Result<SegmentId> parse_segment_id(std::string_view text);
 Result<std::vector<SegmentId>> parse_segment_ids(std::string_view text);
 // "0-0.25,0.25-0.5". Bounds in [0, 1], each range not empty.
 Result<std::vector<KeyRange>> parse_key_ranges(std::string_view text);
-// As it stands, or the first line of a file: "@FILE". With `stream`, the position must belong to it.
+// Parses a literal position, or the first line of a file given as "@FILE". With `stream`, the position must belong to
+// it.
 Result<Position> parse_position(const std::string& text, const std::optional<StreamName>& stream);
 
 }  // namespace millrace::cli

@@ -80,7 +80,7 @@ Result<void> EventPrinter::flush() {
     if (save_to_ && result) {
         written_ = reader_.position();
     } else if (save_to_) {
-        // Segments that came after one that is named may be named beside it.
+        // The position may list a segment together with its successors.
         for (const End& end : ends_) {
             if (end.in_buffer > bytes) break;
             written_.offsets[end.segment] = end.offset;
@@ -90,7 +90,7 @@ Result<void> EventPrinter::flush() {
     ends_.clear();
     if (result) return ok();
     cut_off_ = true;
-    // The code belongs to positions here.
+    // Callers take kFailedPrecondition to mean an invalid position, so report kIo instead.
     if (result.error().is(ErrorCode::kFailedPrecondition)) return Error{ErrorCode::kIo, result.error().detail()};
     if (!result.error().is(ErrorCode::kCancelled)) return result;
     return Error{ErrorCode::kCancelled, result.error().detail() + "; the last event there may be cut off"};

@@ -80,7 +80,7 @@ Result<bool> LineReader::fill() {
     if (begun_) return got > 0;
     begun_ = true;
     const auto byte = [this](std::size_t at) { return static_cast<unsigned char>(buffer_[at]); };
-    // The second byte is waited for only if the first may begin the mark.
+    // Wait for a second byte only if the first may begin a UTF-16 byte order mark.
     if (got == 1 && byte(0) >= 0xfe) MR_TRY_VOID(read_more());
     if (end_ >= 2 && ((byte(0) == 0xff && byte(1) == 0xfe) || (byte(0) == 0xfe && byte(1) == 0xff))) {
         return Error{

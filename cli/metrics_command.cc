@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace metrics: what a server counts, as a table or as the page that lists it.
+// millrace metrics: prints a server's metrics as a table, or generates their reference page.
 #include <algorithm>
 #include <memory>
 #include <string>
@@ -28,7 +28,7 @@
 namespace millrace::cli {
 namespace {
 
-// Makes one of each, so that they are known.
+// Instantiates every group of metrics so that they register themselves.
 std::vector<telemetry::MetricAbout> every_metric() {
     segmentstore::ServerMetrics server;
     server.errors.count(ErrorCode::kInternal);

@@ -14,7 +14,7 @@ namespace millrace::cli {
 namespace {
 
 constexpr std::chrono::seconds kSampleEvery{5};
-// Held in the long-term storage for what makes room, as a server on its own does.
+// Space reserved in long-term storage for operations that free space, as in a standalone server.
 constexpr std::uint64_t kStorageReserve = 96 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
 

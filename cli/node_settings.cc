@@ -28,7 +28,7 @@ Result<void> NodeSettings::validate() const {
     const auto wrong = [](const config::SettingBase& setting, const std::string& why) {
         return Error{ErrorCode::kInvalidArgument, setting.culprit() + ": " + why};
     };
-    // Where all values are printed, these may be missing.
+    // These settings may be missing when the command only prints the settings.
     if (zookeeper.given()) {
         const auto address = metadata::ZooKeeperAddress::parse(*zookeeper);
         if (!address) return wrong(zookeeper, address.error().detail());

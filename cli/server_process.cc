@@ -18,7 +18,7 @@ namespace millrace::cli {
 int run_server_process(const ServerSettings& settings, std::function<Task<int>(AsioRuntime&)> serve) {
     log_line::set_level(settings.level());
     raise_descriptor_limit();
-    // Its own thread: a slow stderr holds up nothing else.
+    // Logging has its own thread, so that a slow stderr blocks nothing else.
     ThreadPool log_thread{"log", 1};
     log_line::write_in_background(log_thread);
     check_memory_settings(settings, memory_limit());
@@ -53,7 +53,7 @@ Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Runtime runtime
     pages["/health"] = [health] { return health().response(); };
     telemetry::add_probe_pages(pages, health);
     pages["/metrics"] = metrics;
-    // Where some scrapers of stream stores look.
+    // Some scrapers of stream stores expect this path.
     pages["/prometheus"] = metrics;
     auto http = co_await telemetry::HttpServer::start(
         runtime, {.host = *settings.bind, .port = port_of(settings.http_port)}, std::move(pages), settings.http());

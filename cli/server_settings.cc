@@ -33,7 +33,7 @@ Result<void> ServerSettings::validate() const {
             }
         }
     }
-    // A start makes a file whatever the limit is, and appends need another one beside the one that fills up.
+    // Startup creates a file regardless of the limit, and appends need a spare file beside the active one.
     if (journal_total->bytes != 0 && journal_total->bytes < 2 * journal_file->bytes) {
         return conflict(journal_total, journal_file, "the journal should have room for two files");
     }

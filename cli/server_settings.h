@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a server can be told, by flag, environment or file; docs/settings.md lists it.
+// The server's settings, from flags, the environment or a file. docs/settings.md lists them.
 #pragma once
 
 #include "common/config/settings_set.h"
@@ -233,7 +233,7 @@ struct ServerSettings : config::SettingsSet {
     segmentstore::SegmentStoreOptions segment_store() const;
     controller::scaling::Options scaling_options() const;
     keyvalue::EngineOptions engine() const;
-    // What takes memory up to a bound, with load; the rest is small.
+    // The settings that limit memory use under load. All other memory use is small.
     std::vector<const Bytes*> memory_bounds() const {
         std::vector<const Bytes*> bounds{&cache, &admitted, &received, &unsent, &keyvalue_cache, &keyvalue_buffers};
         std::erase_if(bounds, [this](const Bytes* bound) { return find(bound->name()) == nullptr; });

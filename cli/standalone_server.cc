@@ -40,11 +40,11 @@ Task<Result<void>> StandaloneServer::start() {
     lock_ = std::move(lock).value();
     MR_CO_TRY_VOID(co_await refuse_nodes_directory(runtime_.disk, directory));
 
-    // Replay may take a while; whoever asks meanwhile is told so.
+    // Start HTTP first, so that health checks get an answer during a long replay.
     MR_CO_TRY_VOID(co_await start_http());
 
     if (parts_ == ServerParts::kAll) {
-        // It is made before the segment store's journal; without it no stream would be known any more.
+        // The metadata store is created before the journal. If only the journal exists, the stream metadata was lost.
         const auto used = co_await segmentstore::read_store_format(runtime_, directory);
         auto metadata = co_await metadata::EmbeddedMetadataStore::open(
             runtime_, engine_, {.directory = directory + "/metadata", .was_used = used && used->journal});
@@ -57,7 +57,7 @@ Task<Result<void>> StandaloneServer::start() {
     auto store = co_await segmentstore::SegmentStore::start(runtime_, settings_.segment_store());
     if (!store) co_return port_error("segment store", settings_.segmentstore_port, std::move(store).error());
     store_ = std::move(store).value();
-    MR_CO_TRY_VOID(co_await claim_storage());  // a new storage is there only now
+    MR_CO_TRY_VOID(co_await claim_storage());  // a new storage directory exists only now
     if (parts_ == ServerParts::kAll) MR_CO_TRY_VOID(co_await start_controller());
     health_.serving();
     co_return ok();
@@ -121,7 +121,7 @@ Task<void> StandaloneServer::stop() {
     lock_.reset();
 }
 
-// The system gives no notice when others fill the disk, or give space back.
+// Polls for free space, because the operating system sends no notification when other programs change it.
 Task<void> StandaloneServer::watch_metadata() {
     while (!gate_.closed()) {
         (void)co_await metadata_->look_at_space();
@@ -142,7 +142,7 @@ Task<void> StandaloneServer::watch_process() {
 const telemetry::Health& StandaloneServer::health() {
     using State = telemetry::HealthState;
     const State now = health_.state();
-    // While it starts there may be no parts, while it stops they may be closed.
+    // The components may not exist yet during startup, and may be closed during shutdown.
     if (now != State::kServing && now != State::kDegraded) return health_;
     if (metadata_ && metadata_->stopped())
         health_.failed("metadata store", "a write failed; restart the server once the disk is well");

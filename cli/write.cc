@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace write: lines of a file or of stdin become events, or pieces with their length before them.
+// millrace write: turns lines or length-prefixed records from a file or stdin into events.
 #include <iostream>
 #include <memory>
 #include <string>
@@ -32,7 +32,7 @@ Result<std::unique_ptr<KeyRule>> make_rule(const WriteArguments& arguments) {
     return std::unique_ptr<KeyRule>{};
 }
 
-// Has one of the two.
+// Holds either a writer or a transaction.
 struct WriteTarget {
     std::unique_ptr<EventWriter> writer;
     std::unique_ptr<Transaction> transaction;

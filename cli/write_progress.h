@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a writing command says on the way: a line on a terminal that is written over again and again and wiped at the
-// end, and a warning when nothing is acknowledged for long.
+// Reports the progress of a writing command. It updates one terminal line in place and erases it at the end. It also
+// warns when no acknowledgement arrives for a long time.
 // Thread rule: one thread.
 #pragma once
 
@@ -24,9 +24,9 @@ public:
     // An event above 8 MiB gets no acknowledgement during its upload, so stalled() leaves time for that.
     void note_event(std::size_t bytes);
 
-    // From now on acknowledgements are waited for.
+    // Starts the timer for stalled().
     void begin_waiting();
-    // For how long nothing has been acknowledged since, although something is outstanding.
+    // How long outstanding events have waited without any acknowledgement.
     std::chrono::nanoseconds stalled();
 
 private:
@@ -38,8 +38,8 @@ private:
     const bool on_;
     std::int64_t next_ns_;
     bool shown_ = false;
-    std::uint64_t acknowledged_ = 0;  // when it was looked at last
-    std::int64_t moved_ns_ = 0;       // when that rose, or nothing was outstanding
+    std::uint64_t acknowledged_ = 0;  // the count at the last check
+    std::int64_t moved_ns_ = 0;       // when the count last rose, or nothing was outstanding
     std::uint64_t largest_upload_ = 0;
     bool warned_ = false;
 };
