@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The public faces on a real event loop and real sockets: blocking calls, callbacks, bounds in memory
-// and time, and what a wrong address or option says.
+// Tests the public API on a real event loop and real sockets: blocking calls, callbacks, memory and time limits, and
+// the errors for a wrong address or option.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -128,7 +128,7 @@ TEST_F(ClientTest, WaitsAtTheMemoryBoundForAcknowledgements) {
             ++written;
         }
     }};
-    // The bound is reached, and nothing more than it gets out however often we look.
+    // The writer reaches its memory limit and accepts no events beyond it.
     while (writer->stats().outstanding_bytes < 1024 * 1024) std::this_thread::yield();
     EXPECT_LE(written, 106u);
     EXPECT_LE(writer->stats().outstanding_bytes, 1024u * 1024 + 10'000);
@@ -203,7 +203,7 @@ TEST_F(ClientTest, TellsOfAFlushWithoutWaiting) {
         cluster.release();
     });
     while (flushed < 1) std::this_thread::yield();
-    // Of a writer that goes before.
+    // The writer is destroyed before its flush completes.
     with_cluster([](FakeCluster& cluster) {
         cluster.on_append = [](const FakeSegment&, const wire::Append&) { return AppendFate::kStoreSilently; };
     });
@@ -279,7 +279,7 @@ TEST_F(ClientOfShortPatienceTest, HearsFromCloseThatEventsAreLost) {
     ASSERT_FALSE(closed.ok());
     EXPECT_TRUE(closed.error().is(ErrorCode::kUnavailable)) << closed.error().to_string();
     EXPECT_EQ(writer->stats().acknowledged_events, 0u);
-    // However often it is asked.
+    // Repeated calls fail too.
     EXPECT_FALSE(writer->close().ok());
     EXPECT_FALSE(writer->flush().ok());
 }
@@ -427,7 +427,7 @@ TEST_F(ClientTest, TruncatesWhereAReaderIsBetweenSegments) {
     // The first segment is read and only its second successor waits, for the other one.
     EXPECT_EQ(cut_at({{a, 56}, {b, 40}, {c, 24}}), (Cut{{b, 40}, {c, 24}, {d, -1}}));
     EXPECT_EQ(cut_at({{a, 56}, {b, 40}, {e, 8}}), (Cut{{b, 40}, {e, 8}, {d, -1}}));
-    // So it is where a reader began behind the first.
+    // The same holds for a reader that began after the first segment.
     EXPECT_EQ(cut_at({{b, 40}, {c, 24}}), (Cut{{b, 40}, {c, 24}, {d, -1}}));
 }
 

@@ -41,7 +41,7 @@ std::size_t RunCutter::missing_bytes() const {
 
 Result<void> RunCutter::feed(Bytes piece, std::vector<Bytes>& runs) {
     if (!pending_.empty()) {
-        // First its header, which says how much more is needed.
+        // Complete the header first, because it holds the event's length.
         const auto top_up = [&](std::size_t size) {
             const std::size_t taken = std::min(size - pending_.size(), piece.size());
             pending_.append(piece.view().first(taken));
@@ -65,7 +65,7 @@ Result<void> RunCutter::feed(Bytes piece, std::vector<Bytes>& runs) {
         if (!whole || *whole > bytes.size() - end) break;
         end += *whole;
     }
-    // What comes before the damage is good.
+    // The events before a corrupt header are still valid.
     if (end > 0) runs.push_back(end < kCopyBelowBytes ? Bytes::copy_of(bytes.first(end)) : piece.slice(0, end));
     if (outcome) pending_.append(bytes.subspan(end));
     return outcome;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Cuts what is read of a segment into runs of whole events. Events that lie wholly in one piece stay
-// where they are; one that spans pieces is copied together.
+// Splits the bytes read from a segment into runs of whole events. Events within one piece need no reassembly; an event
+// that spans pieces is copied into one buffer.
 // Thread rule: one owner at a time.
 #pragma once
 
@@ -13,7 +13,7 @@
 
 namespace millrace::client {
 
-// The whole size of the framed event that begins with `header`: kCorrupt when none does.
+// Returns the total size of the framed event that begins with `header`. kCorrupt: the header is invalid.
 // REQUIRES: header.size() >= wire::kEventHeaderBytes.
 Result<std::size_t> framed_event_bytes(ByteView header);
 

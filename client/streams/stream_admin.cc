@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Scopes and streams: making, looking at, scaling, sealing, deleting.
+// Creates, inspects, scales, seals and deletes scopes and streams.
 #include "client/streams/stream_admin.h"
 
 #include <algorithm>
@@ -24,7 +24,7 @@ constexpr std::chrono::milliseconds kScalePollLongest{250};
 
 std::string spell_range(const KeyRange& range) { return std::to_string(range.low) + "-" + std::to_string(range.high); }
 
-// Names that begin with '_' are kept by clients and controllers for themselves.
+// Names that begin with '_' are reserved for internal use by clients and controllers.
 std::vector<std::string> users_own(std::vector<std::string> names) {
     std::erase_if(names, [](const std::string& name) { return name.starts_with("_"); });
     std::sort(names.begin(), names.end());
@@ -73,7 +73,7 @@ Result<std::vector<KeyRange>> merged_ranges(std::vector<KeyRange> ranges) {
     std::sort(ranges.begin(), ranges.end());
     std::vector<KeyRange> merged;
     for (const KeyRange& range : ranges) {
-        // Also catches what is not a number.
+        // Also rejects NaN.
         if (!(range.low >= 0.0 && range.low < range.high && range.high <= 1.0)) {
             return Error{ErrorCode::kInvalidArgument,
                          "key range " + spell_range(range) + " is not within 0-1 with its low end below its high end"};
@@ -145,7 +145,7 @@ Task<Result<std::vector<SegmentId>>> StreamAdmin::newest_segments(StreamName str
 
 Task<Result<StreamEpoch>> StreamAdmin::newest_epoch(StreamName stream) {
     MR_CO_TRY(const auto ids, co_await newest_segments(stream));
-    // Every scale makes segments, so that the newest epoch made one of these.
+    // Every scale creates segments, so at least one of these belongs to the newest epoch.
     StreamEpoch newest;
     for (const SegmentId id : ids) newest = std::max(newest, id.epoch());
     co_return newest;
@@ -321,7 +321,7 @@ Task<Result<std::map<SegmentId, std::int64_t>>> StreamAdmin::checked_cut(std::st
 }
 
 Task<Result<void>> StreamAdmin::truncate(StreamName stream, Position begin) {
-    // A stream that began inside an event could not be read any more.
+    // Truncating inside an event would make the stream unreadable.
     MR_CO_TRY(auto cut, co_await checked_cut("the position to truncate at", stream, std::move(begin)));
     co_return co_await client_.controller.truncate(std::move(stream), std::move(cut));
 }

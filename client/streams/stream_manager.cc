@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The public stream manager: StreamAdmin behind the border between threads.
+// The public stream manager: a thread-safe, blocking wrapper around StreamAdmin.
 #include <utility>
 
 #include "client/streams/stream_admin.h"

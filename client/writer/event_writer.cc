@@ -49,7 +49,7 @@ public:
     }
 
     void flush(std::function<void(const Result<void>&)> flushed) override {
-        // What is written from here on is not waited for, also when the coroutine begins later.
+        // Begin the flush here, so that it excludes later writes even if the coroutine starts late.
         const std::uint64_t flush = core_->staging().begin_flush();
         client_.gate.spawn(client_.runtime.executor,
                            [core = core_, flush, flushed = std::move(flushed)]() -> Task<void> {
@@ -66,7 +66,7 @@ public:
     Result<void> close() override {
         MR_TRY_VOID(not_at_home("close"));
         Staging& staging = core_->staging();
-        // Writes are refused first: what is accepted is flushed, or its loss reported.
+        // Refuse new writes first, so that every accepted event is either flushed or reported as lost.
         staging.refuse(Error{ErrorCode::kClosed, "the writer is closed"});
         auto flushed = staging.wait_flushed(staging.begin_flush());
         stop();
@@ -89,7 +89,7 @@ private:
 
     void stop() {
         if (client_.home.is_here()) {
-            // Destroyed in a callback: the rest happens behind it.
+            // A callback is destroying the writer and must not block, so stop in the background.
             client_.gate.spawn(client_.runtime.executor, [core = core_]() -> Task<void> { co_await core->stop(); });
             return;
         }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The public event writer: a WriterCore behind the border between threads.
+// The public event writer: a thread-safe wrapper around WriterCore.
 #pragma once
 
 #include <memory>

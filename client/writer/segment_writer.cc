@@ -31,7 +31,7 @@ SegmentWriter::SegmentWriter(WriterCore& owner, SegmentRange segment, WriterId i
       retry_{owner.client_.segment_retry(owner.connected_before_)} {}
 
 bool SegmentWriter::has_work() {
-    // Both questions are asked: the second also says that write() shall wake us.
+    // Always call not_ready(), because it also asks write() to wake this segment writer.
     const bool staged = owner_.staging_.not_ready(segment_.id, true);
     return staged || large_ || !unacknowledged_.empty();
 }
@@ -253,8 +253,8 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle_setup(const wire::App
 
     const std::size_t before = unacknowledged_.size();
     if (!owner_.client_.mutations.resend_without_asking) acknowledge_up_to(setup.last_event_number, std::nullopt);
-    // A connection that is taken up but never gets anything done must not look like progress, or a
-    // store that closes it at each append would be asked without a pause.
+    // A set-up that acknowledges none of the pending blocks is not progress. Otherwise the writer would retry without
+    // backoff against a store that disconnects at each append.
     if (unacknowledged_.size() < before || unacknowledged_.empty()) retry_.worked();
     if (owner_.stopping()) return std::nullopt;
     accepted_ = ready_ = true;

@@ -27,18 +27,18 @@ public:
 
     const SegmentRange& segment() const { return segment_; }
 
-    // Something may have been staged: sends it, or gets what is needed to send it.
+    // Sends any staged events, connecting and setting up first if necessary.
     void work();
-    // Ends what work() began soon.
+    // Asks the coroutine that work() started to end soon.
     void interrupt();
-    // It has: the object may be destroyed.
+    // Whether that coroutine has ended, so that this object may be destroyed.
     bool ended() const { return !running_; }
     // Whether any sent block is still unacknowledged.
     bool waits_for_acknowledgements() const { return !unacknowledged_.empty() || (upload_ && upload_->in_doubt()); }
     // The segment's length after the last acknowledged event; 0 before the first. Empty if a set-up acknowledged that
     // event, because its reply has no offset.
     std::optional<std::int64_t> acknowledged_offset() const { return acknowledged_offset_; }
-    // Blocks sent and not acknowledged, now the caller's.
+    // Hands the unacknowledged blocks over to the caller.
     std::deque<BlockPtr> surrender();
 
 private:
@@ -74,11 +74,11 @@ private:
     std::optional<Ending> handle(const wire::Message& message);
     std::optional<Ending> handle_setup(const wire::AppendSetup& setup);
     std::optional<Ending> handle_acknowledgement(const wire::DataAppended& appended);
-    // "segment store ADDRESS" and then `did`.
+    // Builds an Ending whose error reads "segment store ADDRESS", followed by `did`.
     Ending broken(const std::string& did, ErrorCode code = ErrorCode::kUnavailable) const;
     void pump();
     void acknowledge_up_to(std::int64_t event_number, std::optional<std::int64_t> offset);
-    // The store has the first events of the block only: keeps the others.
+    // Keeps only the events after `last_stored` in the first block, which the store has stored in part.
     void split_front(std::int64_t last_stored);
     bool has_work();
 
@@ -89,7 +89,7 @@ private:
 
     std::deque<BlockPtr> unacknowledged_;  // sent, or to be sent again, in order
     std::size_t unacknowledged_bytes_ = 0;
-    std::size_t to_resend_ = 0;  // so many blocks at the end of unacknowledged_
+    std::size_t to_resend_ = 0;  // number of blocks to resend, at the end of unacknowledged_
     std::optional<std::int64_t> acknowledged_offset_ = 0;
     std::int64_t last_number_ = 0;  // of the newest event that has a number
 

@@ -174,12 +174,12 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     }
 
     if (gone && sealed.waits_for_acknowledgements()) {
-        // Sending them to the successors could store them twice, and dropping them lose them.
+        // Resending the events to the successors could duplicate them, and dropping them could lose them.
         co_return Error{ErrorCode::kTruncated,
                         name + " was truncated away before it said which of the last events it had stored"};
     }
     if (successors.empty()) {
-        // The stream is sealed. Its other segments may still have taken what is on its way to them.
+        // The stream is sealed. Its other segments may still have stored their in-flight events.
         const Error error = sealed_stream_error(stream_);
         staging_.fail(error);
         std::deque<BlockPtr> lost = sealed.surrender();
@@ -193,7 +193,7 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     }
 
     std::erase_if(retired_, [](const auto& writer) { return writer->ended(); });
-    // The coroutine that runs this is the sealed writer's own.
+    // Keep the sealed writer alive, because this code runs in its coroutine.
     const auto place = segments_.find(segment.id);
     MR_CHECK(place != segments_.end() && place->second.get() == &sealed);
     retired_.push_back(std::move(place->second));
@@ -240,7 +240,7 @@ Task<void> WriterCore::stop() {
     gate_.shut();
     if (!stopping_) {
         const Error closed{ErrorCode::kClosed, "the writer is closed"};
-        // Nothing can come after this, so what is outstanding now is all that is lost.
+        // Refuse new writes first, so that only the events outstanding now are lost.
         staging_.refuse(closed);
         if (staging_.totals().outstanding_bytes > 0) staging_.fail(closed);
         end(closed);

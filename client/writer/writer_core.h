@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// An event writer without the border to the application: routes events to segment writers and hands
-// sealed segments over to their successors.
+// The core of an event writer. It routes events to segment writers, and moves the pending events of a sealed segment to
+// its successors.
 // Thread rule: write(), begin_flush() and staging() from any thread; everything else on the executor.
 // Lifetime: stop() must have completed before destruction.
 #pragma once
@@ -73,11 +73,10 @@ private:
     bool stopping() const { return stopping_; }
     // Completes early, with false, when the writer stops.
     Task<bool> pause(std::chrono::nanoseconds duration);
-    // Calls the callbacks and takes the blocks off the account.
+    // Calls the blocks' callbacks and removes the blocks from the outstanding totals.
     void finish(std::deque<BlockPtr> blocks, const Result<void>& outcome);
-    // The segment takes no more events: gives what it has not stored to its successors, or fails it
-    // when there are none. Nothing, or the error that ends the writer. `gone`: it was deleted as well, so that nobody
-    // can say any more what it had stored.
+    // Moves the unstored events of a sealed segment to its successors, or fails them if it has none. A returned error
+    // ends the writer. `gone`: the segment was also deleted, so the writer cannot learn which events it stored.
     Task<Result<void>> hand_over(SegmentWriter& sealed, bool gone);
     // Stops the segment writers; outstanding events fail with `error`.
     void end(const Error& error);
@@ -95,7 +94,7 @@ private:
     std::unordered_map<SegmentId, std::unique_ptr<SegmentWriter>> segments_;
     std::vector<std::unique_ptr<SegmentWriter>> retired_;  // sealed, their coroutines about to end
     bool stopping_ = false;
-    bool connected_before_ = false;  // any segment: the first contact has been made
+    bool connected_before_ = false;  // at least one segment writer has reached its store
     std::atomic<std::uint64_t> reconnects_ = 0;
     Signal stop_;
     Signal settled_;
