@@ -33,14 +33,14 @@ class LogCheck {
 public:
     explicit LogCheck(std::string path) : path_{std::move(path)} {}
 
-    // False: nothing more can be said about this log.
+    // Returns false when further blocks cannot change the result.
     bool take_block(std::uint64_t offset, ByteView block) {
         std::size_t at = 0;
         while (block.size() - at >= kHeaderBytes) {
             const std::optional<Piece> piece = piece_at(block, at);
             if (!piece) {
                 broken(offset + at);
-                // Where the next one begins, a broken length does not tell: wherever one is found.
+                // The length of a broken record is unreliable, so scan for the next valid record.
                 do ++at;
                 while (block.size() - at >= kHeaderBytes && !piece_at(block, at));
                 continue;
@@ -66,7 +66,8 @@ private:
         std::uint8_t type = 0;
         ByteView payload;
     };
-    // Whole and with its checksum, which is over the type and the payload; else nothing. REQUIRES: room for a header.
+    // Returns the piece if it is complete and its checksum (over type and payload) matches. REQUIRES: room for a
+    // header.
     static std::optional<Piece> piece_at(ByteView block, std::size_t at) {
         LittleEndianReader header{block.subspan(at, kHeaderBytes)};
         const std::uint32_t stored = header.u32();
@@ -106,7 +107,7 @@ private:
         last_of_this_ = sequence + count - 1;
         if (!broken_at_) return;
         if (head.u8() != kLogDataEntry || head.u8() != kMarkBytes || head.u8() != kMark) return;
-        // Where the broken place is the log's first, all that is known is that this record's predecessor lies in it.
+        // If the log is broken from its start, we know only that the broken part holds this record's predecessor.
         if (!last_good_) last_good_ = sequence >= 2 ? sequence - 2 : 0;
         if (head.u64() > *last_good_) lost_ = true;
     }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Whether what is broken in a database's write-ahead log can be what a crash leaves. RocksDB by itself either refuses
-// every broken record, also the torn end of a write that nobody was told of, or drops all from the first broken one on,
-// also what was acknowledged. So each record says up to which sequence number the log was known to be synced when it
-// was written: who finds one behind a broken place knows whether that place may be dropped.
+// Distinguishes a torn write from corruption in a database's write-ahead log. RocksDB alone cannot: it either rejects
+// every broken record, even an unacknowledged torn tail, or drops everything from the first broken record on, even
+// acknowledged writes. So each record carries the sequence number up to which the log was synced when it was written.
+// An intact record after a broken one then shows whether the broken one is safe to drop.
 #pragma once
 
 #include <rocksdb/file_system.h>
@@ -20,7 +20,7 @@ namespace millrace::keyvalue {
 // Notes in a batch, as its first entry, up to where the log is synced. REQUIRES: the batch is empty.
 void put_synced_through(rocksdb::WriteBatch& batch, std::uint64_t sequence);
 
-// kCorrupt names file and offset of a broken place that had been synced. Blocks.
+// Fails with kCorrupt, naming the file and offset, if a synced record is broken. This call blocks.
 Result<void> check_logs(rocksdb::FileSystem& files, const std::string& db_path);
 
 // The manifest has the format of a log. kCorrupt unless `bytes` consists of whole records with their checksums.

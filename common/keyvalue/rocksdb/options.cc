@@ -33,7 +33,7 @@ SharedParts::SharedParts(const EngineOptions& options, rocksdb::Env* environment
       env{environment},
       // Two shards only: a filter that is larger than its shard would be read from disk for every lookup.
       cache{rocksdb::NewLRUCache(options.cache_bytes, 1)},
-      // Nobody stalls for it: a store that writes above the sum moves its own part to disk.
+      // The shared limit stalls no writer: a store that exceeds it flushes its own write buffer.
       write_buffers{std::make_shared<rocksdb::WriteBufferManager>(options.write_buffers_bytes)},
       rate_limiter{options.background_bytes_per_second == 0 ? nullptr
                                                             : rocksdb::NewGenericRateLimiter(static_cast<std::int64_t>(
@@ -76,14 +76,14 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     if (!store.log) options.manifest_preallocation_size = 64 * 1024;
     options.compression = best_compression();
 
-    // What a crash tears off the end is dropped here; whether it was the end is looked at before (log_check.h).
+    // Recovery drops a torn tail. check_logs() has already verified that the tail was not synced (log_check.h).
     options.wal_recovery_mode = rocksdb::WALRecoveryMode::kPointInTimeRecovery;
 
-    // Trust nothing that was read, and never go on by itself after a failure: who owns the store decides.
+    // Verify all reads, and never resume automatically after an error: the store's owner decides.
     options.paranoid_checks = true;
     options.file_checksum_gen_factory = rocksdb::GetFileChecksumGenCrc32cFactory();
     options.max_bgerror_resume_count = 0;
-    // close() flushes, and only a store that has not stopped.
+    // close() does the flush instead, unless the store has stopped.
     options.avoid_flush_during_shutdown = true;
 
     options.info_log = std::make_shared<InfoLog>();

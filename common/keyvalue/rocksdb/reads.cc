@@ -43,7 +43,7 @@ void allow_file_deletions(Database& db) {
     }
 }
 
-// Of a file that the database has not checksummed itself.
+// Computes the checksum of a file for which the database has none.
 Result<std::uint32_t> checksum_of(DbHandle& handle, const std::string& path, std::uint64_t size) {
     constexpr std::size_t kPieceBytes = 1024 * 1024;
     std::uint32_t checksum = 0;
