@@ -11,7 +11,7 @@ namespace {
 using cluster::Heatmap;
 
 constexpr std::int64_t kColumnMs = 1000;
-// A longer time without a column was idle.
+// A longer gap between columns counts as idle time.
 constexpr std::int64_t kGapMs = 3000;
 
 Bands bundled(const Bands& segments) {

@@ -22,8 +22,8 @@ constexpr int kWindowsOfLongPeriod = 3;
 // A split makes more parts if the grid would leave one with more than this load.
 constexpr double kPartLoadMax = 0.9;
 
-// A split is futile when one part keeps this share of the load. So many futile splits in a row, or so much narrowing,
-// show a hot key.
+// A split is futile when one part keeps this share of the load. The planner assumes a hot key after kFutileSplitsMax
+// futile splits in a row, or after the range has narrowed by a factor of kNarrowedMax.
 constexpr double kFutileShare = 0.9;
 constexpr int kFutileSplitsMax = 3;
 constexpr double kNarrowedMax = 32;
@@ -105,7 +105,7 @@ void Planner::judge_splits() {
         while (end < segments_.size() && segments_[end].parent == segments_[begin].parent) ++end;
         if (segments_[begin].parent && judge_split(begin, end)) judged = true;
     }
-    // A profile with one spike would aim all later splits at a key that none can divide.
+    // A profile with one spike would aim all later splits at a single key, which no split can divide.
     if (hot_keys() > hot_before) {
         profile_ = {};
     } else if (judged) {
@@ -121,7 +121,7 @@ bool Planner::judge_split(std::size_t begin, std::size_t end) {
         if (!load) return false;
         total += *load;
     }
-    // A pause of the writers teaches nothing.
+    // A split cannot be judged while the writers are nearly idle.
     if (total < kMergeBelow) return false;
     for (Tracked& part : parts) {
         const double load = *part.rates.mean(window());
@@ -244,7 +244,7 @@ void Planner::plan_merges(Plan& plan, double now) {
         const double measured = cold ? std::min(one.measured, segments_[i - 1].measured) : 0;
         one.mergeable_for = cold ? one.mergeable_for + measured : 0;
         due = due || (measured > 0 && one.mergeable_for >= patience);
-        // Borders that would be due soon come along, so that one drop of the load costs one epoch.
+        // Also merge segments that would be due soon, so that one drop in load costs only one epoch.
         candidates.push_back({load, width_of(one.segment), one.mergeable_for > (patience - window()) / 2});
     }
     const std::size_t count = segments_.size() - plan.splits + plan.request.ranges.size();

@@ -11,9 +11,9 @@ namespace millrace::controller::scaling {
 
 namespace {
 
-// A report can be late or lost. The last rate stands in for so long.
+// A report can be late or lost. The last known rate applies for up to this many rounds.
 constexpr int kUnmeasuredRoundsMax = 2;
-// Longer than the longest period that a planner looks at, so that it has seen the rest.
+// Exceeds the longest period that a planner considers, so that it observes the idle time in full.
 constexpr int kIdleRoundsOfPlanner = 3600;
 constexpr std::size_t kReplacedMax = 1024;
 

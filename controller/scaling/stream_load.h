@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tracks the load of one stream in a controller. It turns the stores' reports into rates, and passes them to the
-// planner and the history. All of it is memory: another controller starts afresh. Pure.
+// planner and the history. The state is in memory only, so another controller starts afresh. Pure.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +23,7 @@ public:
     void add(const cluster::LoadReport::Stream& report);
     // Whether follow() needs the stream's record again before the next round.
     bool is_stale() const { return stale_; }
-    // Call this before reading the record for follow(). A change that is reported during the read then stays noticed.
+    // Call this before reading the record for follow(), so that a change reported during the read is not lost.
     void begin_read() { stale_ = false; }
     void follow(const StreamName& name, const records::StreamRecord& record, const Options& options,
                 std::uint32_t containers, std::int64_t now_ms);

@@ -70,8 +70,8 @@ public:
                          [this](rpc::Request call) { return take_report(std::move(call.body)); });
         handlers.emplace(cluster::kHeatmapMethod,
                          [this, &rpc](rpc::Request call) { return heatmap(rpc, std::move(call.body)); });
-        // Calls can come in from here on: the place that discovery answers is filled in before any
-        // of them runs, because they too run on this executor.
+        // Calls can arrive from here on. They run on this executor too, so the address that discovery returns is set
+        // before any of them runs.
         Result<std::unique_ptr<rpc::Server>> server =
             co_await rpc.serve(options_.listen, std::move(handlers), service::otherwise());
         if (!server) co_return std::move(server).error();
@@ -124,7 +124,7 @@ private:
         co_return co_await tables_.resume();
     }
 
-    // The work that one controller does for all.
+    // Starts the background work that one controller does for the whole cluster.
     void start_duties() {
         const auto start_rounds = [this] {
             retention_.start(options_.retention_period);

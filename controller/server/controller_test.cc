@@ -134,7 +134,7 @@ protected:
     std::unique_ptr<rpc::Rpc> rpc_;
     std::unique_ptr<ScriptedStore> store_;
     Endpoint store_at_;
-    Endpoint store_advertised_;  // host empty: where it is
+    Endpoint store_advertised_;  // empty host: the store's real address
     std::unique_ptr<metadata::EmbeddedMetadataStore> metadata_;
     std::unique_ptr<Controller> controller_;
     std::unique_ptr<rpc::Channel> channel_;

@@ -17,15 +17,14 @@ rpc::Handler handler(Calls& service, Task<Result<Reply>> (Calls::*call)(Request)
     return [&service, call](rpc::Request request) -> Task<Result<std::string>> {
         Request message;
         const std::size_t size = request.body.size();
-        // The message may be here for minutes; its bytes need not.
+        // Free the raw bytes after parsing, because the call may run for minutes.
         if (!message.ParseFromString(std::exchange(request.body, {}))) {
             co_return Error{ErrorCode::kInvalidArgument, request.method + " needs a " + Request::descriptor()->name() +
                                                              ", which these " + std::to_string(size) +
                                                              " bytes are not"};
         }
         Result<Reply> reply = co_await (service.*call)(std::move(message));
-        // The call will be refused until there is space: another status than that of a server which is busy for a
-        // moment.
+        // The call will fail until there is space, so use a status that clients do not take for a transient error.
         if (!reply && reply.error().is(ErrorCode::kNoSpace) && reply.error().fate() == Fate::kNotApplied) {
             co_return Error{ErrorCode::kFailedPrecondition, reply.error().detail()};
         }
@@ -37,8 +36,8 @@ rpc::Handler handler(Calls& service, Task<Result<Reply>> (Calls::*call)(Request)
 }  // namespace
 
 std::map<std::string, rpc::Handler> handlers(Service& service) {
-    // Text that is not UTF-8 is refused like other bytes that are not the message. The library would also write a line
-    // to stderr for each, which anybody could fill a disk with.
+    // Parsing rejects invalid UTF-8 like any malformed message. Protobuf would also log each case to stderr, which
+    // would let any client fill the disk.
     google::protobuf::SetLogHandler(nullptr);
     std::map<std::string, rpc::Handler> all;
     const auto add = [&](std::string_view name, auto call) {

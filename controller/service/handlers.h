@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The service's calls as handlers of bytes, by the names under which clients call them.
+// Wraps the service's calls as RPC handlers for serialized messages, keyed by gRPC method name.
 #pragma once
 
 #include <map>
@@ -19,7 +19,7 @@ namespace millrace::controller::service {
 std::map<std::string, rpc::Handler> handlers(Service& service);
 std::map<std::string, rpc::Handler> handlers(tables::TableService& service);
 
-// For every other call: UNIMPLEMENTED, with a sentence that names it.
+// Answers any unknown call with UNIMPLEMENTED and a message that names the call.
 rpc::Handler otherwise();
 
 }  // namespace millrace::controller::service

@@ -66,7 +66,7 @@ TEST(ScopeCalls, AnswerEveryStatus) {
     EXPECT_EQ(cluster.remove(kName), pb::DeleteStreamStatus::SUCCESS);
     EXPECT_EQ(cluster.ask(&Service::delete_scope, scope_info("s")).status(), pb::DeleteScopeStatus::SUCCESS);
     EXPECT_FALSE(cluster.ask(&Service::check_scope_exists, scope_info("s")).exists());
-    // Numbers are remembered beyond the scope, too.
+    // Retired segment numbers survive the deletion of the scope.
     EXPECT_EQ(cluster.ask(&Service::create_scope, scope_info("s")).status(), pb::CreateScopeStatus::SUCCESS);
     EXPECT_EQ(cluster.create(kName, 1), pb::CreateStreamStatus::SUCCESS);
     EXPECT_EQ(cluster.current(kName), std::vector<std::int64_t>{1});
@@ -138,7 +138,7 @@ TEST(ScopeCalls, ListEveryNameOnceAndEndWithAnEmptyPage) {
         for (const std::string& scope : reply.scopes()) EXPECT_TRUE(listed.insert(scope).second) << scope;
     }
     EXPECT_EQ(listed, expected);
-    // The token of the end stays good.
+    // The last page's token stays valid.
     EXPECT_EQ(cluster.ask(&Service::list_scopes, request).scopes_size(), 0);
 }
 
@@ -159,7 +159,7 @@ TEST(StreamLists, HavePagesOfAThousandAndSurviveDeletions) {
     EXPECT_EQ(std::set<std::string>(names.begin(), names.end()), expected);
     EXPECT_EQ(pages, 3u);
 
-    // The name a token points at goes away; the list goes on behind it.
+    // If the name in a token is deleted, the listing continues after it.
     pb::StreamsInScopeRequest request;
     request.mutable_scope()->set_scope("s");
     const auto first = cluster.ask(&Service::list_streams_in_scope, request);

@@ -20,7 +20,7 @@ std::string bucket_of(std::string_view name, int digits) {
     return hex_digits(murmur3_x64_128(as_bytes(name), 0), digits);
 }
 
-// Digits of a bucket's name, where entries cannot be too many for one level.
+// The length of a bucket's name, for lists that need only one level of buckets.
 constexpr int kDigits = 2;
 
 BucketedPath bucketed(std::string_view list, std::string_view name, std::string_view prefix = "") {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where things lie in the metadata store (docs/formats/controller-metadata.md). Lists are spread over
-// buckets by a hash of the name, because a node has at most 1,000 children. Pure; any thread.
+// The paths of records in the metadata store (docs/formats/controller-metadata.md). Lists are spread over buckets by a
+// hash of the name, because a node has at most 1,000 children. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -43,7 +43,7 @@ struct BucketedPath {
 
 BucketedPath scope_path(std::string_view scope);
 BucketedPath stream_path(const StreamName& stream);
-// Beside the streams of the scope, in buckets of their own: "g" before the digits.
+// Reader groups live beside the scope's streams, in separate buckets with the prefix "g".
 BucketedPath reader_group_path(const stream::ReaderGroupName& group);
 BucketedPath table_path(const StreamName& table);
 BucketedPath table_intent_path(const StreamName& table);
@@ -56,7 +56,7 @@ std::string writer_path(const StreamName& stream, std::string_view writer);
 // The record of a stream's transactions, and the stream's entry while some are unfinished.
 BucketedPath transactions_path(const StreamName& stream);
 BucketedPath transacting_path(const StreamName& stream);
-// In lists of streams of all scopes, of which there may be very many: the bucket lies in another bucket, `outer`.
+// A path with two levels of buckets, for long lists of streams from all scopes. `outer` contains the bucket.
 struct DeepPath {
     std::string outer;
     std::string bucket;
@@ -66,10 +66,10 @@ std::vector<std::string> buckets_of(const DeepPath& path);
 DeepPath retired_path(const StreamName& stream);
 DeepPath retention_path(const StreamName& stream);
 
-// Of an epoch that is over.
+// The path of a past epoch's record.
 BucketedPath epoch_path(const StreamName& stream, std::int32_t epoch);
 
-// Of scopes, and of streams in a scope; not of reader groups.
+// Whether the node is a bucket of scopes or streams, rather than of reader groups or tables.
 bool is_plain_bucket(std::string_view node_name);
 
 // The name of a list entry, from its node's name.

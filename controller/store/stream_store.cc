@@ -21,17 +21,17 @@ using metadata::Remove;
 using metadata::Set;
 
 constexpr std::uint32_t kFormatVersion = 3;
-// Without the list of subscribers.
+// Version 2 lacks the list of subscribers.
 constexpr std::uint32_t kSecondFormatVersion = 2;
-// Without that of streams with retention, too.
+// Version 1 also lacks the list of streams with retention.
 constexpr std::uint32_t kFirstFormatVersion = 1;
-// Epoch records kept in memory, counted in segments named.
+// Limits the cache of epoch records, measured by the number of segments that they list.
 constexpr std::size_t kCachedEntriesMax = 200'000;
 
-// Or the last scale could be begun but never ended.
+// Otherwise the last scale could begin but never finish.
 static_assert(static_cast<std::size_t>(stream::kMaxEpoch) <= kEpochsPerChunk * metadata::kMaxChildren);
 
-// The list of streams with retention follows what their records say.
+// Keeps the list of streams with retention consistent with the stream's record.
 void follow_retention(std::vector<Operation>& operations, const StreamName& name, bool was_listed,
                       const records::StreamRecord& now) {
     const bool listed = has_retention(now);
@@ -58,13 +58,13 @@ bool is_roll(const records::StreamRecord& record) {
 
 }  // namespace
 
-// Buckets are made when first needed, and there ever after: a change is tried without looking, and again after this
-// when something was missing.
+// Creates missing buckets. Buckets are created on demand and then stay, so callers try their change first, and call
+// this and retry only if a bucket was missing.
 Task<Result<void>> StreamStore::ensure(std::vector<std::string> buckets, Purpose purpose) {
     return make_buckets(metadata_, std::move(buckets), purpose);
 }
 
-// Of a scope that may not be there.
+// Like ensure(), but reports a missing scope.
 Task<Result<void>> StreamStore::ensure_in_scope(std::vector<std::string> buckets, std::string scope) {
     Result<void> made = co_await ensure(std::move(buckets));
     if (!made && made.error().is(ErrorCode::kNotFound))
@@ -72,13 +72,13 @@ Task<Result<void>> StreamStore::ensure_in_scope(std::vector<std::string> buckets
     co_return made;
 }
 
-// All of it or nothing, once; on failure see SettledStore.
+// Applies the operations atomically and at most once. For failures, see SettledStore.
 Task<Result<void>> StreamStore::change(std::vector<Operation> operations, Purpose purpose) {
     MR_CO_TRY_VOID(co_await metadata_.multi(std::move(operations), purpose));
     co_return ok();
 }
 
-// Every removal raises the version of the name's bucket in the list of retired names, and that bucket never goes.
+// Every removal raises the version of the name's bucket in the list of retired names. That bucket is never deleted.
 Task<Result<Check>> StreamStore::same_node(StreamName name, std::string path, metadata::ChangeId created) {
     const DeepPath retired = retired_path(name);
     MR_CO_TRY(const std::optional<metadata::Stat> removals, co_await metadata_.stat(retired.bucket));
@@ -108,7 +108,7 @@ Task<Result<void>> StreamStore::open() {
         const Result<metadata::ChangeId> created = co_await metadata_.create(root, format.SerializeAsString());
         if (!created && !created.error().is(ErrorCode::kAlreadyExists)) co_return created.error();
     }
-    // What an older version wrote must open on a full disk as well: nothing could be deleted otherwise.
+    // Metadata from an older version must open even on a full disk, or users could not delete anything to free space.
     for (const std::string_view path : {kScopes, kIntents, kRetired, kRetention, kSubscribers}) {
         MR_CO_TRY_VOID(co_await ensure({std::string{path}}, Purpose::kMakesRoom));
     }
@@ -167,7 +167,7 @@ Task<Result<void>> StreamStore::delete_scope(std::string scope) {
             if (names.empty()) continue;
             co_return Error{ErrorCode::kFailedPrecondition, "scope '" + scope + "' is not empty"};
         }
-        // A bucket was made meanwhile, for something that has not come yet.
+        // A concurrent creation has added a bucket, but not its entry yet. Retry.
     }
 }
 
@@ -229,13 +229,13 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
         MR_CO_TRY(const records::RetiredStreamRecord numbers,
                   parsed<records::RetiredStreamRecord>(retired.node, earlier->value));
         first_number = numbers.next_number();
-        // The new record carries the numbers on.
+        // The new stream continues the segment numbers of the deleted one.
         operations.emplace_back(Remove{retired.node, earlier->stat.version});
     } else if (!earlier.error().is(ErrorCode::kNotFound)) {
         co_return earlier.error();
     } else {
-        // Still so when the stream comes: a deletion may be about to leave numbers here, and a stream
-        // that began again with the first would meet what is on its way to its predecessor's segments.
+        // Assert that the node is still absent at commit. A concurrent deletion may retire segment numbers here. If the
+        // new stream reused them, requests in flight for the old segments could reach it.
         operations.emplace_back(Create{retired.node, ""});
         operations.emplace_back(Remove{retired.node});
     }
@@ -296,7 +296,7 @@ Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, r
         intent == Intent::kBegins && !frees && !is_roll(now) ? Purpose::kOrdinary : Purpose::kMakesRoom;
     std::string value = stored(now);
     MR_CO_TRY_VOID(fits(path.node, value));
-    // First, so that the error of a lost race differs from all others.
+    // This check comes first, so that a lost race has a distinct error.
     MR_CO_TRY(const Check same, co_await same_node(name, path.node, was.created));
     operations.emplace_back(same);
     operations.emplace_back(Set{path.node, std::move(value), was.version});
@@ -423,7 +423,7 @@ Task<Result<void>> StreamStore::remove(StreamName name, StoredStream stream) {
     const Result<metadata::Node> earlier = co_await metadata_.get(retired.node, Freshness::kLatest);
     if (!earlier && !earlier.error().is(ErrorCode::kNotFound)) co_return earlier.error();
     if (earlier) {
-        // Not to be expected, but no reason for a name that can never be deleted.
+        // This record should not exist. Tolerate it, or the stream could never be deleted.
         MR_CO_TRY(const records::RetiredStreamRecord before,
                   parsed<records::RetiredStreamRecord>(retired.node, earlier->value));
         numbers.set_next_number(std::max(numbers.next_number(), before.next_number()));

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Carries out the intents of streams: one step after the other, one run a stream at a time, again
-// and again with growing pauses while something is in the way. What is not finished when the process
-// ends is found in the list of intents at the next start.
+// Executes the intents of streams step by step, with at most one run per stream. A run retries a failed step with
+// backoff. After a restart, the engine finds unfinished work in the list of intents.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -17,8 +16,7 @@
 
 namespace millrace::controller::workflow {
 
-// Runs that take steps at once; others wait their turn. One that pauses is not among them: streams
-// that are held up hold up nobody else.
+// Limits the runs that execute steps concurrently. A paused run does not count, so a blocked stream delays no others.
 inline constexpr std::size_t kRunsAtOnce = 64;
 
 class Engine {
@@ -32,19 +30,19 @@ public:
 
     // Starts a run for every stream with an intent.
     Task<Result<void>> resume();
-    // Sees to it that the stream's intent, if it has one, is being carried out. Call it after storing one.
+    // Ensures that a run executes the stream's intent, if it has one. Call this after storing an intent.
     void kick(StreamName name);
-    // Kicks, and completes when the stream has no intent left. kTimedOut says what is in the way: the
-    // run goes on. kClosed.
+    // Calls kick() and waits until the stream has no intent left. Errors: kTimedOut (names the obstacle; the run
+    // continues), kClosed.
     Task<Result<void>> settled(StreamName name, Deadline deadline);
 
-    // Ends what waits, as soon as its present step allows. Without waiting.
+    // Asks all runs and waiters to stop after their current step. Does not wait for them.
     void stop();
     Task<void> close();
 
 private:
     struct Run {
-        bool again = false;  // something may have been stored after the run last looked
+        bool again = false;  // an intent may have been stored since the run last read the record
         bool over = false;
         std::optional<Error> last_error;
         Signal ended;
@@ -52,7 +50,7 @@ private:
 
     std::shared_ptr<Run> start(StreamName name);
     Task<void> drive(StreamName name, std::shared_ptr<Run> run);
-    // Gives the turn away meanwhile: the other one may need it.
+    // Releases this run's turn while it waits, because the other stream's run may need it.
     Task<void> wait_for(StreamName other);
     Task<void> take_turn();
     void end_turn();

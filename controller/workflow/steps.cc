@@ -18,7 +18,7 @@ namespace millrace::controller::workflow {
 namespace {
 
 constexpr std::chrono::seconds kSegmentCallTimeout{30};
-// A broken connection fails all calls on it: each is tried again on a new one before the whole step is.
+// A broken connection fails all its calls. Retry each call on a new connection before retrying the whole step.
 constexpr int kSegmentCallAttempts = 3;
 
 using Intent = store::StreamStore::Intent;
@@ -161,7 +161,7 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
     const auto plan = stream::plan_scale(store::to_epoch(now.current()), all, count, now.next_number(),
                                          runtime_.clock.wall_now().time_since_epoch().count());
     if (const auto* refused = std::get_if<stream::ScaleRefused>(&plan)) {
-        // Was looked at before the update was accepted; a stream that cannot get on would be worse.
+        // The update passed this check when it was accepted. Skip the scale rather than leave the stream stuck.
         MR_LOG_WARN("segments stay as they are", {"stream", name.to_string()}, {"reason", refused->why});
         const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kEnds);
         co_return moved_on(updated, Progress::all());
@@ -205,13 +205,13 @@ Task<Result<Progress>> Steps::seal(StreamName name, store::StoredStream stream) 
 
 Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream) {
     if (!stream.record.remove().segments_gone()) {
-        // Made when first asked for, and not any more: that looks for this intent.
+        // The mark stream is created on demand. It cannot reappear, because its creation checks for this deletion.
         if (const std::optional<StreamName> marks = stream::marks_of(name)) {
             MR_CO_TRY(const bool gone, co_await remove_companion(*marks, name, stream.created));
             if (!gone) co_return Progress::more_after(*marks);
         }
         const auto shared = std::make_shared<const store::StoredStream>(stream);
-        // What came with earlier epochs was deleted when the stream was truncated.
+        // Truncation has already deleted the segments of epochs before the head.
         MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream.record.head()));
         const auto newest = static_cast<std::int32_t>(stream.record.current().epoch());
         for (std::int32_t epoch = head.first_epoch().number(); epoch <= newest; ++epoch) {

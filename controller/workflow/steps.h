@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What is to be done next for a stream, read from its record, and done. Each step may be repeated
-// after any crash: effects on the segment store are idempotent, and the record moves on only by a
-// compare-and-set after they succeeded.
+// Reads a stream's record and executes the next step of its workflow. Each step is safe to repeat after a crash: its
+// effects on the segment store are idempotent, and a compare-and-set advances the record only after they succeed.
 //
 //   create   segments made                    -> ACTIVE
 //   scale    new segments made                -> published: clients are told of the successors
@@ -35,10 +34,10 @@
 
 namespace millrace::controller::workflow {
 
-// What a step leaves to do.
+// The work that remains after a step.
 struct Progress {
     bool done = false;                // the stream has no intent left, or is gone
-    std::optional<StreamName> after;  // not before this stream has no intent left
+    std::optional<StreamName> after;  // continue only when this other stream has no intent left
 
     static Progress all() { return {true, std::nullopt}; }
     static Progress more() { return {false, std::nullopt}; }
@@ -55,7 +54,7 @@ public:
     void set_participant(Participant& participant) { participant_ = &participant; }
     Participant* participant() const { return participant_; }
 
-    // One step. An error: try again later.
+    // Executes one step. After an error, the caller retries later.
     Task<Result<Progress>> next(StreamName name);
 
 private:
@@ -65,7 +64,8 @@ private:
     Task<Result<Progress>> truncate(StreamName name, store::StoredStream stream);
     Task<Result<Progress>> seal(StreamName name, store::StoredStream stream);
     Task<Result<Progress>> remove(StreamName name, store::StoredStream stream);
-    // Whether the stream is gone; otherwise it is being deleted now, or something else has to end first.
+    // Returns true if the companion stream is gone. Otherwise its deletion is running, or must wait for another
+    // workflow.
     Task<Result<bool>> remove_companion(StreamName name, StreamName owner, metadata::ChangeId owner_created);
 
     // Makes the segments, then replaces `was` by `now`.
