@@ -163,7 +163,7 @@ TEST(GoldenBytes, OfEveryMessageAreThoseOfThePageBothWays) {
 TEST(GoldenBytes, DifferWhenThePageIsWrong) {
     const Documented one = documented().front();
     const std::string text = read_source(one.page);
-    // Whether the message's bytes are others once its row, or its enum's, is wrong.
+    // Whether a mistake in the message's row, or in its enum's row, changes the encoded bytes.
     const auto differs = [&](const std::string& message, const std::string& row, const std::string& right,
                              const std::string& wrong) {
         std::string doctored = text;

@@ -32,7 +32,7 @@ enum class Rule : std::uint8_t {
     kReadForInternalStreams,  // kRead is enough for streams that clients keep for themselves
     kReadForReaderGroups,     // kRead is enough while readers may manage their groups, as by default
     kByOperation,             // the request's accessOperation says what is needed
-    kListsReadable,           // and only such things are listed as the caller may read
+    kListsReadable,           // the reply lists only objects that the caller may read
 };
 // The delegation token in the reply.
 enum class Token : std::uint8_t {
@@ -149,7 +149,7 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
      Resource::kScope, Rule::kListsReadable, Token::kNone},
 }};
 
-// By gRPC's spelling. Null: the protocol has no such call.
+// Looks up a call by its gRPC path. Returns null if the protocol has no such call.
 inline const ControllerMethod* find_controller_method(std::string_view path) {
     for (const ControllerMethod& method : kControllerMethods) {
         if (path.ends_with(method.name) && path == method.path()) return &method;

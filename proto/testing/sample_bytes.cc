@@ -84,7 +84,7 @@ bool put_scalar(std::string& out, const std::string& type, int number, int eleme
     return true;
 }
 
-// A name as the page's message sees it: its own parts first, then those of what it lies in.
+// Resolves a type name in a documented message: nested types first, then the enclosing scopes.
 template <class T>
 const std::pair<const std::string, T>* find_type(const std::map<std::string, T>& types, std::string inside,
                                                  const std::string& name) {
