@@ -255,7 +255,7 @@ TEST(DataCache, KeepsTheNewestBytesWithinItsBudget) {
         EXPECT_TRUE(first.find(0, 10).empty());
         EXPECT_TRUE(first.find(at, 10).empty());
         EXPECT_FALSE(first.find(at - 1, 10).empty());
-        // From the first byte that is still there, everything is there, and right.
+        // The cached bytes are contiguous and correct from the first remaining byte on.
         std::int64_t from = at - 1;
         while (from > 0 && !first.find(from - 1, 1).empty()) --from;
         EXPECT_LT(from, at - 200'000);

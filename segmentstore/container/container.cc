@@ -45,7 +45,7 @@ Container::Container(Executor executor, Clock& clock, log::DurableLog& log, Admi
 
 Container::~Container() {
     MR_CHECK(gate_.inside() == 0);
-    // Log, storage, cache and credits may be gone already if it was closed.
+    // After close(), the log, storage, cache and credits may already be destroyed.
     if (!closed_) give_back();
 }
 
@@ -54,8 +54,7 @@ Task<Result<void>> Container::recover() {
     Result<void> replayed = co_await replay_log();
     if (!replayed) replayed = std::move(replayed).error().while_doing("container " + to_string(options_.id));
     if (replayed || options_.read_only || log_.is_exclusive()) co_return replayed;
-    // If another owner has taken over, it may have truncated the log and removed objects meanwhile: then this is no
-    // damage.
+    // A new owner may have truncated the log and removed objects meanwhile. Report that as fencing, not corruption.
     Result<void> owner = co_await log_.confirm_ownership();
     if (!owner && owner.error().is(ErrorCode::kFenced)) co_return owner;
     co_return replayed;
@@ -106,7 +105,7 @@ void Container::end() {
     reader_.stop_proofs();
     settlement_.end();
     table_.wake_readers();
-    // The creation of a segment may not be committed, and its name taken by a new one.
+    // The table misses a segment whose creation is uncommitted and whose name a newer segment has taken.
     for (std::size_t i = 0; i < pending_.size(); ++i) {
         if (pending_[i].segment) pending_[i].segment->waiting_readers.wake_all();
     }
@@ -114,7 +113,7 @@ void Container::end() {
     mover_.wake();
 }
 
-// Sessions may hold the container, and handles of its segments, for longer than anything else of it lives.
+// Releases shared resources now, because sessions may keep the container and its segment handles alive for longer.
 void Container::give_back() {
     writer_.reset();
     const std::size_t uncommitted = std::exchange(uncommitted_bytes_, 0);
@@ -134,7 +133,7 @@ std::optional<Status> Container::refusal() const {
 }
 
 std::int64_t Container::wall_ms(MonotonicTime now) {
-    // A clock costs as much as the rest of admitting a small append.
+    // Reading the clock costs as much as the rest of admitting a small append.
     if (wall_ms_ == 0 || now - wall_read_at_ >= kWallClockEvery) {
         // Time stands still while the clock catches up after a small step back. It follows a large step, or else
         // one wrong date would spoil the time index until that date.
@@ -191,7 +190,7 @@ InfoOutcome Container::info(std::string_view name) const {
     InfoOutcome outcome;
     const auto segment = table_.find(name);
     if (full()) {
-        // Admitted operations may not be committed for long, but the committed state can be told at once.
+        // Admitted operations may take long to commit, so answer from the committed state.
         if (!segment || !segment->committed.exists) {
             outcome.status = Status::kNoSuchSegment;
             outcome.depends_on = fact(Lsn{});
@@ -248,7 +247,7 @@ AppendOutcome Container::append(const WriterHandle& handle, const EventNumbers& 
     const std::shared_ptr<Segment>& segment = handle.segment_;
     const auto record = segment->attributes.find(handle.writer_);
     if (record == segment->attributes.end() || record->second.owner != handle.owner_) {
-        return {Status::kInvalidEventNumber, Lsn{}, 0};  // taken over; nothing in the log says so
+        return {Status::kInvalidEventNumber, Lsn{}, 0};  // a newer set-up took over; set-ups are not logged
     }
     const Lsn newest = segment->admitted.newest;
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(newest), 0};

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A container: the segments of some hash slots, on one durable log (docs/formats/container.md).
-// Admission is synchronous and runs ahead of the log: it decides on the newest admitted state, assigns offsets and
-// queues the operation. Every outcome says what it depends on: an operation that must be committed and, if the answer
-// comes from memory, a proof that no other owner has taken the log over. It may leave the process once that is
-// settled(). Readers see committed bytes only.
+// A container stores the segments of some hash slots in one durable log (docs/formats/container.md).
+// Admission is synchronous and runs ahead of the log: it checks a request against the newest admitted state, assigns
+// offsets and queues the operation. Every outcome has a dependency: an operation that must commit and, if the answer
+// comes from memory, a proof that no other owner has taken over the log. The caller may send the outcome to a client
+// once the dependency is settled(). Readers see committed bytes only.
 //
-// The parts: SegmentTable is the state that committed operations have made, LogWriter sends operations to the log,
-// Replay rebuilds the state from it, Reader reads, Settlement knows what is settled, tiering::Mover moves bytes to
-// long-term storage.
+// SegmentTable holds the committed state, LogWriter sends operations to the log, Replay rebuilds the state from the
+// log, Reader serves reads, Settlement tracks dependencies, and tiering::Mover moves bytes to long-term storage.
 //
 // Thread rule: everything on one executor.
 // Lifetime: close() must have completed before destruction. Log, storage, credits and cache must live until then, and
@@ -51,7 +50,7 @@ namespace millrace::container {
 using tiering::TieringOptions;
 using tiering::TieringStep;
 
-// The store keeps data of its own in segments with such names. No client can create one, because of the blank.
+// Internal segments hold the store's own data. Clients cannot create one, because the name contains a space.
 constexpr bool is_internal_name(std::string_view name) { return name.starts_with("#internal "); }
 
 struct ContainerOptions {
@@ -68,11 +67,11 @@ struct ContainerOptions {
 
 class Container final : private tiering::TieredContainer {
 public:
-    // A disk that is full for less than this has a transient problem, such as a file that could not be created at once:
-    // the log writer retries five times meanwhile. New operations wait for this long, and are refused after it.
+    // A disk that is full for less than this counts as a transient error, such as a delay in creating a file. The log
+    // writer retries five times meanwhile. New operations wait this long; then the container refuses them.
     static constexpr std::chrono::seconds kFullPatience{1};
-    // Admitted operations commit as soon as there is space again. Replies that wait for them are given up after this
-    // time without any progress: 25 retries, and clients of a disk that stays full still get an answer within seconds.
+    // Sessions abandon waiting replies after this long without progress (25 retries), so clients get an answer within
+    // seconds even if the disk stays full. The admitted operations still commit as soon as there is space.
     static constexpr std::chrono::seconds kFullGiveUp{5};
     static constexpr std::chrono::seconds kProofEvery = Reader::kProofEvery;
     static constexpr std::chrono::seconds kReadPatience = Reader::kPatience;
@@ -91,12 +90,12 @@ public:
               ContainerOptions options, std::function<void(Error)> on_failed);
     ~Container();
 
-    // Replays the log; before anything else. While the log is out of reach this waits, until close() ends it.
+    // Replays the log. Call this first. Waits while the log is unreachable, unless close() cancels the wait.
     // Errors: kCorrupt, kUnsupported (the detail names the log entry); kFenced, when another owner has taken the log
     // over meanwhile; kClosed.
     Task<Result<void>> recover();
-    // Commits what was admitted (unless the disk is full), ends waiting reads, and gives back credits and cache. Does
-    // not close the log.
+    // Commits admitted operations (unless the disk is full), ends waiting reads, and releases credits and cache memory.
+    // Does not close the log.
     Task<void> close();
 
     Outcome create(std::string_view name, const ScalePolicy& policy);
@@ -107,11 +106,11 @@ public:
     // While the disk is full, this is the committed state, and depends on no operation.
     InfoOutcome info(std::string_view name) const;
 
-    // Takes over (segment, writer): from now on an earlier handle of the same writer is void.
+    // Sets up the writer on the segment, and invalidates its earlier handles for that segment.
     SetupOutcome setup_append(std::string_view name, WriterId writer);
     // Whether this handle is still the newest of its writer.
     bool owns(const WriterHandle& handle) const;
-    // Pieces smaller than this are copied; larger ones keep the memory alive of which they are slices.
+    // The container copies pieces smaller than this. A larger piece keeps its underlying buffer alive.
     static constexpr std::size_t kCopiedBelow = LogWriter::kCopiedBelow;
     // Appends all pieces as one: contiguous, and wholly or not at all. The event numbers must be above all that were
     // admitted for this writer before. With an `expected_offset`, the segment must have exactly that length: otherwise
@@ -120,7 +119,7 @@ public:
                          std::optional<std::int64_t> expected_offset = {});
     // Appends all of `source` to `target`, changes the target's attributes and deletes the source, in one step.
     MergeOutcome merge(std::string_view target, std::string_view source, std::span<const AttributeChange> changes = {});
-    // Deletes a segment for which nobody waits: now, or when a full disk has room again.
+    // Deletes a segment without reporting an outcome. On a full disk, defers the deletion until there is space.
     void abandon(std::string name);
     // Removes the bytes before `offset`, which lies in [start offset, length]. Allowed on sealed segments, too.
     TruncateOutcome truncate(std::string_view name, std::int64_t offset);
@@ -130,25 +129,25 @@ public:
     AttributeOutcome set_attribute(std::string_view name, AttributeId id, std::int64_t value, std::int64_t expected);
     // Changes the scale type and the target rate.
     AttributeOutcome set_policy(std::string_view name, const ScalePolicy& policy);
-    // The value is the offset behind which all bytes lie that were stored at or after this time.
+    // Returns an offset such that all bytes stored at or after `time_ms` lie at or after it.
     AttributeOutcome offset_at(std::string_view name, std::int64_t time_ms) const;
     // See LoadMeter::take().
     bool take_load(bool roll_call, const LoadVisitor& visit) { return !stopped_ && meter_.take(roll_call, visit); }
-    // The connection of this handle is gone.
+    // Call this when the handle's connection has closed.
     void release(WriterHandle& handle);
 
-    // Reads, in steps, so that the caller decides where waiting and memory belong.
+    // Starts a read. Reading has separate steps so that the caller controls waiting and memory use.
     ReadCursor open_read(std::string_view name, std::int64_t offset) const { return reader_.open(name, offset); }
     // At most `length` bytes. Never waits: kNotYet and kNotCached say what to wait for.
     ReadOutcome read_now(ReadCursor& cursor, std::size_t length) { return reader_.read_now(cursor, length); }
-    // Adds what the cache has behind the data of an outcome, up to `length` bytes in all, in pieces that are not
-    // copied. Data can end only because a block of the cache does.
+    // Extends the outcome with the cached bytes that follow its data, up to `length` bytes in total, without copying.
+    // This is useful because read_now() may stop at the end of a cache block.
     void read_on(const ReadCursor& cursor, std::size_t length, ReadOutcome& outcome) {
         reader_.read_on(cursor, length, outcome);
     }
     // Wakes `reader` once read_now() would no longer answer kNotYet. REQUIRES: it has just answered that.
     void wait_readable(ReadCursor& cursor, WaitingReader& reader) { reader_.wait_readable(cursor, reader); }
-    // Completes then, or when `wait` is cancelled.
+    // Completes when read_now() would no longer answer kNotYet, or when `wait` is cancelled.
     Task<void> wait_readable(ReadCursor& cursor, ReadWait& wait) { return reader_.wait_readable(cursor, wait); }
     // As read_now(), but reads what is not in the cache. `cursor` outlives the call. If the log stays out of reach, the
     // answer is kData without data: the client asks again.
@@ -162,41 +161,40 @@ public:
     std::shared_ptr<const Segment> find(std::string_view name) const { return table_.find(name); }
     std::shared_ptr<const Segment> find(SegmentKey key) const { return table_.find(key); }
     Dependency fact(Lsn lsn) const { return settlement_.fact(lsn); }
-    // Why nothing can be admitted now, if so.
+    // Returns the reason why the container admits nothing now, or empty if it admits operations.
     std::optional<Status> refusal() const;
 
-    // Whether an outcome with this dependency may leave.
+    // Whether an outcome with this dependency may be sent to a client.
     bool settled(const Dependency& on) const { return settlement_.settled(on); }
     bool committed(Lsn lsn) const { return lsn <= table_.committed(); }
     Lsn committed() const { return table_.committed(); }
     Lsn admitted() const { return admitted_; }
-    // `listener` hears of every commit until its on_committed() says that it waits no more, it is removed, or
-    // on_stopped() was called: at once, before this returns, if the container will commit nothing more. REQUIRES: it is
-    // not listening already.
+    // Notifies `listener` of every commit until its on_committed() returns false, it is removed, or it gets
+    // on_stopped(). If the container will commit nothing more, calls on_stopped() before returning.
+    // REQUIRES: `listener` is not registered yet.
     void add_listener(CommitListener& listener) { settlement_.add_listener(listener); }
     void remove_listener(CommitListener& listener) { settlement_.remove_listener(listener); }
     // Completes when the dependency is settled, or with false when the container stops first.
     Task<bool> wait_settled(Dependency on);
 
     bool full() const override { return writer_ && writer_->full(); }
-    // When a full disk is no longer a transient problem; empty when it is not full.
+    // The time from which a full disk makes the container refuse operations. Empty if the disk is not full.
     std::optional<MonotonicTime> refuses_from() const;
     // The disk is full, and not just for a moment.
     bool refuses() const { return full() && clock_.now() >= *refuses_from(); }
     bool stopped() const override { return stopped_; }
-    // The bytes of operations that are admitted and not committed, and since when the oldest of them waits.
+    // The size of the admitted but uncommitted operations, and the time when the oldest began to wait.
     std::size_t uncommitted_bytes() const { return uncommitted_bytes_; }
     std::optional<MonotonicTime> uncommitted_since() const {
         return pending_.empty() ? std::nullopt : std::optional{pending_.front().admitted_at};
     }
 
-    // The log needs room: whatever there is moves to long-term storage soon, however little.
+    // Frees log space: moves all untiered data to long-term storage soon, however little there is.
     void tier_now() { mover_.tier_now(); }
-    // Whether a disk is short of space. If so, the space of deleted data is given back at once instead of with the next
-    // window.
+    // Sets whether a disk is low on space. If so, the mover reclaims deleted data without waiting for the next window.
     void space_is_short(bool is_short) { mover_.set_space_short(is_short); }
-    // Why nothing moves to long-term storage: the last attempt failed, or this one has made no progress for
-    // TieringOptions::stuck_after. Empty: all is well.
+    // Describes why tiering is stalled: the last attempt failed, or the current one has made no progress for
+    // TieringOptions::stuck_after. Empty if tiering is healthy.
     std::string tiering_trouble() const { return mover_.trouble(); }
     TieringStep tiering_step() const { return mover_.step(); }
 
@@ -204,9 +202,9 @@ public:
     Counts counts() const;
     // Committed segments, sorted by key.
     std::vector<std::shared_ptr<const Segment>> segments() const { return table_.sorted_by_key(); }
-    // What the committed state knows of long-term storage.
+    // The objects in long-term storage, according to the committed state.
     const ObjectTable& objects() const { return table_.objects(); }
-    // From here on the log is needed.
+    // The oldest log position that the container still needs.
     const LogPosition& cursor() const { return table_.cursor(); }
     std::optional<ObjectId> anchored_snapshot() const {
         const auto& anchor = mover_.anchored();
@@ -235,7 +233,7 @@ private:
     void give_up_replies();
     void forget_give_up();
     void on_failed(Error error);
-    // After each change of full() or stopped().
+    // Call this after each change of full() or stopped().
     void update_troubled();
     void end();
     void give_back();
@@ -272,18 +270,18 @@ private:
     std::uint64_t last_owner_ = 0;
     std::int64_t wall_ms_ = 0;
     MonotonicTime wall_read_at_;
-    // Memory of admit(), allocated once.
+    // Scratch buffers that admit() reuses.
     ByteBuffer head_;
     std::vector<OperationPart> parts_;
     std::vector<Extent> extents_;
 
     Counts counts_;
-    MonotonicTime full_since_;  // while full(): when the log's last progress ended
+    MonotonicTime full_since_;  // while full(): when the log stopped making progress
     std::optional<Clock::TimerId> give_up_timer_;
     bool stopped_ = false;   // admits nothing
-    bool failed_ = false;    // has reported it
-    bool troubled_ = false;  // as the credits know it
-    bool closed_ = false;    // has given back everything that others own
+    bool failed_ = false;    // the failure was reported
+    bool troubled_ = false;  // the value last reported to the credits
+    bool closed_ = false;    // all borrowed resources are released
 };
 
 }  // namespace millrace::container

@@ -62,15 +62,15 @@ DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64
 
 void DataCache::make_room(std::size_t bytes) {
     while (block_bytes_ + entry_bytes_ + bytes > budget_ && !(entries_.empty() && moved_.empty() && blocks_.empty())) {
-        // Reads and moved blocks are dropped by age: the moved blocks of a writer must not drive out what was just read
-        // ahead. Blocks that have not moved are dropped last, because they must be read from the log again for that.
+        // Evict reads and moved blocks by age, so that a writer's moved blocks do not displace fresh read-ahead. Evict
+        // untiered blocks last, because tiering would have to read them from the log again.
         if (!entries_.empty() && (moved_.empty() || entries_.front().used_at < moved_.front().moved_at)) {
             drop_oldest_read();
             continue;
         }
         const auto first = moved_.empty() ? blocks_.begin() : moved_.begin();
         SegmentCache& owner = *first->owner;
-        // Blocks of one segment are made, and move, in offset order: its oldest is its first.
+        // A segment's blocks are created and tiered in offset order, so its first block is the oldest.
         MR_CHECK(owner.blocks_.front() == first);
         owner.blocks_.erase(owner.blocks_.begin());
         drop(first);

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps recently appended bytes of all segments of a process, and what was read back, within one budget. It first gives
-// up, by age, what was read back and what long-term storage has already; then the oldest blocks that have not moved
-// there, which must be read from the log again for that. Appended bytes are copied into blocks that belong to one
-// segment. A slice of a received frame would keep the whole frame in memory, and frames count against another budget,
-// for which connections wait. Thread rule: one executor. Lifetime: the cache outlives its SegmentCaches.
+// Caches recently appended bytes and read-back data for all segments of a process, within one budget. The cache first
+// evicts read-back data and tiered blocks, oldest first. It evicts untiered blocks last, because tiering must then read
+// them from the log again.
+// The cache copies appended bytes into per-segment blocks. A slice would pin the whole received frame, and frames count
+// against another budget, for which connections wait.
+// Thread rule: one executor. Lifetime: the cache outlives its SegmentCaches.
 #pragma once
 
 #include <cstdint>
@@ -37,7 +38,7 @@ public:
     std::size_t bytes() const { return block_bytes_ + entry_bytes_; }
     std::size_t budget() const { return budget_; }
 
-    // Decides when containers move bytes to long-term storage: before this cache has to give them up.
+    // Paces tiering so that containers move bytes to long-term storage before this cache must evict them.
     tiering::Pace& pace() { return pace_; }
     // See Pace::backlogged().
     bool backlogged(MonotonicTime now, std::uint64_t coming) const { return pace_.backlogged(now, coming); }
@@ -45,12 +46,12 @@ public:
     // Names an entry of a log or an extent of an object that was read back.
     struct ReadKey {
         ContainerId container;
-        OwnerEpoch epoch;            // 0: of the log
+        OwnerEpoch epoch;            // 0 for a log entry
         std::uint64_t number = 0;    // the entry's index, or the object's sequence number
         std::uint64_t position = 0;  // in the object
         auto operator<=>(const ReadKey&) const = default;
     };
-    // Holds a part of the memory for bytes that were read ahead and that nobody has asked for yet.
+    // Reserves memory for read-ahead bytes that no reader has requested yet.
     class AheadShare {
     public:
         AheadShare(DataCache& cache, std::size_t bytes) : cache_{&cache}, bytes_{bytes} { cache.ahead_bytes_ += bytes; }
@@ -64,16 +65,16 @@ public:
         DataCache* cache_;
         std::size_t bytes_;
     };
-    // Nothing when half of the memory for reads is taken so: with many readers, bytes that were read ahead would be
-    // dropped before they are asked for.
+    // Returns empty when read-ahead already uses half of the memory for reads. Without this limit, many readers would
+    // evict each other's read-ahead before using it.
     std::optional<AheadShare> share_for_ahead(std::size_t bytes);
 
     // Reads may use a quarter of the budget, at most 32 MiB. The least recently used are dropped first.
     Bytes find_read(const ReadKey& key);
-    // `ahead`: nobody has asked for it yet; the first find_read() gives the share back.
+    // Pass `ahead` for read-ahead data. The first find_read() releases the share.
     void keep_read(const ReadKey& key, Bytes body, std::optional<AheadShare> ahead = std::nullopt);
     bool has_read(const ReadKey& key) const { return entry_index_.contains(key); }
-    // The container is closed: nobody will ask for what was read back for it.
+    // Drops the read-back data of a container that has closed.
     void forget_reads(ContainerId container);
 
     // Limits how many replies are read back at a time, over all containers.
@@ -88,8 +89,8 @@ private:
         std::shared_ptr<std::byte[]> memory;
         std::size_t capacity = 0;
         std::size_t used = 0;
-        bool moved = false;          // among moved_
-        std::uint64_t moved_at = 0;  // by uses_
+        bool moved = false;          // the block is in moved_
+        std::uint64_t moved_at = 0;  // a value of uses_
     };
     using Blocks = std::list<Block>;
 
@@ -101,7 +102,7 @@ private:
     const std::size_t budget_;
     const std::size_t entry_budget_;
     Blocks blocks_;  // oldest first
-    Blocks moved_;   // those whose bytes were handed to long-term storage, in that order
+    Blocks moved_;   // blocks handed to long-term storage, oldest move first
     std::size_t block_bytes_ = 0;
     std::uint64_t uses_ = 0;  // a clock for the age of reads and moved blocks
 
@@ -111,7 +112,7 @@ private:
         ReadKey key;
         Bytes body;
         std::optional<AheadShare> ahead;
-        std::uint64_t used_at;  // by uses_
+        std::uint64_t used_at;  // a value of uses_
     };
     std::size_t ahead_bytes_ = 0;
     std::list<KeptEntry> entries_;  // least recently used first
@@ -136,8 +137,8 @@ public:
     Bytes find(std::int64_t offset, std::size_t length) const;
     // Drops blocks that lie wholly before `offset`.
     void drop_before(std::int64_t offset);
-    // The bytes before `offset` were handed to long-term storage: blocks that lie wholly before it are given up before
-    // others. If the storage fails to keep them, they are read from the log again.
+    // Records that the bytes before `offset` were handed to long-term storage. The cache evicts blocks wholly before
+    // `offset` first. If the storage write fails, tiering reads them from the log again.
     void moved_before(std::int64_t offset);
     void clear();
 
@@ -149,12 +150,12 @@ private:
     using Block = DataCache::Block;
 
     bool lies_before(DataCache::Blocks::iterator block, std::int64_t offset) const {
-        // The last block may still be filled.
+        // The last block may still grow.
         return block != blocks_.back() && block->begin + static_cast<std::int64_t>(block->used) <= offset;
     }
 
     DataCache& cache_;
-    std::vector<DataCache::Blocks::iterator> blocks_;  // by offset; those that moved first
+    std::vector<DataCache::Blocks::iterator> blocks_;  // sorted by offset; moved blocks come first
 };
 
 }  // namespace millrace::container

@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::size_t kChecksumAt = 5;
 
-// Of everything but the checksum itself.
+// Covers the whole head except the checksum field.
 std::uint32_t operation_checksum(ByteView head) {
     return crc32c(head.subspan(kOperationHeaderBytes), crc32c(head.first(kChecksumAt)));
 }

@@ -25,8 +25,8 @@ namespace millrace::container {
 // everything": always committed.
 using Lsn = StrongId<std::uint64_t, struct LsnTag>;
 
-// A segment within its container: the LSN of its creation. Never reused, so a re-created name never
-// meets the bytes of its predecessor.
+// Identifies a segment within its container by the LSN of its creation. Keys are never reused, so a recreated segment
+// never sees the bytes of its predecessor.
 using SegmentKey = StrongId<std::uint64_t, struct SegmentKeyTag>;
 
 enum class OperationType : std::uint8_t {
@@ -104,7 +104,7 @@ struct SetAttribute {
     bool operator==(const SetAttribute&) const = default;
 };
 
-// All bytes of `source` become those of `target` from `offset` on, and the source is gone.
+// Appends all bytes of `source` to `target` at `offset`, and deletes the source.
 struct MergeSegment {
     SegmentKey target;
     std::int64_t offset = 0;
@@ -122,19 +122,19 @@ struct MergedInto {
     bool operator==(const MergedInto&) const = default;
 };
 
-// The owner is about to write this object of long-term storage: a successor knows from it what may be there.
+// The owner is about to write this object to long-term storage. The record tells a later owner that it may exist.
 struct ObjectPlanned {
     ObjectId object;
     bool snapshot = false;
     bool operator==(const ObjectPlanned&) const = default;
 };
-// Where operations begin anew in the log: at the start of entry `index`, after operation `lsn`.
+// An operation boundary in the log: the start of entry `index`, after operation `lsn`.
 struct LogPosition {
     log::Index index{1};
     Lsn lsn;
     bool operator==(const LogPosition&) const = default;
 };
-// The bytes of all appends before `cursor` are in long-term storage; those that were not there before are listed.
+// All appends before `cursor` are now in long-term storage. `runs` lists the newly tiered bytes.
 struct WindowTiered {
     struct Run {
         SegmentKey segment;
@@ -146,7 +146,7 @@ struct WindowTiered {
     };
     ObjectId object;
     LogPosition cursor;
-    std::vector<Run> runs;  // of one segment in the order of offsets
+    std::vector<Run> runs;  // each segment's runs are sorted by offset
     bool operator==(const WindowTiered&) const = default;
 };
 
@@ -160,7 +160,7 @@ struct Operation {
 
 // Type, total length, checksum.
 inline constexpr std::size_t kOperationHeaderBytes = 9;
-// Everything of an Append before its data.
+// The size of an Append without its data.
 inline constexpr std::size_t kAppendHeadBytes = kOperationHeaderBytes + 8 + 8 + 8 + 16 + 8 + 4;
 inline constexpr std::size_t kMaxOperationBytes = 17 * 1024 * 1024;
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a container answers, and the handles that its users keep between calls.
+// The results of container calls, and the handles that callers keep between calls.
 // Thread rule: the container's executor. Lifetime: all of these may outlive the container.
 #pragma once
 
@@ -25,8 +25,8 @@ enum class Status : std::uint8_t {
     kAlreadyExists,
     kNoSuchSegment,
     kSealed,
-    kInvalidEventNumber,  // the writer's number was overtaken, or another connection set up this writer
-    kInvalidArgument,     // no segment can have this name, or no append this size
+    kInvalidEventNumber,  // the event number is stale, or another connection set up this writer
+    kInvalidArgument,     // illegal segment name or append size
     kConditionFailed,     // the segment's length or the attribute's value is not the expected one
     kTruncated,           // the segment has no byte at this offset, or none any more
     kFull,                // the disk is full; nothing new is admitted
@@ -39,7 +39,7 @@ struct Dependency {
     Dependency(Lsn needed, OwnershipCheck proof = {}) : lsn{needed}, check{proof} {}
 
     Lsn lsn;               // this operation is committed
-    OwnershipCheck check;  // this check has passed. Outcomes that add to the log need none: the commit proves as much
+    OwnershipCheck check;  // this check has passed; unneeded for a write, whose commit proves ownership
     bool operator==(const Dependency&) const = default;
 };
 
@@ -47,7 +47,7 @@ inline Dependency both(const Dependency& a, const Dependency& b) {
     return {std::max(a.lsn, b.lsn), std::max(a.check, b.check)};
 }
 
-// Of create, seal and delete.
+// The result of create, seal and delete.
 struct Outcome {
     Status status = Status::kStopped;
     Dependency depends_on;
@@ -197,7 +197,7 @@ public:
     virtual bool on_committed(ContainerId container, Lsn committed) = 0;
     // The disk has been full for Container::kFullGiveUp: waiting operations will not be committed soon.
     virtual void on_full(ContainerId container) = 0;
-    // This process will never acknowledge what waits.
+    // The container has stopped. This process will never acknowledge the waiting operations.
     virtual void on_stopped(ContainerId container) = 0;
 
 protected:

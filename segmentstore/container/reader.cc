@@ -16,7 +16,8 @@ constexpr std::size_t kMaxLoadsPerRead = 16;
 // Some clients expect a whole record, which was appended as one, in one reply: a request for up to this much is
 // answered in full.
 constexpr std::size_t kReadWhole = 256 * 1024;
-// For larger requests, this much of one extent is a reply of its own: then the next one need not be copied either.
+// For larger requests, a slice of one extent of at least this size is a whole reply. The next reply then needs no copy
+// either.
 constexpr std::size_t kUncopiedReply = 64 * 1024;
 
 ReadOutcome read_status(ReadStatus status) {
@@ -58,14 +59,13 @@ struct Reader::Reply {
         if (bytes.capacity() == 0) bytes.reserve(left(segment));
         bytes.append(more);
     }
-    // Adds what `piece`, which lies at offset `begin` of the segment, has of the bytes that come next.
+    // Adds the part of `piece` that continues the reply. `piece` starts at segment offset `begin`.
     void add_from(const Segment& segment, std::int64_t begin, const Bytes& piece) {
         if (begin + static_cast<std::int64_t>(piece.size()) <= end() || bytes.size() == length) return;
         const auto skip = static_cast<std::size_t>(end() - begin);
         add(segment, piece.view().subspan(skip, std::min(piece.size() - skip, length - bytes.size())));
     }
-    // Answers with a part of the extent itself, unless that is too little, or would keep much more in memory than it
-    // is.
+    // Replies with a slice of the extent, unless the slice is too short or would pin much more memory than its size.
     void use_uncopied(const Segment& segment, const TieredExtent& extent, const Bytes& body) {
         if (bytes.size() > 0) return;
         const auto skip = static_cast<std::size_t>(offset - extent.offset);
@@ -141,8 +141,8 @@ void Reader::wait_readable(ReadCursor& cursor, WaitingReader& reader) {
     if (settlement_.needs_proof()) prove_while_read(cursor.segment_);
 }
 
-// An owner that appends learns from the log that it was replaced. One to which nobody writes would let its readers wait
-// for ever, while the next owner has the events that they wait for.
+// Checks ownership periodically while readers wait. An owner normally detects fencing when it appends. An idle owner
+// would leave its readers waiting forever, while the new owner has their events.
 void Reader::prove_while_read(const std::shared_ptr<Segment>& segment) {
     if (!std::exchange(segment->read_at_tail, true)) read_at_tail_.push_back(segment);
     if (proof_timer_) return;
@@ -251,7 +251,7 @@ Task<ReadOutcome> Reader::read_back_once(ReadCursor& cursor, std::size_t length,
         if (loaded) continue;
         // The bytes may have moved from the log to long-term storage, or been truncated, while they were read.
         if (loaded.error().is(ErrorCode::kNotFound) && loads < kMaxLoadsPerRead) continue;
-        if (before > 0) {  // what was read before is right; the next read meets the error
+        if (before > 0) {  // return the bytes read so far; the next read reports the error
             log_unavailable = false;
             break;
         }

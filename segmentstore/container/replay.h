@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Rebuilds the state of a container from its log. Everything in the log was checked when it was admitted, so whatever
-// does not fit the state is damage: replay ends with kCorrupt, and the container does not start. What fits goes through
+// Rebuilds a container's state from its log. Admission checked every logged operation, so one that contradicts the
+// state means corruption: replay fails with kCorrupt, and the container does not start. Valid operations go through
 // SegmentTable::apply(), like any committed operation.
 // Thread rule: the container's executor.
 #pragma once
@@ -32,16 +32,16 @@ public:
           applied_{std::move(applied)},
           assembler_{log.first() > log::Index{1}, mutations} {}
 
-    // While the log is out of reach this waits, until `settlement` ends.
+    // Waits while the log is unreachable, unless `settlement` ends.
     Task<Result<void>> run(Executor executor, Settlement& settlement);
 
 private:
     Task<Result<Bytes>> read_entry(log::Index index, Settlement& settlement);
     Result<void> apply_entry(log::Index index, ByteView body);
     Result<void> apply(ReplayedOperation& operation);
-    // An operation that the snapshot includes.
+    // Records the log location of an operation that the snapshot already includes.
     Result<void> locate(ReplayedOperation& operation);
-    // Whether the operation fits the state; if so, what is to be applied.
+    // Validates the operation against the state and returns the change to apply.
     Result<TableChange> check(ReplayedOperation& operation, Lsn lsn);
     Result<void> check(const CreateSegment& create, Lsn lsn, TableChange& change);
     Result<void> check(const Append& append, Lsn lsn, TableChange& change);
@@ -53,7 +53,7 @@ private:
     Result<void> check(const ObjectPlanned& planned, Lsn lsn, TableChange& change);
     Result<void> check(const WindowTiered& tiered, Lsn lsn, TableChange& change);
     Result<std::shared_ptr<Segment>> find(SegmentKey key) const;
-    // How many extents of the table's queue are the append's.
+    // Adds the append's extents to the table's queue and returns their number.
     std::size_t queue_extents(const Append& append, const ReplayedOperation& operation);
 
     const ContainerId container_;

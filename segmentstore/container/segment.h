@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One segment in memory, seen twice: as admitted (ahead of the log; what decides the next request)
-// and as committed (what readers see). Plain data: the container changes the admitted part, SegmentTable the committed
-// one. Thread rule: the container's executor.
+// One segment in memory, with two states. The admitted state runs ahead of the log and decides the next request.
+// Readers see the committed state. This is plain data: the container changes the admitted part, and SegmentTable the
+// committed part. Thread rule: the container's executor.
 #pragma once
 
 #include <cstdint>
@@ -23,11 +23,11 @@
 
 namespace millrace::container {
 
-// An attribute, which may be a writer's place in the segment.
+// A segment attribute. A writer's attribute holds its last event number.
 struct Attribute {
     std::int64_t value = kNoAttributeValue;  // admitted; of a writer: its last event number
     std::int64_t committed = kNoAttributeValue;
-    // Which set-up of the writer may append: the newest. 0: none of this process.
+    // Identifies the writer's newest set-up, which alone may append. 0: no set-up in this process.
     std::uint64_t owner = 0;
 };
 
@@ -50,7 +50,7 @@ struct Segment {
     std::unordered_map<AttributeId, Attribute> attributes;  // admitted
 
     struct Committed {
-        bool exists = false;  // its creation
+        bool exists = false;  // the creation is committed
         std::int64_t length = 0;
         std::int64_t start_offset = 0;
         bool sealed = false;
@@ -58,9 +58,9 @@ struct Segment {
         std::int64_t last_modified_ms = 0;
     } committed;
     TieredMap tiered;       // the committed bytes in long-term storage
-    ExtentMap extents;      // the committed bytes in the log, from where those end
+    ExtentMap extents;      // the committed bytes in the log, after the tiered ones
     bool untiered = false;  // on SegmentTable's list of segments with bytes in the log only
-    SegmentCache cache;     // the newest of them
+    SegmentCache cache;     // the newest committed bytes
     TimeIndex times;        // when the committed bytes were stored
     SegmentLoad load;       // see LoadMeter
 
@@ -69,7 +69,7 @@ struct Segment {
     std::optional<MergedInto> merged;               // of a source
     std::uint8_t merge_depth = 0;                   // admitted: the longest chain of merges that ends here
 
-    // The next bytes lie here in the log. Bytes that were truncated before they were tiered leave a gap.
+    // Records where the next bytes lie in the log. Bytes that were truncated before they were tiered leave a gap.
     void locate(const Extent& place) {
         if (extents.empty() && place.offset > extents.end()) extents.restart_at(place.offset);
         extents.add(place);

@@ -75,7 +75,7 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
             break;
         case OperationType::kObjectPlanned:
         case OperationType::kWindowTiered:
-            break;  // of no segment: above
+            break;  // handled above; these have no segment
     }
 }
 

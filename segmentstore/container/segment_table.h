@@ -28,9 +28,9 @@ struct TableChange {
     std::shared_ptr<Segment> segment;  // none with ObjectPlanned and WindowTiered
     std::int64_t wall_ms = 0;
     std::size_t bytes = 0;          // of the whole operation in the log
-    std::size_t data_bytes = 0;     // of an append; the next three as well
-    std::size_t extents = 0;        // how many of SegmentTable::extents are its own
-    std::size_t pieces = 0;         // how many of SegmentTable::pieces are its own
+    std::size_t data_bytes = 0;     // this field and the next two describe an append
+    std::size_t extents = 0;        // number of its entries in SegmentTable::extents
+    std::size_t pieces = 0;         // number of its entries in SegmentTable::pieces
     std::int64_t start_offset = 0;  // of a truncation
     AttributeId attribute;          // set by an append or directly
     std::int64_t value = 0;
@@ -51,28 +51,27 @@ public:
     std::shared_ptr<Segment> find(std::string_view name) const;
     // The committed segment, or nullptr.
     std::shared_ptr<Segment> find(SegmentKey key) const;
-    // A segment that belongs to this table's cache, but not to the table yet.
+    // Creates a segment that uses this table's cache, without adding it to the table.
     std::shared_ptr<Segment> make(const std::string& name, SegmentKey key, const ScalePolicy& policy) const;
     // A new segment takes the name. It exists for readers once its creation is applied.
     std::shared_ptr<Segment> add(const std::string& name, SegmentKey key, const ScalePolicy& policy);
 
-    // Where the bytes of appends lie in the log, and the bytes themselves, in the order of the appends: apply() takes
-    // them from the front. Replay has no bytes for the cache.
+    // Queues of the appends' log locations and data, in append order. apply() consumes them from the front. Replay
+    // queues no data, so it does not fill the cache.
     Fifo<Extent> extents;
     Fifo<Bytes> pieces;
 
     // Applies a committed operation. REQUIRES: it is the next one, and fits the state: the container admitted it on
     // this state, or replay has checked it.
     void apply(TableChange& change, Lsn lsn);
-    // For replay, when the snapshot includes the operation already: only `count` extents of `segment` are still
-    // unknown.
+    // Replays an operation that the snapshot already includes: only records the next `count` extents for `segment`.
     void apply_location(const std::shared_ptr<Segment>& segment, std::size_t count, std::size_t bytes, Lsn lsn);
     // Notes in the target's extents which log entry holds the merge, so that tiering knows when it passes it.
     void locate_merge(const std::shared_ptr<Segment>& target, const MergeSegment& merge, log::Index entry);
 
-    // A snapshot's content. REQUIRES: nothing was applied yet.
+    // Starts restoring from a snapshot. REQUIRES: nothing was applied yet.
     void begin_at(LogPosition cursor, std::int64_t wall_ms);
-    // The segment exists in the snapshot. False: another one has its name or key.
+    // Adds a segment from the snapshot. Returns false if its name or key is taken.
     bool restore(const std::shared_ptr<Segment>& segment);
     // Gives the restored targets their sources. False: the snapshot's merges contradict each other.
     bool restore_merges();
@@ -81,11 +80,11 @@ public:
     Lsn committed() const { return committed_; }
     // Never less than the time of any operation applied.
     std::int64_t wall_ms() const { return wall_ms_; }
-    // Of all operations on segments that were ever applied.
+    // The total size of all segment operations applied so far.
     std::uint64_t bytes() const { return bytes_; }
-    // From here on the log is needed.
+    // The oldest log position that the container still needs.
     const LogPosition& cursor() const { return cursor_; }
-    // How many extents in long-term storage were given up: when it rises, objects may have died.
+    // Counts released extents in long-term storage. When the count rises, objects may have become unreferenced.
     std::uint64_t released() const { return released_; }
     ObjectTable& objects() { return objects_; }
     const ObjectTable& objects() const { return objects_; }
@@ -106,7 +105,7 @@ public:
     // Drops the marks of truncated bytes. Beyond the limit it also thins the indexes, old marks most.
     void trim_time_indexes(std::int64_t now_ms);
 
-    // Readers that wait at the end of any segment look again.
+    // Wakes all readers that wait at the end of a segment.
     void wake_readers();
     // The cache may be destroyed after this.
     void forget_cached();
@@ -123,7 +122,7 @@ private:
     void apply_deleted(Segment& segment, Lsn lsn);
     void forget_name(const Segment& segment);
     void apply_merge(const TableChange& change, Lsn lsn);
-    // Ends the first sources of `target` for which `ends` holds, with their own sources.
+    // Removes the leading sources of `target` that satisfy `ends`, together with their own sources.
     enum class TheirExtents : std::uint8_t { kReleased, kAdopted };
     void end_sources(Segment& target, TheirExtents fate, Lsn lsn, const std::function<bool(const Segment&)>& ends);
     // Takes over the extents of the sources that were merged by `merged_by`, and returns those that are still needed.

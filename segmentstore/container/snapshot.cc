@@ -163,7 +163,7 @@ Result<Snapshot> decode_snapshot(ByteView body) {
     snapshot.head.wall_ms = in.i64();
     snapshot.head.segments = in.u64();
     snapshot.head.objects = in.u64();
-    // Counts are believed only as far as the bytes go.
+    // Reject counts that the remaining bytes cannot hold.
     if (in.failed() || version == 0 || snapshot.head.segments > in.remaining() / kMinSegmentBytes ||
         snapshot.head.objects > in.remaining() / kObjectBytes) {
         return snapshot_corrupt("the head of the snapshot does not fit its size");

@@ -74,7 +74,7 @@ struct Snapshot {
 };
 // The body's checksum has been verified. kCorrupt: layout; kUnsupported: a newer version.
 Result<Snapshot> decode_snapshot(ByteView body);
-// (body bytes, body checksum).
+// Returns the size and the checksum of the body.
 Result<std::pair<std::uint64_t, std::uint32_t>> decode_snapshot_end(ByteView bytes);
 
 }  // namespace millrace::container
