@@ -20,7 +20,7 @@ using container::ObjectId;
 using container::Segment;
 using container::TieredExtent;
 
-// What segments refer to, by object.
+// A segment's reference to an extent of an object.
 struct Reference {
     std::uint64_t segment = 0;
     std::string name;
@@ -63,7 +63,7 @@ private:
         co_await check_objects(view.storage(), id, container, references);
     }
 
-    // Every byte between start and end has a place.
+    // Checks that every byte between the segment's start and end has a known location.
     void check_segment(ContainerId id, const Segment& segment, References& references) {
         if (!segment.merged) ++report_.segments;
         const auto complain = [&](std::int64_t offset, std::string_view what) {
@@ -118,7 +118,7 @@ private:
         for (const Reference& reference : found->second) {
             const TieredExtent& extent = reference.extent;
             tiering::StoredExtent stored{reference.segment, extent.offset, extent.position, extent.length, extent.crc};
-            // A footer has its extents by position.
+            // A footer lists its extents sorted by position.
             const auto at = std::lower_bound(
                 footer.extents.begin(), footer.extents.end(), stored.position,
                 [](const tiering::StoredExtent& one, std::uint64_t position) { return one.position < position; });
@@ -134,7 +134,7 @@ private:
         }
     }
 
-    // Without a journal that can be read nobody knows what should be there, but what is can be checked.
+    // Checks the objects that exist. Without a readable journal, missing objects cannot be detected.
     Task<void> check_storage_alone() {
         auto storage = co_await storage::FileStorage::open(runtime_, place_.storage());
         if (!storage) {
@@ -142,7 +142,7 @@ private:
             co_return;
         }
         const auto format = co_await segmentstore::read_store_format(runtime_, place_.data_directory);
-        if (!format) co_return;  // already told
+        if (!format) co_return;  // already reported
         References none;
         for (std::uint32_t number = 0; number < format->containers; ++number) {
             co_await check_objects(**storage, ContainerId{number}, nullptr, none);
@@ -159,7 +159,7 @@ private:
 void VerifyReport::add(const Error& error, std::string_view where) {
     std::vector<std::string>& list = error.is(ErrorCode::kPermissionDenied) ? unchecked : damage;
     std::string text = std::string{where} + error.detail();
-    // What ends the look at the whole is met again when its parts are looked at.
+    // Skip duplicates: an error that stops the overall check recurs in the checks of the parts.
     if (std::ranges::find(list, text) == list.end()) list.push_back(std::move(text));
 }
 
