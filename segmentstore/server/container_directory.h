@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which containers serve in this process now. Connections take handles from here and may keep them after a container
-// has closed: from then on it answers kStopped to everything. Thread rule: one executor.
+// Lists the containers that currently serve in this process. A connection may keep a handle after its container has
+// closed; the container then answers every call with kStopped. Thread rule: one executor.
 #pragma once
 
 #include <cstdint>
@@ -25,18 +25,18 @@ using ContainerHandle = std::shared_ptr<container::Container>;
 
 class ContainerDirectory {
 public:
-    // For as many containers as the segments of all stores are spread over.
+    // `containers` is the total number of containers across all stores.
     explicit ContainerDirectory(std::uint32_t containers) : places_(containers) {}
 
     std::uint32_t size() const { return static_cast<std::uint32_t>(places_.size()); }
     // The container that a segment of this name belongs to, wherever it serves.
     ContainerId container_of(std::string_view segment) const { return millrace::container_of(segment, size()); }
 
-    // Empty: it does not serve here now.
+    // Returns an empty handle if the container does not serve here now.
     const ContainerHandle& find(ContainerId id) const { return places_[id.number()].container; }
     // Null: the container does not serve here now, or the store has no tables. Valid until the caller waits.
     tables::Tables* tables_of(ContainerId id) const { return places_[id.number()].tables; }
-    // It will serve soon, so requests for it may wait.
+    // Whether the container is opening, so that requests may wait for it.
     bool is_opening(ContainerId id) const { return places_[id.number()].opening; }
 
     void set_serving(ContainerId id, ContainerHandle container, tables::Tables* its_tables = nullptr) {

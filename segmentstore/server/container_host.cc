@@ -17,7 +17,7 @@ ContainerHost::ContainerHost(Parts parts, Options options, Events events)
 
 ContainerHost::~ContainerHost() { MR_CHECK(gate_.inside() == 0); }
 
-// All at once: a journal takes their logs over in one batch, and replay waits for the disk.
+// Opens all containers concurrently: a journal takes over their logs in one batch, and replay waits for the disk.
 void ContainerHost::start() {
     for (Place& place : places_) {
         if (place.wanted) enter(place, State::kOpening);
@@ -116,13 +116,13 @@ Task<void> ContainerHost::close(Place& place, ContainerHandle container) {
     if (options_.logs_share_a_journal) co_return co_await container->close();
     Clock& clock = parts_.runtime.clock;
     const auto closed = std::make_shared<OneShot<bool>>();
-    // Also when the gate is closed; it is waited for here.
+    // Spawn outside the gate, which may be closed. This function waits for the task itself.
     spawn(parts_.runtime.executor, [container, closed]() -> Task<void> {
         co_await container->close();
         closed->set(true);
     });
     if (co_await closed->wait_until(clock, clock.now() + kCommitLimit)) co_return;
-    // That ends the appends which the container waits for.
+    // Closing the log ends the appends that the container waits for.
     co_await place.log->close();
     (void)co_await closed->wait();
     place.log.reset();
@@ -202,7 +202,7 @@ Task<void> ContainerHost::close() {
     closing_ = true;
     for (Place& place : places_) place.changed.notify_all();
     while (any_in(State::kServing) || any_in(State::kClosing)) co_await changed_.wait();
-    // Ends takeovers that wait.
+    // Cancels pending log takeovers.
     co_await parts_.logs.close();
     co_await gate_.close();
 }

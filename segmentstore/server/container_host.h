@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Opens and closes the containers of a store, each by itself, while connections live: Away -> Opening -> Serving ->
-// Closing -> Away. What serves stands in a ContainerDirectory. One coroutine per container brings it to where it should
-// be.
+// Opens and closes a store's containers independently, while connections stay open: Away -> Opening -> Serving ->
+// Closing -> Away. A ContainerDirectory lists the serving containers. One coroutine per container drives it to the
+// wanted state.
 //
-// Damage halts one container; the others go on. What else can end a container depends on where its log lies. A log of
-// its own ends alone: when another process has taken it over, the container stays away, and after any other failure it
-// opens again. When the logs share one journal, its failure ends the whole store. Thread rule: one executor. Lifetime:
-// close() must have completed before destruction.
+// Corruption halts only the affected container. Other failures depend on the kind of log. A container with its own log
+// fails alone: it stays away if another process has taken over the log, and otherwise reopens. If the logs share one
+// journal, a journal failure stops the whole store.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -32,10 +32,10 @@ namespace millrace::segmentstore {
 
 class ContainerHost {
 public:
-    // Between attempts to open a container: at first, and after many.
+    // The initial and the maximum backoff between attempts to open a container.
     static constexpr std::chrono::seconds kRetry{1};
     static constexpr std::chrono::seconds kRetryMax{30};
-    // A log of its own may have no quorum when its container closes. What it has not committed by then is given up.
+    // A closing container abandons uncommitted operations after this time, because its own log may have no quorum.
     static constexpr std::chrono::seconds kCommitLimit{10};
 
     // All outlive the host.
@@ -53,14 +53,15 @@ public:
         // See LogWriter::Events::refusing.
         std::function<bool()> log_refusing;
         bool logs_share_a_journal = false;
-        // Then: whether it has failed. No container may be there to notice.
+        // Whether the shared journal has failed. The host must ask, because there may be no open container to report
+        // it.
         std::function<bool()> journal_has_failed;
         tables::Shared* tables = nullptr;  // null: the store has no tables
     };
     struct Events {
         std::function<void(Error)> journal_failed;  // the process must end
-        std::function<void()> changed;              // a container's state; may be empty
-        // It has stopped, so handles of it should be dropped.
+        std::function<void()> changed;              // a container's state has changed; may be empty
+        // The container has stopped, so its users should drop their handles.
         std::function<void(const container::Container&)> closed;
     };
 
@@ -69,12 +70,12 @@ public:
 
     // Begins to open the containers that should serve.
     void start();
-    // Whether a container should serve here; none at first. Asking again opens a halted container once more.
+    // Sets whether a container should serve here; initially none does. Calling it again retries a halted container.
     void serve(ContainerId id, bool here);
     ContainerStatus status(ContainerId id) const;
 
-    // Completes when each container has been tried once. The error of one that neither serves nor is halted; or the
-    // first damage, when nothing serves.
+    // Completes after one attempt to open each container. Returns the error of a container that neither serves nor is
+    // halted, or the first corruption error if no container serves.
     Task<Result<void>> tried();
 
     // Which containers do not serve because of damage, or because opening them fails; empty: none.
@@ -107,7 +108,7 @@ private:
     Task<void> close(Place& place, ContainerHandle container);
     void enter(Place& place, State state);
     void on_failed(Place& place, Error error);
-    // Decides what follows from the end of an attempt, or of a container.
+    // Decides whether to retry after a container has failed or could not open.
     void give_up_or_retry(Place& place, Error error);
     bool any_in(State state) const;
 

@@ -40,7 +40,7 @@ Result<void> check_store_options(const SegmentStoreOptions& options) {
         return refuse("admitted bytes of " + std::to_string(options.admitted_bytes_max) +
                       ": at least 32 MiB are needed");
     }
-    // A frame waits for the half that is kept for large ones.
+    // The largest frame must fit into the half of this memory that is reserved for large frames.
     if (options.received_bytes_max < 64 * kMiB) {
         return refuse("memory for received bytes of " + std::to_string(options.received_bytes_max) +
                       ": at least 64 MiB are needed");
@@ -64,7 +64,7 @@ Result<void> check_store_options(const SegmentStoreOptions& options) {
 std::uint64_t window_bytes(const SegmentStoreOptions& options) {
     constexpr std::uint64_t kLeast = 64 * 1024;
     if (options.journal_total_bytes_max == 0) return options.tiering_window_bytes;
-    // All containers may fill a window while each writes one.
+    // Every container may be filling one window while it writes another.
     const std::uint64_t share = options.journal_total_bytes_max / options.containers / 6;
     return std::max(kLeast, std::min(options.tiering_window_bytes, share));
 }
@@ -73,7 +73,7 @@ std::uint64_t window_bytes(const SegmentStoreOptions& options) {
 
 namespace {
 
-// `opened`: how opening it went.
+// `opened` is the result of the store's open().
 Task<Result<std::unique_ptr<SegmentStore>>> started(std::unique_ptr<SegmentStoreImpl> store, Result<void> opened) {
     if (!opened) {
         co_await store->close();
@@ -176,7 +176,7 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
         const ContainerHandle& here = containers_.find(id);
         return here ? here->stopped() : !containers_.is_opening(id) && !host_->status(id).halted;
     };
-    // Before the containers: a client that insists on this address gets an answer here.
+    // Listen before the containers open, so that a client that keeps using this address gets an answer.
     MR_CO_TRY_VOID(co_await listen());
     host_->start();
     MR_LOG_INFO("segment store listens", {"address", listener_->local().to_string()},
@@ -206,10 +206,10 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
     MR_CO_TRY(std::unique_ptr<log::Journal> journal, co_await log::Journal::open(runtime_, std::move(options)));
     journal_ = journal.get();
     logs_ = std::move(journal);
-    // Without the journal's files there is no start, so they come first on a disk that is nearly full.
+    // The store cannot start without the journal's files, so reserve storage space only after they exist.
     co_await storage.keep_space(kStorageReserveBytes, options_.journal_keep_free_bytes);
     if (!opened.format.journal) {
-        // Before anything is acknowledged: from now on a start without this journal is refused.
+        // Record the journal before acknowledging any write. From now on the store refuses to start without it.
         opened.format.journal = journal_->store();
         MR_CO_TRY_VOID(co_await write_store_format(runtime_, options_.data_directory, opened.format));
     }
@@ -219,7 +219,8 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
     }
     credits_.limit_log([this] { return journal_->room_in_hand(); }, journal_->waste_in_hand(),
                        [this] { return journal_->reserve_in_hand(); });
-    // If both share a disk, a backlog slows itself down: bytes that have left memory are read from the journal again.
+    // If journal and storage share a disk, a backlog slows tiering further: it must reread evicted bytes from the
+    // journal.
     if (options_.storage_directory.empty()) {
         credits_.hold_back_while([this] { return cache_.backlogged(runtime_.clock.now(), credits_.taken()); });
     }
@@ -277,7 +278,7 @@ Task<void> SegmentStoreImpl::close() {
     co_await listener_gate_.close();
     closed_.notify_all();
     co_await background_.close();
-    // Requests no longer come in; what was admitted is committed and answered.
+    // Stop accepting requests. Admitted ones still commit and get their replies.
     for (const auto& session : sessions_) session->stop_intake();
     if (host_)
         co_await host_->close();
@@ -326,7 +327,7 @@ std::string SegmentStoreImpl::storage_trouble() const {
     return trouble.empty() ? storage_->lack_of_space() : trouble;
 }
 
-// The operating system does not tell when other programs fill a disk, or free space.
+// Polls for free space, because the operating system sends no notification when other programs change it.
 Task<void> SegmentStoreImpl::watch_space() {
     while (!closing_) {
         co_await storage_->look_at_space();
@@ -371,7 +372,7 @@ Task<void> SegmentStoreImpl::accept_loop() {
                 MR_LOG_WARN("connection refused: too many", {"peer", stream.value()->peer()},
                             {"connections", sessions_.size()}, {"lines_dropped", *dropped});
             }
-            continue;  // closes it
+            continue;  // closes the connection
         }
         start_session(std::move(stream).value());
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A segment store: logs, containers and the data port, wired together. Its process decides what else runs beside it.
-// The logs lie in a journal of the store's own, or wherever the process says.
+// A segment store combines logs, containers and the data port. The logs live in the store's own journal, unless the
+// caller supplies them.
 #pragma once
 
 #include <chrono>
@@ -52,23 +52,23 @@ struct SegmentStoreOptions {
     // copied or committed. The default is enough for fifteen of the largest frames, and as much again for ordinary
     // buffers.
     std::size_t received_bytes_max = 512ull * 1024 * 1024;
-    // Bytes that wait to be sent, on all connections together. Beyond this, reads wait, and connections end whose peers
-    // take their replies too slowly.
+    // Limits the unsent bytes of all connections together. Above the limit, reads wait, and the store closes
+    // connections whose peers read too slowly.
     std::size_t unsent_bytes_max = 256ull * 1024 * 1024;
-    // While a connection has more unsent bytes than this, no more of its frames are taken.
+    // The store stops reading from a connection that has more unsent bytes than this.
     std::size_t send_queue_bytes = 4ull * 1024 * 1024;
     // Ends connections without a first frame. Clients send Hello as soon as they are connected.
     std::chrono::nanoseconds first_frame_limit = std::chrono::seconds{60};
     // Ends connections that leave a frame or an append block incomplete. Clients send both at once, or end a block
     // within milliseconds.
     std::chrono::nanoseconds incomplete_limit = std::chrono::seconds{60};
-    // Ends connections whose peer takes nothing for this long while bytes wait for it. Up to 256 KiB is written at a
-    // time and counts when the peer has taken all of it, so a peer must take 5 KB/s.
+    // Closes a connection whose peer reads none of its pending bytes for this long. Progress counts in whole writes of
+    // up to 256 KiB, so a peer must read 5 KB/s.
     std::chrono::nanoseconds stall_limit = std::chrono::seconds{60};
 
     // Called when a container has opened or closed. It must not call the store.
     std::function<void()> container_changed = nullptr;
-    // False while a node of a cluster has not learnt its containers yet. It then sends no writer elsewhere.
+    // Returns false until a cluster node knows its containers. Until then the store redirects no writers.
     std::function<bool()> knows_its_containers = [] { return true; };
 
     // Keeps the rows of table segments in <data_directory>/tables. Null: table requests are answered as unsupported.
@@ -98,7 +98,7 @@ public:
     // Whether a container should serve here. It opens or closes in the background, and
     // connections go on meanwhile. A container that damage has halted is tried once more.
     virtual void serve(ContainerId container, bool here) = 0;
-    // The container's log has grown long: what it holds moves to long-term storage soon, so that it can be truncated.
+    // Moves the container's data to long-term storage soon, so that its log can be truncated.
     virtual void shorten_log(ContainerId container) = 0;
     // A container closes, and is no longer wanted, when another process takes its log over.
     virtual ContainerStatus status(ContainerId container) const = 0;
@@ -112,11 +112,10 @@ public:
     // journal_trouble() says why. kFull: they are refused.
     enum class Health : std::uint8_t { kServing, kShort, kFull, kFailed };
     virtual Health health() const = 0;
-    // Why nothing moves to long-term storage; empty when it does. Appends go on until the journal is full, then they
-    // wait.
+    // Describes why tiering is stalled; empty if it works. Appends continue until the journal is full, then wait.
     virtual std::string storage_trouble() const = 0;
-    // Why the journal gets no further file, or what the logs wait for; empty: nothing. With a journal of the store's
-    // own, appends go on for as long as its present files have room.
+    // Describes why the journal cannot add a file, or why the logs are blocked; empty if healthy. With the store's own
+    // journal, appends continue while the existing files have space.
     virtual std::string journal_trouble() const = 0;
     // Which containers do not serve, because of damage or because opening them fails, with the file and offset, the
     // object or the ledger; empty: none. Requests for their segments are answered WrongHost, so clients wait and try

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The store as wired: logs, containers, one listener, the sessions.
+// Implements SegmentStore: owns the logs, the containers, one listener and the sessions.
 // Thread rule: the shard's executor.
 #pragma once
 
@@ -34,14 +34,14 @@ public:
     static constexpr std::uint64_t kJournalReserveBytes = 16 * 1024 * 1024;
     static constexpr std::uint64_t kStorageReserveBytes = 96 * 1024 * 1024;
     static constexpr std::chrono::milliseconds kAcceptRetry{100};
-    // A load that exceeds long-term storage fills the journal for moments. Health shows it after this time.
+    // The journal fills briefly whenever writes outpace long-term storage. health() reports that only after this time.
     static constexpr std::chrono::seconds kShortAfter{5};
 
     // `with_journal`: the store opens a journal of its own, see open(); otherwise it gets its logs from outside.
     SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, bool with_journal);
     ~SegmentStoreImpl() override;
 
-    // For SegmentStore::start(). After an error, close() ends what was begun.
+    // For SegmentStore::start(). After an error, call close() to clean up.
     Task<Result<void>> open();
     Task<Result<void>> open(std::unique_ptr<log::Logs> logs, std::unique_ptr<storage::ObjectStorage> storage);
 
@@ -59,7 +59,7 @@ public:
     Task<Error> failed() override;
 
 private:
-    // With a journal, the storage's directory, and the file that says that they belong together.
+    // Opens the journal, the storage directory, and the format file that ties them together.
     Task<Result<void>> open_journal();
     void make_host();
     Task<Result<void>> listen();
@@ -79,7 +79,7 @@ private:
     const bool with_journal_;
     std::unique_ptr<storage::ObjectStorage> storage_;
     std::unique_ptr<log::Logs> logs_;
-    log::Journal* journal_ = nullptr;  // the same, where it is the store's own
+    log::Journal* journal_ = nullptr;  // logs_, if the store has its own journal
     container::AdmissionCredits credits_;
     container::DataCache cache_;
     ContainerDirectory containers_;

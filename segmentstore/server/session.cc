@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// From the connection's frames to requests, and the connection's end. What each request does is in session_appends.cc,
-// session_segments.cc, session_merges.cc and session_reads.cc; replies leave through session_replies.cc.
+// Decodes a connection's frames into requests, and closes the connection. The request handlers are in
+// session_appends.cc, session_segments.cc, session_merges.cc and session_reads.cc. session_replies.cc sends the
+// replies.
 #include "segmentstore/server/session.h"
 
 #include <algorithm>
@@ -48,7 +49,7 @@ Task<void> Session::run() {
 Task<void> Session::serve_frames() {
     for (;;) {
         if (!late_.empty()) co_await sit_out();
-        // Gone before the next one is received, so that its memory can be used again.
+        // `run` is destroyed before the next receive, so that the connection can reuse its buffer.
         const auto run = co_await connection_.receive_run();
         if (!run) {
             if (run.error().is(ErrorCode::kBadRequest) || run.error().is(ErrorCode::kTooLarge) ||
@@ -73,7 +74,7 @@ Task<void> Session::serve_frames() {
             if (draining_) break;
             if (auto handled = handle(frame, run->bytes()); !handled) {
                 store_run();
-                co_await held_.wait_until_empty();  // they came before it
+                co_await held_.wait_until_empty();  // the held requests arrived before the bad frame
                 shared_.report_bad_peer(connection_.peer(), handled.error());
                 co_return;
             }
@@ -96,11 +97,11 @@ Session::Next Session::decode_and_admit(const transport::FrameView& frame, const
 }
 
 Session::Next Session::handle(const transport::FrameView& frame, const Bytes& memory) {
-    // By far the most of all: spared the way through a variant.
+    // Fast path: the most frequent frames bypass the message variant.
     if (frame.type == wire::FrameType::kAppendBlock) return decode_and_admit<wire::AppendBlock>(frame, memory);
     if (frame.type == wire::FrameType::kAppendBlockEnd) return decode_and_admit<wire::AppendBlockEnd>(frame, memory);
     store_run();
-    // What the protocol has and we do not offer is answered, whatever else it says.
+    // Refuse unsupported requests regardless of their other fields.
     if (const auto request = unsupported_request(frame)) {
         wire::OperationUnsupported answer;
         answer.request_id = request->request_id;

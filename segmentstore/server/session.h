@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One connection of the data port: takes its frames in order, admits what they ask for, and sends
-// replies when what they depend on is committed. A read that waits blocks nothing else. Whatever is
-// wrong with a connection ends that connection only.
+// Serves one connection of the data port. A session processes frames in order, admits their requests, and sends each
+// reply once its dependency is committed. A waiting read blocks nothing else. An error on a connection closes only that
+// connection.
 //
 // Clients share connections between writers and readers of many segments, so trouble with one container must not stop
-// the others. While a container opens, requests for it wait, and so does what adds to a log that has no room. When a
-// container closes, what waited for it is answered WrongHost. Clients that would come back at once with what cannot be
-// served now are answered late. Thread rule: the shard's executor. Lifetime: run() has ended before destruction.
+// the others. Requests wait while their container opens, and writes wait while its log has no space. When a container
+// closes, its waiting requests get WrongHost. The session delays a refusal if the client would otherwise retry at once.
+// Thread rule: the shard's executor. Lifetime: run() has ended before destruction.
 #pragma once
 
 #include <chrono>
@@ -39,17 +39,16 @@ namespace millrace::segmentstore {
 
 class Session final : container::CommitListener, ReplyRoom, ReadAnswers {
 public:
-    // Replies that wait for the log; beyond, or beyond send_queue_bytes of them, no more frames are taken.
+    // The session stops reading frames when the replies that wait for the log exceed this count or send_queue_bytes.
     static constexpr std::size_t kMaxWaitingReplies = 65'536;
     // Limits the table requests that wait for cold rows; see weight_of() in session_tables.cc.
     static constexpr std::size_t kMaxQueuedTableWeight = 32 * 1024 * 1024;
     static constexpr std::size_t kMaxReadBytes = 2 * 1024 * 1024;
     static constexpr std::int32_t kMinReadBytes = 8;
-    // Whether there is room for small appends is looked at after so much of them.
+    // For small appends, the session checks the throttle only once per this many bytes.
     static constexpr std::size_t kLookEvery = AppendRun::kBytesMax;
     static constexpr std::chrono::seconds kDrainLimit{5};
-    // Smaller slices of what was received are copied when they are admitted: what waits for the log
-    // then keeps at most so many times of what the credits count.
+    // A slice that waits for the log may pin at most this multiple of its own size. Admission copies smaller slices.
     static constexpr std::size_t kMaxPinned = 4;
 
     Session(SessionShared& shared, std::unique_ptr<ByteStream> stream);
@@ -57,9 +56,9 @@ public:
 
     // Serves until the connection is over.
     Task<void> run();
-    // Takes no more frames; what was admitted is still answered.
+    // Stops reading frames. Admitted requests still get their replies.
     void stop_intake();
-    // Lets what is queued be sent, for at most kDrainLimit, then ends the connection.
+    // Sends the queued replies for at most kDrainLimit, then closes the connection.
     void end_after_drain();
     // Drops the handles of a container that has closed.
     void forget(const container::Container& closed);
@@ -70,16 +69,16 @@ private:
     Task<void> serve_frames();
     bool replies_have_room() const override;
     Task<Result<void>> room_for_replies() override;
-    // Something has ended: whatever waits looks at its conditions again.
+    // Wakes the frame loop. If the connection is ending, also stops held requests, waiting reads and delayed replies.
     void wake();
-    // `memory`: what it lies in.
+    // `memory` is the buffer that holds the frame.
     Next handle(const transport::FrameView& frame, const Bytes& memory);
-    // Hands a message to its on() when its sender may ask for that (access.h), and answers it otherwise.
+    // Passes a message to its on() handler if the sender has permission (access.h), and refuses it otherwise.
     template <class M>
     Next admit(M message);
     template <class M>
     Next decode_and_admit(const transport::FrameView& frame, const Bytes& memory);
-    // Answers a request that its token does not allow. Whether it did.
+    // Refuses the request if its token lacks the permission. Returns true if it refused.
     bool refuse_access(Permission needed, const std::string& segment, const std::string& token,
                        wire::RequestId request);
     Next on(wire::Hello message);
@@ -90,31 +89,32 @@ private:
     Next on(wire::AppendBlockEnd message);
     Next on(wire::ConditionalAppend message);
     Next on(wire::ConditionalBlockEnd message);
-    // Whether an append has to be held. Most are small, so whether there is room is looked at now and then only.
+    // Whether the session must hold an append back. Most appends are small, so it checks the throttle only
+    // periodically.
     bool has_to_wait(wire::FrameType type, const SessionWriter& writer);
     void set_up(const std::shared_ptr<SessionWriter>& writer, const std::shared_ptr<SessionWriter>& previous,
                 const wire::SetupAppend& message, bool refused);
     // Stores an append or holds it. `frame_bytes`: the largest frame that its pieces came in.
     void take(wire::FrameType type, wire::Append append, std::size_t frame_bytes);
-    // Now, or with others of its writer.
+    // Stores the append now, or batches it with others of the same writer.
     void store(const std::shared_ptr<SessionWriter>& writer, const wire::Append& append, std::size_t frame_bytes);
-    // What is stored and answered as one.
+    // One or more appends that the session stores and acknowledges as a unit.
     struct Stored {
         container::EventNumbers events;
         std::span<const Bytes> pieces;
         std::optional<std::int64_t> expected_offset;
-        bool may_be_several = false;  // conditional writes in one
-        // Of the first append, for a refusal, and of the last, for an acknowledgement.
+        bool may_be_several = false;  // may combine several conditional writes
+        // A refusal carries the id of the first append; an acknowledgement carries that of the last.
         wire::RequestId first_request = 0;
         wire::RequestId last_request = 0;
     };
     void store(const std::shared_ptr<SessionWriter>& writer, const Stored& stored);
     void refuse(const std::shared_ptr<SessionWriter>& writer, const Stored& stored,
                 const container::AppendOutcome& outcome);
-    // Answers a set-up whose segment is not there, or was not there the last time either.
+    // Refuses a set-up for a missing segment. `again`: the previous set-up failed the same way, so delay the reply.
     void refuse_missing(const std::shared_ptr<SessionWriter>& writer, const container::Dependency& depends_on,
                         wire::RequestId request, bool again);
-    // Before anything else happens: what came later sees it, and it waits for nothing.
+    // Stores the batched appends. Call this before any other request, which must see them, and before any wait.
     void store_run();
     Next on(wire::ReadSegment message);
     Next on(wire::GetStreamSegmentInfo message);
@@ -126,9 +126,9 @@ private:
     Next on(wire::GetSegmentAttribute message);
     Next on(wire::UpdateSegmentAttribute message);
     template <class Other>
-    Next on(Other message);  // table requests, and replies, which have no business here
+    Next on(Other message);  // table requests, and replies, which a client must not send
 
-    // The container of a segment. REQUIRES: it serves here, which admit() has seen to.
+    // The container of a segment. REQUIRES: it serves here, which admit() ensures.
     const ContainerHandle& container_for(const std::string& segment) const;
     ReplyQueue& queue_of(const ContainerHandle& container);
     template <class M>
@@ -140,7 +140,7 @@ private:
     void reply(const ContainerHandle& container, const container::Dependency& depends_on, const M& message,
                std::string segment, std::shared_ptr<SessionWriter> writer = nullptr, bool close_after = false,
                std::shared_ptr<SessionWriter> set_up = nullptr) {
-        // A reply that concerns no writer need not stay behind others.
+        // A reply that concerns no writer may overtake queued replies.
         if (!writer && !close_after && container->settled(depends_on)) return send_message(message);
         ByteBuffer frame;
         wire::encode(message, frame);
@@ -149,7 +149,7 @@ private:
     }
     void reply_frame(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
                      const Asked& asked, std::shared_ptr<SessionWriter> set_up = nullptr);
-    // Answers a request for a segment: with `success`, or with the error that the outcome is.
+    // Answers a segment request with `success`, or with the outcome's error.
     template <class Outcome, class Success>
     Next answer(const ContainerHandle& container, const Outcome& outcome, const Success& success, const Asked& asked) {
         if (outcome.status == container::Status::kOk) {
@@ -171,8 +171,8 @@ private:
     void flush(ReplyQueue& queue);
     // Forgets the replies that wait for the container's log, and returns the requests that need another answer.
     std::vector<ReplyQueue::GivenUp> give_up(ContainerId container);
-    // Answers a request whose container has stopped. A store that stops ends the connection: to that clients have an
-    // answer.
+    // Refuses a request whose container has stopped. If the whole store is stopping, the connection closes instead,
+    // which clients know how to handle.
     void refuse_stopped(const Asked& asked);
     void release(SessionWriter& writer);
     void forget_finished_writers();
@@ -201,15 +201,16 @@ private:
     void send_piece(Bytes piece);
 
     // session_late.cc
-    // Ends the writer's set-up for a reason that passes. Some clients set up again at once, some only when their
-    // connection ends, and none shows its user an error: so the connection ends, late, unless others use it.
+    // Cancels the writer's set-up after a transient error. Some clients set up again at once, others only after a
+    // disconnect, and none reports an error to its user. So the session closes the connection after a delay, unless it
+    // is still in use.
     void turn_away(SessionWriter& writer, wire::RequestId request, const char* why);
-    // The same for a set-up. Clients wait longer and longer between set-ups that end without an answer.
+    // Like turn_away(), for a set-up request. Clients back off between set-ups that get no answer.
     void refuse_set_up(SessionWriter& writer, wire::RequestId request, const char* why);
     void send_wrong_host(const std::string& segment, wire::RequestId request, const char* why = "");
-    // Whether anybody but writers that have failed uses the connection.
+    // Whether the connection has users other than failed writers.
     bool in_use() const;
-    // While all that is left of a connection is a writer that is turned away, nothing is taken from it.
+    // Pauses reading while the connection's only user is a writer that was turned away.
     Task<void> sit_out();
 
     bool on_committed(ContainerId container, container::Lsn committed) override;
@@ -221,26 +222,26 @@ private:
     wire::AppendAssembler assembler_;
     std::size_t block_bytes_ = 0;  // of the block that is open
     std::unordered_map<WriterId, std::shared_ptr<SessionWriter>> writers_;
-    std::shared_ptr<SessionWriter> recent_;  // of the last append
+    std::shared_ptr<SessionWriter> recent_;  // the writer of the last append
     AppendRun run_;                          // empty whenever this session waits
-    // For appends there is room while less than this is taken; only until this session waits. Of that container, where
-    // one's room says nothing about the others'.
+    // Caches the last throttle check until this session next waits: appends may proceed while the credits taken stay
+    // below room_seen_. If containers are throttled separately, this holds only for room_seen_in_.
     std::size_t room_seen_ = 0;
     const container::Container* room_seen_in_ = nullptr;
-    std::unordered_map<std::uint32_t, std::unique_ptr<ReplyQueue>> queues_;  // by container; they stay
+    std::unordered_map<std::uint32_t, std::unique_ptr<ReplyQueue>> queues_;  // by container; never removed
     std::size_t waiting_replies_ = 0;
     std::size_t waiting_reply_bytes_ = 0;
     std::size_t queued_table_weight_ = 0;
     Signal fewer_replies_;
     std::set<std::string> transients_;  // created here and not merged yet
 
-    // Whom the newest request came from, and what it showed for that.
+    // The principal and the token of the latest request.
     std::shared_ptr<const Principal> principal_;
     std::string token_;
 
     bool finished_ = false;  // no reply may be queued any more
     bool draining_ = false;  // frames are dropped
-    bool ending_ = false;    // the end after the drain is under way
+    bool ending_ = false;    // end_after_drain() is in progress
     Gate gate_;
     HeldRequests held_{shared_, *this, gate_};
     SegmentReads reads_{shared_, connection_, *this, gate_};

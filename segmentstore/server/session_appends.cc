@@ -13,11 +13,11 @@ namespace millrace::segmentstore {
 
 namespace {
 
-// Of one append; see wire::AppendData.
+// The maximum number of pieces in one append; see wire::AppendData.
 constexpr std::size_t kMaxPieces = 3;
 
-// Whether a piece of an append that came in frames of up to `frame_bytes` may wait for the log as it is: a slice keeps
-// all the memory that it came in alive. Small ones are the container's to copy.
+// Whether the session may pass on a piece without copying it. A slice pins its whole receive buffer or frame (up to
+// `frame_bytes`) while it waits for the log. The container copies small pieces itself.
 bool may_wait(const Bytes& piece, std::size_t frame_bytes) {
     const std::size_t pinned = std::max(frame_bytes, transport::ConnectionOptions{}.receive_buffer_bytes);
     return piece.size() >= pinned / Session::kMaxPinned || piece.size() < container::Container::kCopiedBelow;
@@ -27,7 +27,7 @@ bool may_wait(const Bytes& piece, std::size_t frame_bytes) {
 
 Session::Next Session::on(wire::Padding) { return assembler_.padding(); }
 
-// No frame ends a writer, and each transaction brings new ones.
+// The protocol has no frame that closes a writer, and each transaction adds writers, so they would accumulate.
 void Session::forget_finished_writers() {
     std::erase_if(writers_, [this](const auto& entry) {
         const auto& [id, writer] = entry;
@@ -60,8 +60,8 @@ void Session::set_up(const std::shared_ptr<SessionWriter>& writer, const std::sh
         release(*previous);
         previous->failed = true;
     }
-    if (writer->failed) return;  // and was turned away while this was held
-    // Here, because what such a writer sends behind its set-up is dropped.
+    if (writer->failed) return;  // the writer was turned away while this set-up was held
+    // Check access here, so that the session drops the appends that follow a refused set-up.
     constexpr Permission kNeeded = access_of(wire::SetupAppend::kType).permission;
     if (refuse_access(kNeeded, message.segment, message.delegation_token, message.request_id)) {
         writer->failed = true;
@@ -98,13 +98,13 @@ void Session::refuse_missing(const std::shared_ptr<SessionWriter>& writer, const
                              wire::RequestId request, bool again) {
     writer->failed = writer->missing = true;
     const auto answer = [this, writer, depends_on, request] {
-        // It may have closed since, and then it cannot say whether that is still so.
+        // The container may have closed meanwhile. It then cannot confirm that the segment is still missing.
         if (!writer->container || writer->container->stopped()) return refuse_set_up(*writer, request, kStoppedMessage);
         const Asked asked{request, writer->set_up->segment};
         reply_frame(writer->container, depends_on, error_frame(container::Status::kNoSuchSegment, asked), asked,
                     writer);
     };
-    // Some clients go on asking.
+    // Delay repeated refusals, because some clients retry in a loop.
     if (again)
         late_.add(answer);
     else
@@ -162,7 +162,7 @@ void Session::take(wire::FrameType type, wire::Append append, std::size_t frame_
 
 bool Session::has_to_wait(wire::FrameType type, const SessionWriter& writer) {
     if (type != wire::FrameType::kAppendBlockEnd) return held_.has_to_wait(type, writer.place);
-    // To look costs more than a small append.
+    // Checking the throttle costs more than a small append.
     const bool seen = shared_.credits.taken() < room_seen_ &&
                       (shared_.throttle.is_common() || room_seen_in_ == writer.container.get());
     if (seen && held_.empty()) return false;
@@ -192,7 +192,7 @@ void Session::store(const std::shared_ptr<SessionWriter>& writer, const wire::Ap
 
 void Session::store_run() {
     if (run_.empty()) return;
-    // The container copies what is so small, so nothing has to keep it alive.
+    // The container copies data this small, so the slice needs no owner.
     const Bytes data{nullptr, run_.data()};
     const std::size_t pieces = data.empty() ? 0 : 1;
     store(run_.writer(),
@@ -201,7 +201,7 @@ void Session::store_run() {
 }
 
 void Session::store(const std::shared_ptr<SessionWriter>& writer, const Stored& stored) {
-    // The error that was sent says that nothing after it counts; the client sets up again.
+    // Drop appends that follow an error reply. The client must set up again.
     if (writer->failed) return;
     if (!writer->container) return turn_away(*writer, stored.first_request, kStoppedMessage);
     container::AppendOutcome outcome;
@@ -226,12 +226,12 @@ void Session::refuse(const std::shared_ptr<SessionWriter>& writer, const Stored&
         return turn_away(*writer, stored.first_request, kFullMessage);
     }
     if (outcome.status == container::Status::kConditionFailed) {
-        // The writer goes on.
+        // A failed condition does not fail the writer.
         wire::ConditionalCheckFailed failed;
         failed.writer_id = writer->set_up->id;
         failed.event_number = stored.events.first;
         if (stored.may_be_several) {
-            // Clients that put several writes into one have lost those from this number on, and wait for the others.
+            // A client that batches writes treats those from this number on as failed, and waits for the earlier ones.
             failed.event_number = outcome.last_event_number == kNoEventNumber ? 0 : outcome.last_event_number + 1;
         }
         failed.request_id = stored.first_request;

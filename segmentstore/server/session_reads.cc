@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Answers to reads. Until they can be answered, SegmentReads has them.
+// Sends the replies to reads. SegmentReads holds a read until it can be answered.
 #include <algorithm>
 #include <utility>
 

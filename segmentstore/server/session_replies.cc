@@ -28,7 +28,7 @@ ReplyQueue& Session::queue_of(const ContainerHandle& container) {
     if (!queue) {
         queue = std::make_unique<ReplyQueue>(container);
     } else if (queue->container() != container) {
-        // It has closed and opened again. What waited for the old one was answered.
+        // The container has reopened. All requests that waited for the old instance were answered.
         queue->set_container(container);
     }
     return *queue;
@@ -38,7 +38,7 @@ void Session::reply_later(const ContainerHandle& container, const container::Dep
                           wire::RequestId request, std::string segment, std::shared_ptr<SessionWriter> writer,
                           bool close_after, std::shared_ptr<SessionWriter> set_up) {
     if (container->refuses() && !container->committed(depends_on.lsn)) {
-        // It would wait for as long as the disk is full.
+        // The reply would wait for as long as the disk is full.
         if (writer) return turn_away(*writer, request, kFullMessage);
         if (set_up) return refuse_set_up(*set_up, request, kFullMessage);
         return connection_.send(error_frame(container::Status::kFull, {request, segment}));
@@ -70,7 +70,7 @@ void Session::flush(ReplyQueue& queue) {
     const std::size_t bytes_before = queue.bytes();
     ByteBuffer out;
     ReplyQueue::Then then = queue.collect(out);
-    // One writer's error is no reason to end what others use.
+    // One writer's error must not close a connection that others use.
     while (then == ReplyQueue::Then::kClose && in_use()) then = queue.collect(out);
     waiting_replies_ -= before - queue.size();
     waiting_reply_bytes_ -= bytes_before - queue.bytes();
@@ -126,7 +126,7 @@ void Session::on_full(ContainerId container) {
     }
 }
 
-// Whether what they asked for took place is for the container's next owner to say.
+// Only the container's next owner knows whether the waiting requests took effect.
 void Session::on_stopped(ContainerId container) {
     queues_.at(container.number())->listening = false;
     for (const ReplyQueue::GivenUp& one : give_up(container)) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The life of segments, and the numbers kept beside their bytes.
+// Handles requests for the lifecycle and the attributes of segments.
 #include <algorithm>
 #include <utility>
 
@@ -14,7 +14,7 @@ namespace {
 
 container::AttributeId key_of(const AttributeId& id) { return {id.bytes}; }
 
-// An answer that says what it is about and nothing else.
+// Builds a reply that only identifies the request and its segment.
 template <class Answer, class Request>
 Answer reply_to(const Request& request) {
     Answer answer;
@@ -110,7 +110,7 @@ Session::Next Session::on(wire::UpdateSegmentAttribute message) {
     wire::SegmentAttributeUpdated updated;
     updated.request_id = message.request_id;
     updated.success = outcome.status == container::Status::kOk;
-    // Another value than expected is an answer, not an error.
+    // A failed comparison is a normal reply, not an error.
     if (outcome.status == container::Status::kConditionFailed) outcome.status = container::Status::kOk;
     return answer(container, outcome, updated, {message.request_id, message.segment});
 }

@@ -134,7 +134,7 @@ TEST_F(SessionTest, TailReadsWaitWithoutLimitAndBlockNothing) {
     EXPECT_EQ(shared_->waiting_reads, 0u);
 }
 
-// A record that is read with one request, by clients that take the reply for all of it.
+// Some clients read a record with one request and assume that the reply holds all of it.
 TEST_F(SessionTest, ARecordIsReadWholeWhereverItLies) {
     create_segment();
     Connected& c = connect();
@@ -281,7 +281,7 @@ TEST_F(SessionTest, BadFramesEndOnlyTheirConnection) {
     EXPECT_EQ(take_one<wire::DataAppended>(good).event_number, 1);
 }
 
-// The least and the greatest of every field, and what lies beside the limits: each request has the documented answer.
+// Tries the minimum, maximum and boundary values of every field. Each request must get its documented answer.
 TEST_F(SessionTest, FieldsOutOfRangeHaveTheirDocumentedAnswers) {
     using wire::FrameType;
     constexpr std::int64_t kLeast = std::numeric_limits<std::int64_t>::min();
@@ -296,7 +296,7 @@ TEST_F(SessionTest, FieldsOutOfRangeHaveTheirDocumentedAnswers) {
     send(good, append(1, "0123456789"));
     (void)take_one<wire::DataAppended>(good);
 
-    // What a connection of its own, with one writer, gets for a request.
+    // The result of one request on a fresh connection with one writer.
     enum class End : std::uint8_t { kStays, kEnds };
     struct Outcome {
         std::vector<FrameType> answers;
