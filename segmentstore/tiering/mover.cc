@@ -19,10 +19,10 @@ using container::WindowTiered;
 namespace {
 
 constexpr std::size_t kPieceBytes = 1024 * 1024;
-// Between pauses. Small, because others wait for the same disk.
+// The bytes written between two pauses. The value is small because other writers wait for the same disk.
 constexpr std::size_t kEvenWriteBytes = 256 * 1024;
 constexpr int kRetryFactorMax = 30;
-// One operation can list this many.
+// The most runs that fit into one operation.
 constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 32;
 
 }  // namespace
@@ -72,8 +72,7 @@ void Mover::prove_deaths_soon() {
 }
 
 void Mover::tier_now() {
-    // The caller asks again for as long as it needs room, so this also shortens the pause after a failure, once for
-    // each.
+    // The caller repeats this call while it needs space. Each new request also shortens the backoff after a failure.
     retry_soon_ = retry_soon_ || !tier_now_;
     tier_now_ = true;
     wake_.notify_all();
@@ -152,7 +151,7 @@ Task<void> Mover::wait_after_failure(const Error& error, int failures) {
 }
 
 Task<Result<bool>> Mover::do_next() {
-    // One snapshot proves many deletions that follow each other.
+    // Limit the rate of snapshots, so that one covers a burst of deletions.
     if (proof_due_ && !snapshots_.unanchored() && parts_.clock.now() >= proved_at_ + options_.retry) {
         proof_due_ = false;
         snapshot_due_ = true;
@@ -167,7 +166,7 @@ Task<Result<bool>> Mover::do_next() {
         if (moved) co_return true;
         // The room is still needed.
         tier_now_ = tier_now_ || urgent_window_;
-        // In a full storage, a snapshot, which is small, gives back the space of what was deleted.
+        // When the storage is full, a snapshot helps: it is small and lets the mover reclaim deleted data.
         snapshot_due_ = snapshot_due_ || (moved.error().is(ErrorCode::kNoSpace) && snapshots_.awaits_proof());
         co_return std::move(moved).error();
     }
@@ -197,7 +196,7 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
         MR_CO_TRY(tiered.object, co_await steps_.data.make(parts_.log.epoch()));
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataPlanned, MR_RARE("container.lingers_with_data_planned")));
-        // Some may have been deleted, truncated or added to since.
+        // Segments may have been deleted, truncated or appended to meanwhile.
         ranges = ranges_before(end.position);
         MR_CO_TRY(tiered.runs, co_await write_object(tiered.object, std::move(ranges), move));
         MR_CO_TRY_VOID(
@@ -237,7 +236,7 @@ std::vector<Mover::Range> Mover::ranges_before(const LogPosition& end) const {
 
 Task<Result<std::vector<WindowTiered::Run>>> Mover::write_object(container::ObjectId object, std::vector<Range> ranges,
                                                                  Pace::Move& move) {
-    // A window that was asked for makes more room in the log than it takes here.
+    // An urgent window frees more space in the log than it takes in the storage.
     const storage::Claim claim = urgent_window_ ? storage::Claim::kMakesRoom : storage::Claim::kOrdinary;
     auto created = co_await DataObjectWriter::create(*parts_.storage, steps_.name_of(object), claim);
     if (!created) {

@@ -47,25 +47,25 @@ public:
     Mover(const Mover&) = delete;
     Mover& operator=(const Mover&) = delete;
 
-    // Fills the table from the newest snapshot. Before replay.
+    // Fills the table from the newest snapshot. Call this before replay.
     Task<Result<void>> load_snapshot();
-    // The table has changed. `end`: up to here, all operations have ended. After each commit, and each entry of a
-    // replay.
+    // Call this after each commit and each replayed entry. `end` is a log position up to which all operations are
+    // complete.
     void on_committed(std::optional<container::LogPosition> end, MonotonicTime now);
-    // Replay is over. With a `gate` windows move from now on.
+    // Call this after replay. Starts tiering unless `gate` is null.
     void start(const Executor& executor, Gate* gate);
-    // The container has stopped, or the log has become full or has room again.
+    // Call this when the container stops, or when the log becomes full or has space again.
     void wake() { wake_.notify_all(); }
-    // Its untiered bytes do not count for the pace any more, which may be destroyed after this.
+    // Removes this container's untiered bytes from the Pace, which may be destroyed afterwards.
     void leave_pace();
 
-    // The log needs room: whatever is untiered moves soon, however little.
+    // Frees log space: moves all untiered data soon, however little there is.
     void tier_now();
-    // Whether a disk is short of space. If so, the space of deleted data is given back at once instead of with the next
-    // window.
+    // Sets whether a disk is low on space. If so, the mover reclaims deleted data without waiting for the next window.
     void set_space_short(bool is_short);
 
-    // Why nothing moves, or nothing: the last attempt failed, or this one has made no progress for a while.
+    // Describes why tiering is stalled: the last attempt failed, or the current one makes no progress. Empty if
+    // healthy.
     std::string trouble() const;
     TieringStep step() const { return steps_.last(); }
     const std::optional<container::Anchor>& anchored() const { return snapshots_.anchored(); }
@@ -82,10 +82,10 @@ private:
     void update_untiered();
     void prove_deaths_soon();
     Task<void> run();
-    // When to look again though nothing wakes the loop.
+    // The time of the loop's next check, unless something wakes it earlier.
     MonotonicTime next_look() const;
     Task<void> wait_after_failure(const Error& error, int failures);
-    // Does what is due; false: nothing is.
+    // Runs the next step that is due. Returns false if there is none.
     Task<Result<bool>> do_next();
     Task<Result<void>> take_snapshot();
     Task<Result<void>> move_window(Windows::End end);
@@ -103,14 +103,14 @@ private:
     Windows windows_;
     Snapshots snapshots_;
 
-    std::uint64_t untiered_bytes_ = 0;  // as the pace knows it
-    std::uint64_t released_ = 0;        // as far as the table's count was looked at
+    std::uint64_t untiered_bytes_ = 0;  // the value last reported to the Pace
+    std::uint64_t released_ = 0;        // the last seen value of SegmentTable::released()
     bool tier_now_ = false;
-    bool urgent_window_ = false;  // the window under way was asked for by tier_now()
-    bool snapshot_due_ = false;   // the cursor has moved since the anchored snapshot, or deaths need a proof
+    bool urgent_window_ = false;  // tier_now() requested the current window
+    bool snapshot_due_ = false;   // the cursor passed the anchored snapshot, or dead objects await a snapshot
     bool removals_due_ = false;
     bool space_short_ = false;
-    bool storage_full_ = false;  // why the last attempt failed
+    bool storage_full_ = false;  // the last attempt failed for lack of space
     bool proof_due_ = false;     // objects died while space was short
     MonotonicTime proved_at_;    // when the last snapshot was anchored
     bool retry_soon_ = false;    // something has changed since the last failure

@@ -20,8 +20,7 @@ using container::SnapshotSegment;
 namespace {
 
 constexpr std::size_t kSnapshotReadBytes = 4 * 1024 * 1024;
-// At most this many objects are removed at once, so that the deletion of a large stream does not keep others from
-// moving.
+// Limits the objects removed in one step, so that deleting a large stream does not stall tiering.
 constexpr std::size_t kRemovalsAtOnce = 32;
 
 Error log_without_state(std::string what) { return {ErrorCode::kCorrupt, std::move(what)}; }
@@ -46,7 +45,7 @@ ByteBuffer Snapshots::encode_state(SnapshotHead& head) const {
         row.length = segment->committed.length;
         row.start_offset = segment->committed.start_offset;
         row.last_modified_ms = segment->committed.last_modified_ms;
-        // Operations that are only admitted have no part in this.
+        // The snapshot excludes uncommitted operations.
         row.newest = std::min(segment->admitted.newest, table_.committed());
         row.tiered_end = segment->tiered.end();
         for (const auto& [id, attribute] : segment->attributes) {
@@ -124,7 +123,7 @@ Task<Result<bool>> Snapshots::remove_dead() {
         const bool late = may_appear_late(id);
         if (late && removed_early_.contains(id)) continue;
         if (removed++ == kRemovalsAtOnce) co_return true;
-        MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(id)));  // after an error the evidence stays
+        MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(id)));  // after an error, the object stays listed
         if (late) {
             removed_early_.insert(id);
         } else {
@@ -168,7 +167,7 @@ Task<Result<Bytes>> Snapshots::read_body(const Anchor& anchor, const storage::Ob
     const std::string what = "snapshot " + name.to_string();
     const auto header = co_await storage_->read(name, 0, kObjectHeaderBytes);
     if (!header) {
-        // The storage is the right one, so nothing else will help.
+        // This is the right storage, so a missing snapshot means corruption.
         if (header.error().is(ErrorCode::kNotFound))
             co_return log_without_state(what + " is gone: " + header.error().detail());
         co_return header.error();
