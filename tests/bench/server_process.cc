@@ -16,7 +16,7 @@
 namespace millrace::bench {
 namespace {
 
-// The fields of /proc/PID/stat behind the command's name, which may hold anything; the third of all is the first here.
+// Returns the fields of /proc/PID/stat from the third on. The command name before them may contain any character.
 std::vector<std::string> stat_fields(pid_t pid) {
     std::ifstream file{"/proc/" + std::to_string(pid) + "/stat"};
     std::string text;

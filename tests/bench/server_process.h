@@ -13,7 +13,7 @@ namespace millrace::bench {
 
 class ServerProcess {
 public:
-    // What it writes to stderr goes to the end of the file `log`.
+    // Appends the server's stderr to the file `log`.
     ServerProcess(std::vector<std::string> arguments, std::string log);
     ServerProcess(const ServerProcess&) = delete;
     ServerProcess& operator=(const ServerProcess&) = delete;
@@ -21,7 +21,7 @@ public:
 
     // The next line on its stdout. A server that ends without one ends the program.
     std::string read_line();
-    // Everything that it writes there until it ends by itself, which must be with exit code 0.
+    // Reads stdout until the server exits. The exit code must be 0.
     std::string read_to_end();
 
     void terminate();  // and waits for the end
@@ -30,7 +30,7 @@ public:
     // User and system time of all its threads so far. In steps of the kernel's clock tick, 10 ms as a rule.
     double cpu_seconds() const;
     std::uint64_t resident_bytes() const;
-    // To the disk, as far as the kernel counts for the process.
+    // The bytes that the process has written to disk, as counted by the kernel.
     std::uint64_t written_bytes() const;
 
 private:
