@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The whole way of an event, with the real parts: written by the client library, durable in the
-// journal, found through the controller, read back. What needs a killed process is in tests/system.
+// Follows events end to end through the real components: the client library writes them, the journal makes them
+// durable, and readers find them through the controller. Tests that kill a process are in tests/system.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -327,7 +327,7 @@ TEST_F(EndToEnd, ATruncatedStreamBeginsWhereItWasCut) {
     EXPECT_EQ(left.size(), 10u * kKeys);
     EXPECT_EQ(left.count("key0 50"), 0u);
     EXPECT_EQ(left.count("key0 51"), 1u);
-    // Who begins at a position that is gone hears so once for each segment, and goes on behind it.
+    // A reader that starts at a truncated position gets kTruncated once per segment, then continues at the head.
     auto late = client_->create_reader(stream, from_to(head, streams.tail(stream).value())).value();
     int truncated = 0;
     std::size_t events = 0;

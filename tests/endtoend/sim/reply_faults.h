@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A process' network whose segment stores answer badly: single replies are lost, late or doubled, at whichever of a
-// caller's waits the seed hits. The network below breaks connections at any byte, which loses replies too, but seldom
-// exactly one, and never doubles any.
-// - Lost: the request was carried out. The connection says nothing more, and breaks within late_max, as when a store or
-//   the way to it dies; requests that are sent meanwhile still arrive.
-// - Late: by up to late_max, and what follows on the connection comes behind it. What waits with a deadline gives up
-//   first.
-// - Doubled: the same frame again behind itself or behind the one that follows. TCP does not do this; a client must
-//   survive a store that does.
-// Only connections that this process makes are meddled with, from their first byte on: frames of docs/protocol/wire.md.
+// A network wrapper that loses, delays or duplicates single replies of segment stores, as the seed decides. The
+// underlying network breaks connections at any byte, but that seldom loses exactly one reply and never duplicates one.
+// - Lost: the store executed the request. The connection goes silent and breaks within late_max, as if the store or the
+//   link had died. Requests sent meanwhile still arrive.
+// - Late: the reply and all after it are delayed by up to late_max, so a caller's deadline may expire first.
+// - Doubled: the frame arrives again, at once or after the next frame. TCP does not do this, but a client must survive
+//   a store that does.
+// Faults affect only this process's outgoing connections, which must carry frames of docs/protocol/wire.md.
 // Thread rule: the world's thread. Lifetime: outlives its streams; `inner` and `clock` outlive it.
 #pragma once
 
@@ -24,7 +22,7 @@
 
 namespace millrace::testing {
 
-// Chances are "one in so many", 0: never. Changed at any time; all connections obey.
+// A value of N means a chance of one in N; 0 means never. Changes apply to all connections at once.
 struct ReplyFaults {
     std::uint32_t lose_one_in = 0;
     std::uint32_t late_one_in = 0;

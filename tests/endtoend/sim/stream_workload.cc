@@ -22,7 +22,7 @@ namespace {
 
 const StreamName kStream{"scope", "stream"};
 
-// How long things may take once everything is well again.
+// The time limit for settling after all faults have healed.
 constexpr std::chrono::minutes kSettleMax{5};
 
 std::chrono::milliseconds random_ms(Random& random, std::uint64_t low, std::uint64_t high) {
@@ -47,7 +47,7 @@ struct Origin {
     std::uint64_t sequence = 0;
 };
 
-// Of bytes that are no event of ours: a writer without a name, who wrote nothing.
+// Attributes an unparsable payload to a nameless writer that wrote nothing.
 Origin origin_of(std::string_view payload) {
     Origin origin;
     const std::size_t first = payload.find(' ');
@@ -83,7 +83,7 @@ struct StreamWorkload::Writer {
     std::uint64_t gives_up_after = 0;  // 0: does not
 };
 
-// A reader that goes on from where it was when it is opened anew.
+// A reader that resumes from its position when it is reopened.
 class StreamWorkload::Reader {
 public:
     Reader(StreamWorkload& workload, std::string name_in, std::uint64_t pause_after)
@@ -121,7 +121,7 @@ public:
     }
     Task<void> close() {
         if (!core_) co_return;
-        // As one that was saved.
+        // Round-trip the position through text, as an application that saves it would.
         const std::string saved = consumer_->position().to_string();
         auto position = Position::parse(saved);
         if (position)
@@ -269,7 +269,7 @@ std::string StreamWorkload::set_up() {
     return {};
 }
 
-// What a writer had sent may be behind a truncation before it knows what became of it.
+// A truncation may remove a writer's events before the writer learns their fate.
 bool StreamWorkload::is_lost_to_truncation(const Error& error) const {
     return truncates_ && error.is(ErrorCode::kTruncated);
 }
@@ -391,7 +391,7 @@ Task<void> StreamWorkload::scale_now_and_then() {
     scaling_ = false;
 }
 
-// Where the reader that never stops is: it has read all that goes, and who begins later finds none of it.
+// Truncates at the continuous reader's position. That reader has seen all removed events; later readers see none.
 Task<Result<void>> StreamWorkload::truncate_once() {
     const Reader& reader = *readers_.front();
     const std::optional<Position> position = reader.position();
@@ -406,7 +406,8 @@ Task<Result<void>> StreamWorkload::truncate_once() {
     }
     const Result<void> done = co_await admin_->truncate(kStream, *position);
     if (done) ++truncations_;
-    // The place between segments that wait for each other is no cut; an older one was made then, and more is left.
+    // A position with segments that still wait for predecessors is not a valid cut. Truncation then uses an earlier
+    // cut.
     bool exactly = false;
     if (done) {
         const Result<Position> head = co_await admin_->head(kStream);
@@ -487,7 +488,7 @@ void StreamWorkload::make_trouble() {
     injector_->start();
 }
 
-// Until the writers are done, in good weather.
+// Runs without faults until the writers are done.
 std::string StreamWorkload::settle() {
     strikes_ = injector_->strikes();
     injector_->heal();
@@ -510,7 +511,7 @@ std::string StreamWorkload::settle() {
         return problem;
     }
     if (!truncates_) return {};
-    // In good weather a reader's place is one where a stream can be cut.
+    // Without faults, truncating at a reader's position must succeed.
     if (auto problem =
             wait([this] { return readers_.front()->position().has_value(); }, kSettleMax, "the first reader");
         !problem.empty()) {
@@ -548,7 +549,7 @@ Task<Result<std::vector<std::string>>> StreamWorkload::segments_left(std::vector
     std::vector<std::string> left;
     wire::RequestId id = 0;
     std::optional<Error> failed;
-    // Scales that failed may have used numbers that nobody was told of.
+    // Failed scales may have used segment numbers that no client has seen.
     for (std::int32_t number = 0; number < segments_max_ + 8; ++number) {
         // Only a roll brings a number into a later epoch.
         const std::int32_t last = transactions_ ? epochs_max_ + 8 : std::min(number, epochs_max_ + 2);
@@ -576,7 +577,7 @@ Task<Result<std::vector<std::string>>> StreamWorkload::segments_left(std::vector
 }
 
 std::string StreamWorkload::clean_up() {
-    // Requests that were held back may still come; workflows that they began end.
+    // Let delayed requests arrive, and let the workflows that they start finish.
     world_.run_for(10s);
     Result<std::vector<std::string>> of_transactions = std::vector<std::string>{};
     if (transactions_) of_transactions = world_.run([this] { return transactions_->audit(); });
@@ -639,7 +640,7 @@ std::string StreamWorkload::run() {
     if (auto problem = read_all(); !problem.empty()) return problem;
     if (auto problem = clean_up(); !problem.empty()) return problem;
     history_.add(history::Count{"strikes", strikes_});
-    // All that was written by those who did not give up.
+    // Every event of the writers that did not give up must be acknowledged.
     history_.add(history::Floor{"acked", flushed_});
     return history::to_text(history::check_history(history_));
 }

@@ -42,7 +42,7 @@ public:
     StreamWorkload(std::uint64_t seed, Options options);
     ~StreamWorkload();
 
-    // What is wrong, or empty.
+    // Returns a description of the problems found, or an empty string.
     std::string run();
 
     std::uint64_t digest() const { return world_.digest(); }
