@@ -210,7 +210,7 @@ void add_journal_directories(std::vector<Seed>& seeds) {
         "00 03  00 02 0200 0201  00 02 000005 0001ff  00 00  00 00"
         "00 03  00 01 000010  00 02 03000205 03010103  00 00  01 00"
         "00 04  00 01 000010  00 01 0401  00 02 000001 000102  00 00  02 00");
-    // Prepared files behind the newest: one empty, one full of another life's bytes.
+    // Two preallocated files follow the newest: one empty, one full of stale bytes.
     add("ready-files", "02  00 02  00 02 0200 000005  00 00  00 00   00 00 03 00   00 00 03 ab");
     // Nothing proves the last two batches durable.
     add("unproven-tail", "00  00 03  00 02 0200 000005  01 01 01 000020  01 02 02 0200 0300 0104  00 00");
@@ -313,7 +313,7 @@ void add_controller(std::vector<Seed>& seeds) {
     add("deleting", going);
 }
 
-// Of a call: its place in the table of calls, and a request that is answered with a success.
+// Each seed holds a call's index in the table of calls, and a request that succeeds.
 void add_controller_requests(std::vector<Seed>& seeds) {
     namespace pb = io::pravega::controller::stream::api::grpc::v1;
     const auto add = [&](std::string_view call, const google::protobuf::Message& request) {
