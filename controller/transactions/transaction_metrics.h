@@ -21,8 +21,8 @@ struct TransactionMetrics {
                            "Times that a stream returned to earlier key ranges for a commit; each takes two epochs");
     telemetry::Counter& failures = telemetry::counter("millrace_controller_transactions_failures_total",
                                                       "Failed attempts to finish commits or aborts; each is retried");
-    telemetry::Gauge& open = telemetry::gauge("millrace_controller_transactions_open", "Open transactions");
-    telemetry::Gauge& committing = telemetry::gauge("millrace_controller_transactions_committing",
+    telemetry::Gauge& open = telemetry::gauge("millrace_controller_transactions_open_count", "Open transactions");
+    telemetry::Gauge& committing = telemetry::gauge("millrace_controller_transactions_committing_count",
                                                     "Accepted commits whose events are not all readable yet");
 };
 
