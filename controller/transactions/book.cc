@@ -8,6 +8,13 @@ namespace millrace::controller::transactions {
 using records::StreamRecord;
 using records::TransactionRecord;
 
+namespace {
+
+// During a roll, the stream's record must hold the transaction's segments beside up to 10,000 newer ones.
+constexpr int kParentsMax = 4096;
+
+}  // namespace
+
 std::optional<int> Book::open_index(Id id) const {
     const List& open = record_.open();
     const auto found =
@@ -33,6 +40,11 @@ Result<Id> Book::create(std::chrono::milliseconds lease) {
     if (is_closing()) return Error{ErrorCode::kSealed, "the stream is sealed"};
     if (stream_.state() == StreamRecord::CREATING)
         return Error{ErrorCode::kUnavailable, "the stream is still being created"};
+    const int growth = std::max(0, stream_.scale().created_size() - stream_.scale().sealed_size());
+    if (stream_.current().segments_size() + growth > kParentsMax) {
+        return Error{ErrorCode::kFailedPrecondition, "the stream has more than " + std::to_string(kParentsMax) +
+                                                         " segments, which is the limit for transactions"};
+    }
     if (store::unfinished_count(record_) >= kUnfinishedMax) {
         return Error{ErrorCode::kFailedPrecondition, "the stream has " + std::to_string(kUnfinishedMax) +
                                                          " unfinished transactions, which is the limit. Commit or "

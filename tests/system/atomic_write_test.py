@@ -69,6 +69,10 @@ class AtomicWriteTest(SystemTest):
         self.refused(result, 1, "Do not write it again")
         self.expect(b"one\n")
 
+    def test_a_stream_with_too_many_segments_is_refused(self):
+        self.done(self.cli("stream", "create", "s/wide", "--segments", "4097", "--timeout", str(PATIENCE_S)))
+        self.refused(self.cli("write", "s/wide", "--atomic", stdin=b"one\n"), 1, "more than 4096 segments")
+
     def test_bad_line_in_the_middle(self):
         result = self.cli(
             "write", "s/t", "--atomic", "--key-regex", r"^key\d+", stdin=lines(0, 3000) + b"bad\n" + lines(0, 9)
