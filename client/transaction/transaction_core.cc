@@ -59,7 +59,8 @@ Task<Result<std::shared_ptr<TransactionCore>>> TransactionalWriterCore::begin() 
     if (!created) {
         MR_CO_TRY(const auto current, co_await controller.current_segments(stream_, controller.normally()));
         if (current.empty()) co_return sealed_stream_error(stream_);
-        created = co_await calls_.create(options_.lease, controller.normally());
+        if (!created.error().is(ErrorCode::kFailedPrecondition))
+            created = co_await calls_.create(options_.lease, controller.normally());
     }
     if (!created) co_return std::move(created).error();
     co_return start(created->id, created->parents);
