@@ -36,8 +36,8 @@ ctest_log=$logs/ctest.log
 mkdir -p "$logs"
 : >"$ctest_log"
 
-# What a part may take on two cores with an empty compiler cache, in minutes. Reported, not enforced: machines are shared.
-declare -A budget=([install]=2 [lint]=1 [quick]=8 [asan]=12 [tsan]=5 [release]=13 [java]=3)
+# The minutes that a part takes on two cores with an empty compiler cache. The script only reports them.
+declare -A budget=([install]=2 [lint]=1 [quick]=15 [asan]=25 [tsan]=4 [release]=18 [java]=4)
 # part NAME: runs the function test_NAME if the part is wanted, says how long it took, remembers a failure and goes on.
 part() {
     local name=$1 begin=$SECONDS
