@@ -16,8 +16,9 @@ constexpr std::chrono::seconds kCounterReplyMax{40};
 Error upload_refusal(const wire::Message& reply) {
     if (std::holds_alternative<wire::SegmentIsSealed>(reply)) return {ErrorCode::kSealed, "the segment is sealed"};
     if (std::holds_alternative<wire::NoSuchSegment>(reply)) return {ErrorCode::kNotFound, "the segment does not exist"};
-    if (std::holds_alternative<wire::WrongHost>(reply)) {
-        return {ErrorCode::kWrongHost, "the segment store does not serve the segment now"};
+    if (const auto* wrong = std::get_if<wire::WrongHost>(&reply)) {
+        const std::string reason = wrong->server_stack_trace.empty() ? "" : ": " + wrong->server_stack_trace;
+        return {ErrorCode::kWrongHost, "the segment store does not serve the segment now" + reason};
     }
     if (std::holds_alternative<wire::OperationUnsupported>(reply)) {
         return {ErrorCode::kUnsupported, "the segment store takes no events above 8 MiB; upgrade it"};
@@ -30,7 +31,8 @@ Error upload_refusal(const wire::Message& reply) {
                 "the segment store refused a large event: " + refused->message};
     }
     // Includes a failed condition: an earlier merge arrived late, and the next attempt sees it in the counter.
-    return {ErrorCode::kUnavailable, "the segment store did not accept a large event"};
+    return {ErrorCode::kUnavailable,
+            "the segment store answered a large event with " + wire::to_string(wire::type_of(reply))};
 }
 
 template <class Reply>
