@@ -125,6 +125,8 @@ class MergeTest(StoreTest):
         for inner, outer in itertools.pairwise(chain):
             self.assertEqual(self.merge(inner, target=outer)[0], MERGED)
         self.assert_answer(self.merge(chain[-1]), frames.ERROR_MESSAGE, "chain of 16 merges")
+        self.crash()
+        self.assert_answer(self.merge(chain[-1]), frames.ERROR_MESSAGE, "chain of 16 merges")
         self.assertEqual(self.link.info(SEGMENT)[1], 0)
 
     def test_a_transient_segment_ends_with_its_connection_its_server_or_its_target(self):
