@@ -132,7 +132,7 @@ std::optional<Plan> StreamLoad::end_round(std::span<const double> measured, std:
         place.unmeasured_rounds = 0;
         rates_[i] = take_rates(place.id.number(), rates_[i].keys, seconds);
     }
-    // Nobody knows yet how the load of older transactions divides among the new segments, so the planner waits.
+    // Older transactions do not show how their load divides among the new segments, so the planner waits.
     const std::vector<bool> covered = add_older_transactions(measured);
     for (std::size_t i = 0; planner_ && i < places_.size(); ++i) {
         const double seconds = measured[places_[i].container.number()];

@@ -67,7 +67,7 @@ Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease) {
     MR_CO_TRY_VOID(id);
     creating_.insert(*id);
     Result<std::vector<stream::Segment>> parents = co_await context_.work.create(name_, stream, *id);
-    // Nobody learns this id. An immediate abort could overtake a creation that is still on its way.
+    // The client never gets this id, so let it expire soon. An immediate abort could overtake a delayed creation.
     if (!parents) (void)co_await apply([&](Book& book) { book.ping(*id, kLeaseMin); });
     if (clock_.now() - began > kSlowCreation || !context_.holds(name_)) co_await remove_if_aborted(stream, *id);
     creating_.erase(*id);

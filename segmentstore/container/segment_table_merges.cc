@@ -57,7 +57,7 @@ void SegmentTable::apply_merge(const TableChange& change, Lsn lsn) {
 
 void SegmentTable::locate_merge(const std::shared_ptr<Segment>& target, const MergeSegment& merge, log::Index entry) {
     bytes_ += kSourceWeightBytes;
-    // Nobody reads through these extents: a reader finds the source first.
+    // These extents only mark the log entry. A reader gets the bytes from the source.
     for (std::int64_t at = 0; at < merge.length; at += kMergeExtentBytesMax) {
         const auto length = static_cast<std::uint32_t>(std::min(merge.length - at, kMergeExtentBytesMax));
         locate(target, Extent::raw(merge.offset + at, entry, 0, length));

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Decodes a connection's frames into requests, and closes the connection. The request handlers are in
-// session_appends.cc, session_segments.cc, session_merges.cc and session_reads.cc. session_replies.cc sends the
-// replies.
+// session_appends.cc, session_segments.cc, session_merges.cc, session_tables.cc and session_reads.cc.
+// session_replies.cc sends the replies.
 #include "segmentstore/server/session.h"
 
 #include <algorithm>

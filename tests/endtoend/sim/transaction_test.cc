@@ -27,7 +27,7 @@ protected:
     Result<TransactionId> begin(std::chrono::milliseconds lease = 10min) {
         return world_.run([&] { return create(lease); });
     }
-    // Has events for all keys, written after a resume. Nobody pings it.
+    // Returns an open transaction with events for all keys, written after a resume. Its lease is not renewed.
     TransactionId filled() {
         const TransactionId id = begin().value();
         world_.run([&]() -> Task<void> {
