@@ -246,6 +246,27 @@ class DataTest(SystemTest):
                 self.assertEqual(self.server_.terminate(), 0)
                 self.assert_clean(data)
 
+    def test_released_scopes_take_transactions_and_tables_and_can_be_deleted(self):
+        data = self.unpack(RELEASES[0] + "changes.tar.xz")
+        self.server_ = Server(data)
+        self.addCleanup(self.server_.close)
+        self.server_.start()
+
+        def cli(*arguments, stdin=b""):
+            return self.done(run(*arguments, controller=self.server_.controller, stdin=stdin)).out
+        before = self.events_of("more/bytes")
+        cli("write", "more/bytes", "--atomic", "--framing", "length", stdin=with_lengths(NEW_EVENTS))
+        cli("table", "create", "more/table")
+        cli("table", "put", "more/table", "key", "value")
+        self.server_.kill()
+        self.server_.start()
+        self.assertCountEqual(self.events_of("more/bytes"), before + NEW_EVENTS)
+        self.assertEqual(cli("table", "get", "more/table", "key"), b"value\n")
+        cli("scope", "delete", "more", "--recursive")
+        self.assertNotIn(b"more", cli("scope", "list").split())
+        self.assertEqual(self.server_.terminate(), 0)
+        self.assert_clean(data)
+
     def test_a_stored_scaling_policy_takes_effect(self):
         """The released server stored a target of 1,000 events per second, and never acted on it."""
         self.server_ = Server(self.unpack(RELEASES[0] + "changes.tar.xz"), "--scaling-window-seconds", "1s")
