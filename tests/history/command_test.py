@@ -3,6 +3,7 @@
 
 Usage: command_test.py <the program> <the page>
 """
+
 import os
 import subprocess
 import sys
@@ -36,7 +37,9 @@ class CommandTest(unittest.TestCase):
             return self.run_with(*options, *paths, standard_input=standard_input)
 
     def run_with(self, *arguments, standard_input=None):
-        done = subprocess.run([PROGRAM, *arguments], input=standard_input, capture_output=True, text=True, timeout=60, check=False)
+        done = subprocess.run(
+            [PROGRAM, *arguments], input=standard_input, capture_output=True, text=True, timeout=60, check=False
+        )
         return done.returncode, done.stdout, done.stderr
 
     def test_takes_the_example_of_the_page(self):
@@ -65,7 +68,11 @@ class CommandTest(unittest.TestCase):
         self.assertEqual(self.run_on(cut, options=["--cut-off-ok"])[0], 0)
 
     def test_exits_with_2_when_there_is_no_history(self):
-        for arguments, why in ((["/no/such/file"], "cannot be opened"), ([], "no file"), (["--what"], "unknown option '--what'")):
+        for arguments, why in (
+            (["/no/such/file"], "cannot be opened"),
+            ([], "no file"),
+            (["--what"], "unknown option '--what'"),
+        ):
             code, out, err = self.run_with(*arguments)
             self.assertEqual((code, out), (2, ""))
             self.assertIn(why, err)

@@ -7,15 +7,26 @@ import struct
 import unittest
 
 from harness import MILLRACE, SegmentStore, SystemTest, wait_for
-from raw_frames import (APPEND_SETUP, DATA_APPENDED, INVALID_EVENT_NUMBER, KEEP_ALIVE, NONE, SEGMENT_READ, SETUP_APPEND, Connection,
-                        append_block, event, utf)
+from raw_frames import (
+    APPEND_SETUP,
+    DATA_APPENDED,
+    INVALID_EVENT_NUMBER,
+    KEEP_ALIVE,
+    NONE,
+    SEGMENT_READ,
+    SETUP_APPEND,
+    Connection,
+    append_block,
+    event,
+    utf,
+)
 
 SEGMENT = "a/b/0.#epoch.0"
 MIB = 1 << 20
 
 
 def writer(number):
-    return struct.pack(">QQ", 0xbad, number)
+    return struct.pack(">QQ", 0xBAD, number)
 
 
 def is_sanitized():
@@ -79,8 +90,10 @@ class BadInputTest(SystemTest):
         for connection in connections[1:]:
             self.assertEqual(connection.read_answer(SEGMENT, connection.receive(SEGMENT_READ))[0], event(b"news"))
         served = self.resident_bytes()
-        print(f"\n{count} connections: {before >> 10} KiB before, {idle >> 10} KiB idle, {served >> 10} KiB served; "
-              f"{(served - before) / count / 1024:.1f} KiB each")
+        print(
+            f"\n{count} connections: {before >> 10} KiB before, {idle >> 10} KiB idle, {served >> 10} KiB served; "
+            f"{(served - before) / count / 1024:.1f} KiB each"
+        )
         if not is_sanitized():
             self.assertLess((served - before) / count, 64 * 1024)
 
@@ -140,8 +153,13 @@ class BadInputTest(SystemTest):
 
     def test_impossible_frames(self):
         good = self.connect()
-        for frame in (struct.pack(">ii", 9, -1), struct.pack(">ii", 9, 1 << 24), struct.pack(">ii", 12345, 0), struct.pack(">ii", 21, 0),
-                      struct.pack(">ii", SETUP_APPEND, 4) + b"abcd"):
+        for frame in (
+            struct.pack(">ii", 9, -1),
+            struct.pack(">ii", 9, 1 << 24),
+            struct.pack(">ii", 12345, 0),
+            struct.pack(">ii", 21, 0),
+            struct.pack(">ii", SETUP_APPEND, 4) + b"abcd",
+        ):
             bad = self.connect(hello=False)
             bad.socket.sendall(frame)
             self.assertEqual(bad.ends(), [], frame)

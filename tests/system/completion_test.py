@@ -20,8 +20,14 @@ printf '%s\\n' "${COMPREPLY[@]}"
 class CompletionTest(SystemTest):
     def complete(self, *words):
         """What bash offers for the last word."""
-        done = subprocess.run(["bash", "-c", ASK, "bash", "millrace", *words], cwd=self.directory, capture_output=True, text=True,
-                              env=dict(os.environ, MILLRACE=os.path.abspath(MILLRACE)), timeout=60)
+        done = subprocess.run(
+            ["bash", "-c", ASK, "bash", "millrace", *words],
+            cwd=self.directory,
+            capture_output=True,
+            text=True,
+            env=dict(os.environ, MILLRACE=os.path.abspath(MILLRACE)),
+            timeout=60,
+        )
         self.assertEqual((done.returncode, done.stderr), (0, ""), words)
         return [offered for offered in done.stdout.splitlines() if offered]
 
@@ -60,8 +66,14 @@ class CompletionTest(SystemTest):
             file.write(self.done(run("completion", "fish")).out)
 
         def complete(line):
-            done = subprocess.run(["fish", "--no-config", "-c", f"source millrace.fish; complete -C {line!r}"], cwd=self.directory,
-                                  capture_output=True, text=True, timeout=60, env=dict(os.environ, HOME=self.directory))
+            done = subprocess.run(
+                ["fish", "--no-config", "-c", f"source millrace.fish; complete -C {line!r}"],
+                cwd=self.directory,
+                capture_output=True,
+                text=True,
+                timeout=60,
+                env=dict(os.environ, HOME=self.directory),
+            )
             self.assertEqual(done.returncode, 0, done.stderr)
             return sorted(offered.split("\t")[0] for offered in done.stdout.splitlines())
 

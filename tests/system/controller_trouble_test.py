@@ -16,7 +16,13 @@ class ControllerTroubleTest(SystemTest):
         return controller.address
 
     def commands_fail(self, address, *parts):
-        for command in (["scope", "list"], ["scope", "create", "s"], ["stream", "describe", "s/t"], ["read", "s/t"], ["write", "s/t"]):
+        for command in (
+            ["scope", "list"],
+            ["scope", "create", "s"],
+            ["stream", "describe", "s/t"],
+            ["read", "s/t"],
+            ["write", "s/t"],
+        ):
             self.refused(run(*command, "--controller", address, "--timeout", "1"), 1, address, *parts)
 
     def test_closed_port(self):
@@ -25,7 +31,9 @@ class ControllerTroubleTest(SystemTest):
             self.commands_fail("127.0.0.1:%d" % taken.getsockname()[1], "nothing listens at", HOW_TO_GO_ON)
 
     def test_name_that_nobody_knows(self):
-        self.commands_fail("no-such-machine.invalid:9090", "cannot resolve host 'no-such-machine.invalid'", HOW_TO_GO_ON)
+        self.commands_fail(
+            "no-such-machine.invalid:9090", "cannot resolve host 'no-such-machine.invalid'", HOW_TO_GO_ON
+        )
 
     def test_web_server(self):
         self.commands_fail(self.strange(Web()), "does not speak gRPC", HOW_TO_GO_ON)
@@ -39,7 +47,12 @@ class ControllerTroubleTest(SystemTest):
         address = self.strange(Mute())
         self.commands_fail(address, HOW_TO_GO_ON)
         # Whose patience is longer than the library's learns more.
-        self.refused(run("scope", "list", "--controller", address, "--timeout", "5"), 1, address, "takes connections and says nothing")
+        self.refused(
+            run("scope", "list", "--controller", address, "--timeout", "5"),
+            1,
+            address,
+            "takes connections and says nothing",
+        )
 
     def test_list_with_bad_controllers_first(self):
         with socket.socket() as taken:
@@ -62,7 +75,9 @@ class ControllerTroubleTest(SystemTest):
         result = run("scope", "create", "s", "--controller", address, "--timeout", "1")
         self.refused(result, 1, address, "it may have been carried out all the same")
         # It was, or will be.
-        wait_for(lambda: self.done(run("scope", "list", controller=server.controller)).out == b"s\n", "the scope is there")
+        wait_for(
+            lambda: self.done(run("scope", "list", controller=server.controller)).out == b"s\n", "the scope is there"
+        )
         # Of what changes nothing that is not said.
         address = self.strange(DiesInACall(server.controller))
         result = run("scope", "list", "--controller", address, "--timeout", "1")

@@ -27,11 +27,16 @@ def flow(number, count=0):
 
 def conditional_append(writer, number, expected_offset, payload, request):
     """As type 5: the event is in the frame as if it were one."""
-    return frame(frames.CONDITIONAL_APPEND, writer + struct.pack(">qq", number, expected_offset) + event(payload) + struct.pack(">q", request))
+    return frame(
+        frames.CONDITIONAL_APPEND,
+        writer + struct.pack(">qq", number, expected_offset) + event(payload) + struct.pack(">q", request),
+    )
 
 
 def read(segment, offset, size, request):
-    return frame(frames.READ_SEGMENT, utf(segment) + struct.pack(">qi", offset, size) + utf("") + struct.pack(">q", request))
+    return frame(
+        frames.READ_SEGMENT, utf(segment) + struct.pack(">qi", offset, size) + utf("") + struct.pack(">q", request)
+    )
 
 
 def set_up(segment, writer, request):
@@ -45,7 +50,12 @@ def about(kind, segment, request, fields=b""):
 
 def request_of(kind, payload):
     """The request id of a reply, wherever it is."""
-    at = {frames.SEGMENT_READ: -8, frames.DATA_APPENDED: 32, frames.CONDITIONAL_CHECK_FAILED: 24, frames.INVALID_EVENT_NUMBER: 16}.get(kind, 0)
+    at = {
+        frames.SEGMENT_READ: -8,
+        frames.DATA_APPENDED: 32,
+        frames.CONDITIONAL_CHECK_FAILED: 24,
+        frames.INVALID_EVENT_NUMBER: 16,
+    }.get(kind, 0)
     return struct.unpack(">q", payload[at:][:8])[0]
 
 
@@ -77,8 +87,11 @@ class ConversationsTest(StoreTest):
     def test_requests_come_right_behind_hello(self):
         self.connect().create(SEGMENT)
         connection = self.connect(hello=False)
-        connection.socket.sendall(frame(frames.HELLO, struct.pack(">ii", 16, 5)) + set_up(SEGMENT, self.writer(), flow(1)) +
-                                  about(frames.GET_STREAM_SEGMENT_INFO, SEGMENT, flow(2, 1)))
+        connection.socket.sendall(
+            frame(frames.HELLO, struct.pack(">ii", 16, 5))
+            + set_up(SEGMENT, self.writer(), flow(1))
+            + about(frames.GET_STREAM_SEGMENT_INFO, SEGMENT, flow(2, 1))
+        )
         self.assertEqual(connection.receive(frames.HELLO), struct.pack(">ii", 16, 5), "the first that it reads")
         connection.receive(frames.APPEND_SETUP)
         connection.receive(frames.STREAM_SEGMENT_INFO)
@@ -86,7 +99,12 @@ class ConversationsTest(StoreTest):
     def test_every_reply_returns_the_request_id(self):
         connection = self.connect()
         connection.create(SEGMENT)
-        writer, gone, sealed, truncated = self.writer(), "scope/stream/1.#epoch.0", "scope/stream/2.#epoch.0", "scope/stream/3.#epoch.0"
+        writer, gone, sealed, truncated = (
+            self.writer(),
+            "scope/stream/1.#epoch.0",
+            "scope/stream/2.#epoch.0",
+            "scope/stream/3.#epoch.0",
+        )
         for segment in (sealed, truncated):
             connection.create(segment)
             connection.set_up(segment, writer)
@@ -108,7 +126,10 @@ class ConversationsTest(StoreTest):
             (about(frames.GET_STREAM_SEGMENT_INFO, SEGMENT, 0), frames.STREAM_SEGMENT_INFO),
             (about(frames.GET_STREAM_SEGMENT_INFO, gone, 0), frames.NO_SUCH_SEGMENT),
             (about(frames.GET_SEGMENT_ATTRIBUTE, SEGMENT, 0, MARK), frames.SEGMENT_ATTRIBUTE),
-            (about(frames.UPDATE_SEGMENT_ATTRIBUTE, SEGMENT, 0, MARK + number + struct.pack(">q", NONE)), frames.SEGMENT_ATTRIBUTE_UPDATED),
+            (
+                about(frames.UPDATE_SEGMENT_ATTRIBUTE, SEGMENT, 0, MARK + number + struct.pack(">q", NONE)),
+                frames.SEGMENT_ATTRIBUTE_UPDATED,
+            ),
             (about(frames.TRUNCATE_SEGMENT, truncated, 0, struct.pack(">q", 9)), frames.SEGMENT_TRUNCATED),
             (about(frames.SEAL_SEGMENT, sealed, 0), frames.SEGMENT_IS_SEALED),
             (about(frames.SEAL_SEGMENT, SEGMENT, 0), frames.SEGMENT_SEALED),
@@ -116,13 +137,13 @@ class ConversationsTest(StoreTest):
         ]
         zero = struct.pack(">q", 0)
         for count, (request, expected) in enumerate(asked):
-            mine = flow(0x7fff_ffff, count)
+            mine = flow(0x7FFF_FFFF, count)
             # The id is the last zeros of a frame whose id comes last, and the first ones elsewhere.
             kind = struct.unpack_from(">i", request)[0]
             last = kind in (frames.READ_SEGMENT, frames.APPEND_BLOCK, frames.CONDITIONAL_APPEND)
             at = len(request) - 8 if last else 8
-            self.assertEqual(request[at:at + 8], zero)
-            connection.socket.sendall(request[:at] + struct.pack(">q", mine) + request[at + 8:])
+            self.assertEqual(request[at : at + 8], zero)
+            connection.socket.sendall(request[:at] + struct.pack(">q", mine) + request[at + 8 :])
             self.assertEqual(request_of(expected, connection.receive(expected)), mine, f"request {count}")
 
     def test_users_of_one_connection_share_nothing_else(self):
@@ -133,13 +154,18 @@ class ConversationsTest(StoreTest):
         for number, writer in enumerate(writers):
             connection.socket.sendall(set_up(SEGMENT, writer, flow(10 + number)))
         for number in range(3):
-            self.assertEqual(request_of(frames.APPEND_SETUP, connection.receive(frames.APPEND_SETUP)), flow(10 + number))
+            self.assertEqual(
+                request_of(frames.APPEND_SETUP, connection.receive(frames.APPEND_SETUP)), flow(10 + number)
+            )
         for number in range(3):
             connection.socket.sendall(read(SEGMENT, 0, REVISION_READ, flow(20 + number)))
         connection.socket.sendall(append_block(writers[1], event(b"first"), 1, 1, request=flow(11)))
         answers = [connection.receive(frames.SEGMENT_READ, frames.DATA_APPENDED) for _ in range(4)]
         reads = [payload for kind, payload in answers if kind == frames.SEGMENT_READ]
-        self.assertEqual(sorted(request_of(frames.SEGMENT_READ, payload) for payload in reads), [flow(20 + number) for number in range(3)])
+        self.assertEqual(
+            sorted(request_of(frames.SEGMENT_READ, payload) for payload in reads),
+            [flow(20 + number) for number in range(3)],
+        )
         for payload in reads:
             self.assertEqual(connection.read_answer(SEGMENT, payload), (event(b"first"), False))
 
@@ -152,7 +178,10 @@ class ConversationsTest(StoreTest):
         self.assertEqual(first.set_up(SEGMENT, writer), NONE)
         first.append(writer, 1, b"event 1")
         # Sent, and never heard of: the last one only in part.
-        first.socket.sendall(append_block(writer, event(b"event 2") + event(b"event 3"), 2, 3) + append_block(writer, event(b"event 4"), 1, 4)[:-5])
+        first.socket.sendall(
+            append_block(writer, event(b"event 2") + event(b"event 3"), 2, 3)
+            + append_block(writer, event(b"event 4"), 1, 4)[:-5]
+        )
         self.assertEqual(self.appended(first)[1], 3)
         first.close()
         second = self.connect()
@@ -183,13 +212,21 @@ class ConversationsTest(StoreTest):
         connection.set_up(SEGMENT, writer)
         whole = event(b"e" * 100)
         # A block with room left, one that ends inside an event, and one that only says that its event is whole now.
-        connection.socket.sendall(append_block(writer, whole, 1, 1, padding=2005 - len(whole) - 8) + frame(frames.KEEP_ALIVE, b""))
-        self.assertEqual({connection.receive(frames.KEEP_ALIVE, frames.DATA_APPENDED)[0] for _ in range(2)},
-                         {frames.KEEP_ALIVE, frames.DATA_APPENDED})
+        connection.socket.sendall(
+            append_block(writer, whole, 1, 1, padding=2005 - len(whole) - 8) + frame(frames.KEEP_ALIVE, b"")
+        )
+        self.assertEqual(
+            {connection.receive(frames.KEEP_ALIVE, frames.DATA_APPENDED)[0] for _ in range(2)},
+            {frames.KEEP_ALIVE, frames.DATA_APPENDED},
+        )
         part, rest = whole[:50], whole[50:]
         connection.socket.sendall(
-            frame(frames.APPEND_BLOCK, writer + whole + frame(frames.PARTIAL_EVENT, part)) +
-            frame(frames.APPEND_BLOCK_END, writer + struct.pack(">ii", len(whole), len(rest)) + rest + struct.pack(">iqq", 2, 3, flow(1))))
+            frame(frames.APPEND_BLOCK, writer + whole + frame(frames.PARTIAL_EVENT, part))
+            + frame(
+                frames.APPEND_BLOCK_END,
+                writer + struct.pack(">ii", len(whole), len(rest)) + rest + struct.pack(">iqq", 2, 3, flow(1)),
+            )
+        )
         self.assertEqual(self.appended(connection)[1:3], (3, 1))
         connection.socket.sendall(append_block(writer, b"", 1, 4))
         self.assertEqual(self.appended(connection)[1:], (4, 3, 3, 3 * len(whole)))
@@ -204,8 +241,12 @@ class ConversationsTest(StoreTest):
         small, large = event(b"small"), event(bytes(range(256)) * (8 << 12))  # 8 MiB, the largest
         part, rest = large[:7000], large[7000:]
         connection.socket.sendall(
-            frame(frames.APPEND_BLOCK, writer + small + frame(frames.PARTIAL_EVENT, part)) +
-            frame(frames.APPEND_BLOCK_END, writer + struct.pack(">ii", len(small), len(rest)) + rest + struct.pack(">iqq", 2, 2, flow(1))))
+            frame(frames.APPEND_BLOCK, writer + small + frame(frames.PARTIAL_EVENT, part))
+            + frame(
+                frames.APPEND_BLOCK_END,
+                writer + struct.pack(">ii", len(small), len(rest)) + rest + struct.pack(">iqq", 2, 2, flow(1)),
+            )
+        )
         self.assertEqual(self.appended(connection)[1:], (2, NONE, flow(1), len(small + large)))
         self.assertEqual(connection.read_all(SEGMENT, len(small + large)), small + large)
 
@@ -234,7 +275,9 @@ class ConversationsTest(StoreTest):
         connection.append(writer, 1, b"last")
         connection.seal(SEGMENT)
         connection.socket.sendall(read(SEGMENT, 0, EVENT_READ, flow(3)))
-        self.assertEqual(connection.read_answer(SEGMENT, connection.receive(frames.SEGMENT_READ)), (event(b"last"), True))
+        self.assertEqual(
+            connection.read_answer(SEGMENT, connection.receive(frames.SEGMENT_READ)), (event(b"last"), True)
+        )
 
     def test_a_read_that_waits_is_told_of_the_seal_with_its_offset(self):
         connection = self.connect()
@@ -242,7 +285,9 @@ class ConversationsTest(StoreTest):
         connection.socket.sendall(read(SEGMENT, 0, EVENT_READ, flow(3)))
         self.connect().seal(SEGMENT)
         payload = connection.receive(frames.SEGMENT_IS_SEALED)
-        self.assertEqual((request_of(frames.SEGMENT_IS_SEALED, payload), struct.unpack(">q", payload[-8:])[0]), (flow(3), 0))
+        self.assertEqual(
+            (request_of(frames.SEGMENT_IS_SEALED, payload), struct.unpack(">q", payload[-8:])[0]), (flow(3), 0)
+        )
 
     def test_a_reader_behind_a_truncation_is_told_where_to_go_on(self):
         connection = self.connect()
@@ -256,8 +301,14 @@ class ConversationsTest(StoreTest):
         connection.socket.sendall(read(SEGMENT, 0, EVENT_READ, flow(3)))
         payload = connection.receive(frames.SEGMENT_IS_TRUNCATED)
         at = 8 + 2 + len(SEGMENT)
-        self.assertEqual((request_of(frames.SEGMENT_IS_TRUNCATED, payload), struct.unpack_from(">q", payload, at)[0],
-                          struct.unpack(">q", payload[-8:])[0]), (flow(3), start, 0))
+        self.assertEqual(
+            (
+                request_of(frames.SEGMENT_IS_TRUNCATED, payload),
+                struct.unpack_from(">q", payload, at)[0],
+                struct.unpack(">q", payload[-8:])[0],
+            ),
+            (flow(3), start, 0),
+        )
         # It asks for the segment's bounds all the same, and goes on.
         self.assertEqual(connection.info(SEGMENT), (False, 2 * start, start))
         self.assertEqual(connection.read(SEGMENT, start), (event(b"event 2"), False))
@@ -324,7 +375,11 @@ class ConversationsTest(StoreTest):
             racing = [writer for writer in writers if writer not in winners]
             for writer in racing:
                 numbers[writer] += 1
-                connection.socket.sendall(conditional_append(writer, numbers[writer], end, b"entry", flow(writers.index(writer), numbers[writer])))
+                connection.socket.sendall(
+                    conditional_append(
+                        writer, numbers[writer], end, b"entry", flow(writers.index(writer), numbers[writer])
+                    )
+                )
             for writer in racing:
                 kind, payload = connection.receive(frames.DATA_APPENDED, frames.CONDITIONAL_CHECK_FAILED)
                 self.assertEqual(payload[:16], writer, "in the order of the requests")
@@ -336,7 +391,9 @@ class ConversationsTest(StoreTest):
                     self.assertEqual(previous, acknowledged[writer], "what failed is no event of the writer")
                     winners.append(writer)
             connection.socket.sendall(read(SEGMENT, end, REVISION_READ, flow(9)))
-            self.assertEqual(connection.read_answer(SEGMENT, connection.receive(frames.SEGMENT_READ)), (event(b"entry"), False))
+            self.assertEqual(
+                connection.read_answer(SEGMENT, connection.receive(frames.SEGMENT_READ)), (event(b"entry"), False)
+            )
             end = length
         self.assertEqual(end, 3 * len(event(b"entry")))
 
@@ -380,7 +437,10 @@ class ConversationsTest(StoreTest):
         writer = self.writer()
         connection.set_up(SEGMENT, writer)
         # Bytes are no events: nothing is put before them, and each append is one.
-        connection.socket.sendall(append_block(writer, b"a" * 99_991, 1, 1, request=flow(1)) + append_block(writer, b"b" * 9, 1, 2, request=flow(1)))
+        connection.socket.sendall(
+            append_block(writer, b"a" * 99_991, 1, 1, request=flow(1))
+            + append_block(writer, b"b" * 9, 1, 2, request=flow(1))
+        )
         while self.appended(connection)[1] < 2:
             pass
         self.assertEqual(connection.info(SEGMENT), (False, 100_000, 0))
@@ -426,7 +486,9 @@ class RustConversationsTest(StoreTest):
         writer = self.writer()
         connection.set_up(SEGMENT, writer)
         for number, record in enumerate(records, 1):
-            connection.socket.sendall(frames.conditional_append(writer, number, sum(map(len, records[:number - 1])), record))
+            connection.socket.sendall(
+                frames.conditional_append(writer, number, sum(map(len, records[: number - 1])), record)
+            )
             connection.receive(frames.DATA_APPENDED)
 
         def assert_read():
@@ -466,7 +528,9 @@ class ScaleConversationTest(SystemTest):
             successor = uuid.uuid4().bytes
             self.assertEqual(other.set_up(f"scope/stream/{number}.#epoch.1", successor), NONE)
             other.append(successor, 1, payload)
-        self.assertEqual(sorted(command("read", "scope/stream").out.splitlines()), [b"2 left", b"3 right", b"acknowledged"])
+        self.assertEqual(
+            sorted(command("read", "scope/stream").out.splitlines()), [b"2 left", b"3 right", b"acknowledged"]
+        )
 
 
 if __name__ == "__main__":

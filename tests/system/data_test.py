@@ -133,17 +133,24 @@ class DataTest(SystemTest):
         self.assert_keys_in_order(self.read(), lines, lambda text: text.split()[1])
         described = json.loads(self.done(self.cli("stream", "describe", "s/t", "--output", "json")).out)
         self.assertEqual(described["epoch"], 2)
-        self.assertEqual([(s["min_key"], s["max_key"]) for s in described["segments"]],
-                         [(0, 0.25), (0.25, 0.3), (0.3, 0.5), (0.5, 1.0)])
+        self.assertEqual(
+            [(s["min_key"], s["max_key"]) for s in described["segments"]],
+            [(0, 0.25), (0.25, 0.3), (0.3, 0.5), (0.5, 1.0)],
+        )
 
     def check_report(self, result, events, size, times=("latency_us",)):
         report = json.loads(self.done(result).out)
-        self.assertEqual(set(report), {"events", "seconds", "events_per_second", "bytes_per_second", "client_cpu_seconds", *times})
+        self.assertEqual(
+            set(report), {"events", "seconds", "events_per_second", "bytes_per_second", "client_cpu_seconds", *times}
+        )
         self.assertGreaterEqual(report["client_cpu_seconds"], 0)
         self.assertEqual(report["events"], events)
         self.assertGreater(report["seconds"], 0)
-        self.assertAlmostEqual(report["events_per_second"] * size, report["bytes_per_second"],
-                               delta=0.01 * report["bytes_per_second"] + 100)
+        self.assertAlmostEqual(
+            report["events_per_second"] * size,
+            report["bytes_per_second"],
+            delta=0.01 * report["bytes_per_second"] + 100,
+        )
         for time in times:
             self.assertEqual(list(report[time]), ["p50", "p95", "p99", "p999", "max"])
             self.assertEqual(list(report[time].values()), sorted(report[time].values()), report)
@@ -151,18 +158,53 @@ class DataTest(SystemTest):
         return report
 
     def test_bench_write(self):
-        self.check_report(self.cli("bench", "write", "s/t", "--events", "20000", "--size", "100", "--writers", "2", "--rate", "0",
-                                   "--output", "json"), 20_000, 100)
+        self.check_report(
+            self.cli(
+                "bench",
+                "write",
+                "s/t",
+                "--events",
+                "20000",
+                "--size",
+                "100",
+                "--writers",
+                "2",
+                "--rate",
+                "0",
+                "--output",
+                "json",
+            ),
+            20_000,
+            100,
+        )
         self.assertEqual(len(self.read().splitlines()), 20_000)
-        report = self.check_report(self.cli("bench", "write", "s/t", "--events", "1000", "--size", "10", "--rate", "2000",
-                                            "--output", "json"), 1_000, 10)
+        report = self.check_report(
+            self.cli("bench", "write", "s/t", "--events", "1000", "--size", "10", "--rate", "2000", "--output", "json"),
+            1_000,
+            10,
+        )
         # 1,000 events at 2,000 a second cannot take less than half a second.
         self.assertGreaterEqual(report["seconds"], 0.49)
         self.assertIn(b"events/s", self.done(self.cli("bench", "write", "s/t", "--events", "100", "--keys", "0")).out)
 
     def test_bench_write_tells_of_each_interval(self):
-        *intervals, report = self.done(self.cli("bench", "write", "s/t", "--events", "1000", "--size", "10", "--rate", "2000", "--every", "100ms",
-                                                "--output", "json")).out.splitlines()
+        *intervals, report = self.done(
+            self.cli(
+                "bench",
+                "write",
+                "s/t",
+                "--events",
+                "1000",
+                "--size",
+                "10",
+                "--rate",
+                "2000",
+                "--every",
+                "100ms",
+                "--output",
+                "json",
+            )
+        ).out.splitlines()
         self.assertEqual(json.loads(report)["events"], 1_000)
         intervals = [json.loads(line) for line in intervals]
         self.assertGreaterEqual(len(intervals), 4)
@@ -171,12 +213,35 @@ class DataTest(SystemTest):
         self.assertEqual(list(intervals[0]["latency_us"]), ["p50", "p95", "p99", "p999", "max"])
 
     def test_bench_latency(self):
-        self.check_report(self.cli("bench", "latency", "s/t", "--events", "500", "--size", "100", "--output", "json"), 500, 100)
-        self.check_report(self.cli("bench", "latency", "s/t", "--events", "300", "--size", "100", "--writers", "3", "--rate", "1000",
-                                   "--output", "json"), 300, 100)
+        self.check_report(
+            self.cli("bench", "latency", "s/t", "--events", "500", "--size", "100", "--output", "json"), 500, 100
+        )
+        self.check_report(
+            self.cli(
+                "bench",
+                "latency",
+                "s/t",
+                "--events",
+                "300",
+                "--size",
+                "100",
+                "--writers",
+                "3",
+                "--rate",
+                "1000",
+                "--output",
+                "json",
+            ),
+            300,
+            100,
+        )
         self.assertEqual(len(self.read().splitlines()), 800)
-        self.check_report(self.cli("bench", "latency", "s/t", "--events", "200", "--size", "100", "--end-to-end",
-                                   "--output", "json"), 200, 100, times=("latency_us", "end_to_end_us"))
+        self.check_report(
+            self.cli("bench", "latency", "s/t", "--events", "200", "--size", "100", "--end-to-end", "--output", "json"),
+            200,
+            100,
+            times=("latency_us", "end_to_end_us"),
+        )
 
     def test_a_stalled_server_costs_a_writer_its_memory_and_no_more(self):
         lines = b"".join(b"%099d\n" % i for i in range(10_000))
@@ -192,7 +257,7 @@ class DataTest(SystemTest):
         def feed():
             try:
                 for _ in range(64):
-                    fed[0] += os.write(write_end, lines[fed[0] % len(lines):])
+                    fed[0] += os.write(write_end, lines[fed[0] % len(lines) :])
                     idle[0] = 0
             except BlockingIOError:
                 idle[0] += 1
@@ -216,7 +281,7 @@ class DataTest(SystemTest):
         finally:
             self.standalone.process.send_signal(signal.SIGCONT)
             os.set_blocking(write_end, True)
-            os.write(write_end, lines[fed[0] % len(lines):])
+            os.write(write_end, lines[fed[0] % len(lines) :])
             os.close(write_end)
             told = writer.stderr.read()
             code = writer.wait(timeout=PATIENCE_S)

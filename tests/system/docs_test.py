@@ -36,8 +36,12 @@ class MessagesTest(unittest.TestCase):
     def test_troubleshooting_quotes_what_the_program_says(self):
         sources = source_strings()
         # MILLRACE_ variables and words of the page itself that are no messages.
-        quoted = [m for line in text_of("docs", "troubleshooting.md").splitlines() if line.startswith("### ")
-                  for m in re.findall(r"`([^`]+)`", line)]
+        quoted = [
+            m
+            for line in text_of("docs", "troubleshooting.md").splitlines()
+            if line.startswith("### ")
+            for m in re.findall(r"`([^`]+)`", line)
+        ]
         messages = [m for m in quoted if " " in m and not m.startswith("millrace ")]
         self.assertGreater(len(messages), 20)
         for message in messages:
@@ -58,11 +62,20 @@ def tests_of_the_source():
             for name in files:
                 if name.endswith("_test.cc"):
                     source = text_of(os.path.relpath(os.path.join(at, name), ROOT))
-                    names.update(".".join(test) for test in re.findall(r"^TEST(?:_F|_P)?\((\w+),\s*(\w+)\)", source, re.MULTILINE))
+                    names.update(
+                        ".".join(test)
+                        for test in re.findall(r"^TEST(?:_F|_P)?\((\w+),\s*(\w+)\)", source, re.MULTILINE)
+                    )
                 elif name.endswith("_test.py"):
-                    suites = re.split(r"^class (\w+)\(.*\):$", text_of(os.path.relpath(os.path.join(at, name), ROOT)), flags=re.MULTILINE)[1:]
+                    suites = re.split(
+                        r"^class (\w+)\(.*\):$",
+                        text_of(os.path.relpath(os.path.join(at, name), ROOT)),
+                        flags=re.MULTILINE,
+                    )[1:]
                     for suite, body in zip(suites[::2], suites[1::2]):
-                        names.update(f"{suite}.{test}" for test in re.findall(r"^    def (test_\w+)\(", body, re.MULTILINE))
+                        names.update(
+                            f"{suite}.{test}" for test in re.findall(r"^    def (test_\w+)\(", body, re.MULTILINE)
+                        )
     return names
 
 
@@ -74,8 +87,11 @@ class LessonsTest(unittest.TestCase):
     def test_every_lesson_has_a_test_that_exists(self):
         tests = tests_of_the_source()
         self.assertIn("LessonsTest.test_every_lesson_has_a_test_that_exists", tests)
-        rows = [re.split(r" \| ", row.strip("| \n")) for row in text_of("docs", "protocol", "java-client.md").splitlines()
-                if row.startswith("| ") and not row.startswith("| What the client does ")]
+        rows = [
+            re.split(r" \| ", row.strip("| \n"))
+            for row in text_of("docs", "protocol", "java-client.md").splitlines()
+            if row.startswith("| ") and not row.startswith("| What the client does ")
+        ]
         self.assertGreater(len(rows), 30)
         for lesson, kept_by in rows:
             named = re.findall(r"`([^`]+)`", kept_by)
@@ -91,17 +107,30 @@ class LessonsTest(unittest.TestCase):
                 self.assertIn(f"`{test}`", page)
 
 
-WIRE_TYPES = {"std::int64_t": "i64", "RequestId": "i64", "std::int32_t": "i32", "std::int8_t": "i8", "bool": "bool", "std::string": "utf",
-              "WriterId": "id", "AttributeId": "id", "Bytes": "blob"}
+WIRE_TYPES = {
+    "std::int64_t": "i64",
+    "RequestId": "i64",
+    "std::int32_t": "i32",
+    "std::int8_t": "i8",
+    "bool": "bool",
+    "std::string": "utf",
+    "WriterId": "id",
+    "AttributeId": "id",
+    "Bytes": "blob",
+}
 
 
 def fields_of(structs, name):
     """The layout that a struct of common/wire/messages gives itself in walk(), as docs/protocol/wire.md spells it."""
-    members = {member: (kind, default) for kind, member, default in
-               re.findall(r"^    ([\w:<>]+) (\w+)(?: = ([^;]+))?;", structs[name], re.MULTILINE)}
+    members = {
+        member: (kind, default)
+        for kind, member, default in re.findall(r"^    ([\w:<>]+) (\w+)(?: = ([^;]+))?;", structs[name], re.MULTILINE)
+    }
     fields = []
-    for since, part, how, member in re.findall(r'(?:if \(v\.since\((\d+)\)\) )?(?:(\w+)::walk\(v, |v(?:\.(\w+))?\((?:"\w+", )?)(?:m\.(\w+))?',
-                                               structs[name].partition("static void walk")[2]):
+    for since, part, how, member in re.findall(
+        r'(?:if \(v\.since\((\d+)\)\) )?(?:(\w+)::walk\(v, |v(?:\.(\w+))?\((?:"\w+", )?)(?:m\.(\w+))?',
+        structs[name].partition("static void walk")[2],
+    ):
         kind, default = members.get(member, ("", ""))
         if part:
             fields += fields_of(structs, part)
@@ -109,8 +138,17 @@ def fields_of(structs, name):
             fields.append(f"+{since} blob unused")
         elif how != "since":
             item = kind.removeprefix("std::vector<").removesuffix(">")
-            kind = {"rest": "rest", "zeros": "zeros", "event": "event", "list": "list of " + WIRE_TYPES.get(item, item)}.get(how) or WIRE_TYPES[kind]
-            fields.append(f"+{since} {kind} {member} = {default or ('none' if how == 'list' else chr(34) * 2)}" if since else f"{kind} {member}")
+            kind = {
+                "rest": "rest",
+                "zeros": "zeros",
+                "event": "event",
+                "list": "list of " + WIRE_TYPES.get(item, item),
+            }.get(how) or WIRE_TYPES[kind]
+            fields.append(
+                f"+{since} {kind} {member} = {default or ('none' if how == 'list' else chr(34) * 2)}"
+                if since
+                else f"{kind} {member}"
+            )
     return fields
 
 
@@ -124,7 +162,11 @@ class WireTest(unittest.TestCase):
         structs = {}
         for at, _, names in os.walk(os.path.join(ROOT, "common", "wire", "messages")):
             for name in names:
-                structs.update(re.findall(r"^struct (\w+) \{\n(.*?)^\};", text_of(os.path.join(at, name)), re.DOTALL | re.MULTILINE))
+                structs.update(
+                    re.findall(
+                        r"^struct (\w+) \{\n(.*?)^\};", text_of(os.path.join(at, name)), re.DOTALL | re.MULTILINE
+                    )
+                )
         catalogue = re.findall(r"X\((\w+), (-?\d+), k(\w+)\)", text_of("common", "wire", "catalogue.h"))
         self.assertGreater(len(catalogue), 60)
         served = set(re.findall(r"Next on\(wire::(\w+) ", text_of("segmentstore", "server", "session.h")))
@@ -132,7 +174,9 @@ class WireTest(unittest.TestCase):
         self.assertIn("ReadSegment", served)
         page, not_served = text_of("docs", "protocol", "wire.md").split("\n## Requests that are not served\n")
         for name, code, sender in catalogue:
-            row = f"| {code} | {name} | " + ("" if name in self.IN_WORDS else f"`{', '.join(fields_of(structs, name))}` |")
+            row = f"| {code} | {name} | " + (
+                "" if name in self.IN_WORDS else f"`{', '.join(fields_of(structs, name))}` |"
+            )
             self.assertIn("\n" + row, page + not_served)
             if sender == "Client":
                 self.assertIn(f"| {code} | {name} |", page if name in served else not_served)
@@ -146,8 +190,12 @@ def anchors_of(page):
 
 class LinksTest(unittest.TestCase):
     def test_links_between_pages_lead_somewhere(self):
-        pages = ["README.md"] + sorted(os.path.relpath(os.path.join(at, name), ROOT)
-                                       for at, _, names in os.walk(DOCS) for name in names if name.endswith(".md"))
+        pages = ["README.md"] + sorted(
+            os.path.relpath(os.path.join(at, name), ROOT)
+            for at, _, names in os.walk(DOCS)
+            for name in names
+            if name.endswith(".md")
+        )
         checked = 0
         for page in pages:
             text = text_of(page)
@@ -155,7 +203,11 @@ class LinksTest(unittest.TestCase):
                 if re.match(r"[a-z]+:", target):
                     continue
                 path, _, anchor = target.partition("#")
-                file = os.path.normpath(os.path.join(ROOT, os.path.dirname(page), path)) if path else os.path.join(ROOT, page)
+                file = (
+                    os.path.normpath(os.path.join(ROOT, os.path.dirname(page), path))
+                    if path
+                    else os.path.join(ROOT, page)
+                )
                 self.assertTrue(os.path.exists(file), f"{page}: {target}")
                 if anchor:
                     with open(file, encoding="utf-8") as other:
@@ -164,11 +216,17 @@ class LinksTest(unittest.TestCase):
         self.assertGreater(checked, 100)
 
     def test_the_index_has_every_page(self):
-        listed = {os.path.normpath(target.partition("#")[0]) for target in re.findall(r"\]\(([^)\s]+)\)", text_of("docs", "README.md"))}
+        listed = {
+            os.path.normpath(target.partition("#")[0])
+            for target in re.findall(r"\]\(([^)\s]+)\)", text_of("docs", "README.md"))
+        }
         folders = {target for target in listed if os.path.isdir(os.path.join(DOCS, target))}
         for at, _, names in os.walk(DOCS):
             for page in (os.path.relpath(os.path.join(at, name), DOCS) for name in names if name.endswith(".md")):
-                self.assertTrue(page == "README.md" or page in listed or os.path.dirname(page) in folders, f"docs/README.md lacks {page}")
+                self.assertTrue(
+                    page == "README.md" or page in listed or os.path.dirname(page) in folders,
+                    f"docs/README.md lacks {page}",
+                )
 
 
 if __name__ == "__main__":

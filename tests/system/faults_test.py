@@ -24,7 +24,14 @@ WHOLE = event(PAYLOAD)
 KEPT = ("--containers", "2", "--journal-file-bytes", "4MiB", "--cache-bytes", "8MiB")
 # With a cache that never has to move anything, so that every file of the journal stays.
 ALL_KEPT = KEPT[:-1] + ("64MiB",)
-MOVED = KEPT + ("--journal-total-bytes-max", "32MiB", "--tiering-window-bytes", "256KiB", "--tiering-age-max-seconds", "1s")
+MOVED = KEPT + (
+    "--journal-total-bytes-max",
+    "32MiB",
+    "--tiering-window-bytes",
+    "256KiB",
+    "--tiering-age-max-seconds",
+    "1s",
+)
 
 
 def copy_store(source, destination):
@@ -152,8 +159,12 @@ class DamagedDirectoryTest(FaultTest):
         in_the_middle = next(batch for batch in long if batch["file"] == files[1] and batch["offset"] > MIB)
         at_the_end = long[-1]
 
-        for damage, parts in ((lose, (paths[1], "missing")), (shorten, (paths[1], "offset", "ends")), (swap, (paths[0], files[1])),
-                              (take_over_by_a_newer_version, (paths[1],))):
+        for damage, parts in (
+            (lose, (paths[1], "missing")),
+            (shorten, (paths[1], "offset", "ends")),
+            (swap, (paths[0], files[1])),
+            (take_over_by_a_newer_version, (paths[1],)),
+        ):
             with self.subTest(damage.__name__):
                 damage()
                 self.assert_refuses_to_start(store, *parts)
@@ -230,7 +241,9 @@ class DamagedDirectoryTest(FaultTest):
                 self.assertIn(path.encode() if damage is lose else os.path.basename(path).encode(), answer)
                 # The connection, the rest of the segment and the other one are as before.
                 end = first["length"]
-                self.assertTrue(connection.read_all(SEGMENTS[0], len(WHOLE), -(-end // len(WHOLE)) * len(WHOLE)) == WHOLE)
+                self.assertTrue(
+                    connection.read_all(SEGMENTS[0], len(WHOLE), -(-end // len(WHOLE)) * len(WHOLE)) == WHOLE
+                )
                 self.assertTrue(connection.read_all(SEGMENTS[1], 80 * len(WHOLE)) == WHOLE * 80)
                 self.assertEqual(connection.set_up(SEGMENTS[0], WRITER), 80)
                 connection.append(WRITER, 81, PAYLOAD)
@@ -245,12 +258,12 @@ class DamagedDirectoryTest(FaultTest):
         store.start()
         health = self.health(store)
         self.assertEqual(health["status"], "degraded")
-        reason, = health["reasons"]
+        (reason,) = health["reasons"]
         for part in parts:
             self.assertIn(part, reason)
         container = int(re.match(r"damage: container (\d+) is halted: ", reason)[1])
-        halted, = (row["segment"] for row in rows if row["container"] == container)
-        other, = (row["segment"] for row in rows if row["container"] != container)
+        (halted,) = (row["segment"] for row in rows if row["container"] == container)
+        (other,) = (row["segment"] for row in rows if row["container"] != container)
         self.assertIn("millrace_segmentstore_containers_halted_count 1", store.get("/metrics")[1])
         connection = self.connect(store)
         with self.assertRaises(Ended):
@@ -273,8 +286,11 @@ class DamagedDirectoryTest(FaultTest):
 
     def test_a_damaged_snapshot_halts_its_container(self):
         store = self.stopped(*MOVED)
-        snapshots = [row["object"] for row in json.loads(self.done(run("admin", "objects", store.directory, "--output", "json")).out)
-                     if row["kind"] == "snapshot" and row["state"] == "in use"]
+        snapshots = [
+            row["object"]
+            for row in json.loads(self.done(run("admin", "objects", store.directory, "--output", "json")).out)
+            if row["kind"] == "snapshot" and row["state"] == "in use"
+        ]
         self.assertTrue(snapshots, run("admin", "objects", store.directory).out.decode())
         path = os.path.join(store.directory, "storage", snapshots[-1])
 
@@ -309,7 +325,9 @@ class FileSystemTest(FaultTest):
     def mounted(self, name, size):
         path = self.path(name)
         os.mkdir(path)
-        done = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", path], capture_output=True, text=True)
+        done = subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", path], capture_output=True, text=True
+        )
         if done.returncode != 0:
             self.skipTest(f"no file system can be mounted here: {done.stderr.strip()}")
         self.addCleanup(subprocess.run, ["umount", "-l", path], check=True)
@@ -317,7 +335,10 @@ class FileSystemTest(FaultTest):
 
     def remount(self, path, how):
         # Busy while a file of it is open for writing.
-        wait_for(lambda: subprocess.run(["mount", "-o", f"remount,{how}", path], capture_output=True).returncode == 0, "a remount")
+        wait_for(
+            lambda: subprocess.run(["mount", "-o", f"remount,{how}", path], capture_output=True).returncode == 0,
+            "a remount",
+        )
 
     def fill_up(self, path):
         with open(os.path.join(path, "ballast"), "wb", buffering=0) as ballast:
@@ -349,8 +370,12 @@ class FileSystemTest(FaultTest):
         self.addCleanup(sender.join)
         self.addCleanup(store.close)
         # Long-term storage lies there too, and may be the first to say so.
-        wait_for(lambda: re.search("segment store: .*(no room|disk is full)", "; ".join(self.health(store).get("reasons", []))),
-                 "health says that the disk is full")
+        wait_for(
+            lambda: re.search(
+                "segment store: .*(no room|disk is full)", "; ".join(self.health(store).get("reasons", []))
+            ),
+            "health says that the disk is full",
+        )
         # What is there is served meanwhile.
         acknowledged = 1
         while connection.readable():
@@ -395,7 +420,9 @@ class FileSystemTest(FaultTest):
         return events + 10
 
     def degraded(self, store, *parts):
-        health = wait_for(lambda: (lambda now: now if now["status"] == "degraded" else None)(self.health(store)), "degraded health")
+        health = wait_for(
+            lambda: (lambda now: now if now["status"] == "degraded" else None)(self.health(store)), "degraded health"
+        )
         for part in ("long-term storage: ", *parts):
             self.assertIn(part, health["reasons"][0])
 
@@ -424,7 +451,9 @@ class FileSystemTest(FaultTest):
                 wait_for(lambda: self.health(store)["status"] == "serving", "health says that all is well")
                 events = self.still_serves(store, events)
         self.assertEqual(store.terminate(), 0)
-        self.assertEqual(run("admin", "verify", store.directory, "--storage-dir", os.path.join(place, "storage")).code, 0)
+        self.assertEqual(
+            run("admin", "verify", store.directory, "--storage-dir", os.path.join(place, "storage")).code, 0
+        )
 
 
 @unittest.skipUnless(os.geteuid() == 0 and shutil.which("mkfs.ext4"), "needs root and mkfs.ext4 for disks of its own")
@@ -496,7 +525,9 @@ class FailingDiskTest(FaultTest):
         wait_for(lambda: bytes_below(path) > 1 * MIB, "bytes are moved")
         self.break_down(path)
         self.fill(store, 10)
-        health = wait_for(lambda: (lambda now: now if now["status"] == "degraded" else None)(self.health(store)), "degraded health")
+        health = wait_for(
+            lambda: (lambda now: now if now["status"] == "degraded" else None)(self.health(store)), "degraded health"
+        )
         self.assertIn("Input/output error", health["reasons"][0])
         self.mend(image, path)
         wait_for(lambda: self.health(store)["status"] == "serving", "health says that all is well")
@@ -504,7 +535,9 @@ class FailingDiskTest(FaultTest):
         store.kill()
         store.start()
         self.assert_has(store, 30)
-        self.assertEqual(run("admin", "verify", store.directory, "--storage-dir", os.path.join(path, "storage")).code, 0)
+        self.assertEqual(
+            run("admin", "verify", store.directory, "--storage-dir", os.path.join(path, "storage")).code, 0
+        )
 
 
 class HangingStorageTest(FaultTest):
@@ -553,8 +586,11 @@ class SlowStorageTest(FaultTest):
 
     def test_writers_are_held_back_and_nobody_else(self):
         store = self.store(*MOVED, "--journal-keep-free-bytes", "0")
-        store.environment = {"LD_PRELOAD": os.environ["SLOW_DISK"], "SLOW_BYTES_PER_SECOND": str(16 * MIB),
-                             "SLOW_BELOW": os.path.join(store.directory, "storage")}
+        store.environment = {
+            "LD_PRELOAD": os.environ["SLOW_DISK"],
+            "SLOW_BYTES_PER_SECOND": str(16 * MIB),
+            "SLOW_BELOW": os.path.join(store.directory, "storage"),
+        }
         store.start()
         self.fill(store, 1)
         connection = self.connect(store)
@@ -575,7 +611,9 @@ class SlowStorageTest(FaultTest):
             others.info(SEGMENTS[1])
             looks += 1
         self.assertGreater(looks, 10)
-        braked = re.search(r"^millrace_segmentstore_appends_braked_total (\d+)$", store.get("/metrics")[1], re.MULTILINE)
+        braked = re.search(
+            r"^millrace_segmentstore_appends_braked_total (\d+)$", store.get("/metrics")[1], re.MULTILINE
+        )
         self.assertGreater(int(braked.group(1)), 0)
         length = self.EVENTS * len(WHOLE)
         self.assertTrue(others.read_all(SEGMENTS[0], length) == WHOLE * self.EVENTS)

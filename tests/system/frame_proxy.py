@@ -29,7 +29,7 @@ class Frames:
                 self.left -= step
             else:
                 step = min(HEADER_BYTES - len(self.header), len(data) - at)
-                self.header += data[at:at + step]
+                self.header += data[at : at + step]
                 if len(self.header) < HEADER_BYTES:
                     break
                 kind, self.left = struct.unpack(">ii", self.header)
@@ -64,7 +64,7 @@ class Direction:
                     ends = frames.follow(data, self.kinds)
                     inside = [place for place in range(1, len(data)) if place not in ends] if self.armed else []
                     if inside:
-                        data = data[:self.random.choice(inside)]
+                        data = data[: self.random.choice(inside)]
                         self.armed = False
                         self.cuts += 1
                 sink.sendall(data)

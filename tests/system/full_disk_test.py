@@ -22,7 +22,9 @@ class FullDiskTest(SystemTest):
     def disk(self, size):
         path = self.path("disk")
         os.mkdir(path)
-        done = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", path], capture_output=True, text=True)
+        done = subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", path], capture_output=True, text=True
+        )
         if done.returncode != 0:
             self.skipTest(f"no file system can be mounted here: {done.stderr.strip()}")
         self.addCleanup(subprocess.run, ["umount", "-l", path], check=True)
@@ -51,7 +53,9 @@ class FullDiskTest(SystemTest):
         return json.loads(self.at.get("/health")[1])
 
     def degraded(self, part):
-        return wait_for(lambda: any(reason.startswith(part) for reason in self.health().get("reasons", [])), f"trouble of {part}")
+        return wait_for(
+            lambda: any(reason.startswith(part) for reason in self.health().get("reasons", [])), f"trouble of {part}"
+        )
 
     def serving_again(self):
         wait_for(lambda: self.health()["status"] == "serving", "health says that all is well")
@@ -61,7 +65,11 @@ class FullDiskTest(SystemTest):
         self.at = self.server(*SMALL, name="disk/data")
         self.cli("scope", "create", "s")
         self.cli("stream", "create", "s/t")
-        writer = self.enterContext(spawn("write", "s/t", "--atomic", controller=self.at.controller, stdin=subprocess.PIPE, stderr=subprocess.PIPE))
+        writer = self.enterContext(
+            spawn(
+                "write", "s/t", "--atomic", controller=self.at.controller, stdin=subprocess.PIPE, stderr=subprocess.PIPE
+            )
+        )
         self.addCleanup(writer.kill)
         self.assertIn(b"transaction", writer.stderr.readline())
         self.cli("stream", "scale", "s/t", "--seal", "0", "--ranges", "0-0.5,0.5-1")
@@ -111,7 +119,10 @@ class FullDiskTest(SystemTest):
         self.assertEqual(self.cli("read", "s/a").out, b"y\n")
         for part, size in (("journal", 6), ("metadata", 16), ("storage", 6)):
             reserve = os.path.join(self.at.directory, part, "reserve")
-            wait_for(lambda reserve=reserve, size=size: os.path.getsize(reserve) == size * MIB, f"{reserve} to be whole again")
+            wait_for(
+                lambda reserve=reserve, size=size: os.path.getsize(reserve) == size * MIB,
+                f"{reserve} to be whole again",
+            )
         self.assertEqual(self.at.terminate(), 0)
 
     def test_without_reserves(self):

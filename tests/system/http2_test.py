@@ -69,9 +69,22 @@ class Http2:
 
     def call(self, stream, path):
         """A call with an empty message; returns the reply's bytes."""
-        self.send(HEADERS, END_HEADERS, stream, b"".join(literal(*header) for header in (
-            (":method", "POST"), (":scheme", "http"), (":path", path), (":authority", "localhost"),
-            ("content-type", "application/grpc"), ("te", "trailers"))))
+        self.send(
+            HEADERS,
+            END_HEADERS,
+            stream,
+            b"".join(
+                literal(*header)
+                for header in (
+                    (":method", "POST"),
+                    (":scheme", "http"),
+                    (":path", path),
+                    (":authority", "localhost"),
+                    ("content-type", "application/grpc"),
+                    ("te", "trailers"),
+                )
+            ),
+        )
         self.send(DATA, END_STREAM, stream, bytes(5))
         return self.until(lambda kind, flags, on, payload: kind == DATA and on == stream)[3]
 

@@ -34,7 +34,14 @@ class Behind(Server):
 
     def __init__(self, directory):
         self.proxy = FrameProxy(self.TOLD)
-        periods = ("--retention-period-seconds", "1s", "--watermark-period-seconds", "1s", "--scaling-window-seconds", "1s")
+        periods = (
+            "--retention-period-seconds",
+            "1s",
+            "--watermark-period-seconds",
+            "1s",
+            "--scaling-window-seconds",
+            "1s",
+        )
         super().__init__(directory, "--advertise", self.TOLD, *periods, ports=(0, self.proxy.port, 0))
 
     def start(self):
@@ -68,7 +75,9 @@ class JavaTest(JavaCases):
 
     def assert_calls_are_offered(self):
         """Calls that are answered UNIMPLEMENTED are counted, and not logged."""
-        others = re.findall(r'^millrace_rpc_calls_total{method="other"} (\S+)$', self.store.get("/metrics")[1], re.MULTILINE)
+        others = re.findall(
+            r'^millrace_rpc_calls_total{method="other"} (\S+)$', self.store.get("/metrics")[1], re.MULTILINE
+        )
         self.assertEqual(others, ["0"])
 
     def case(self, *names, histories=True):
@@ -182,10 +191,16 @@ class JavaTest(JavaCases):
 
     def acknowledged_later(self, alive):
         """Waits until more events are acknowledged than now."""
+
         def appended():
             alive()
             text = self.store.get("/metrics")[1]
-            return sum(float(line.split()[1]) for line in text.splitlines() if line.startswith("millrace_segmentstore_appended_events_total"))
+            return sum(
+                float(line.split()[1])
+                for line in text.splitlines()
+                if line.startswith("millrace_segmentstore_appended_events_total")
+            )
+
         now = appended()
         wait_for(lambda: appended() > now + 100, "events are acknowledged again")
 
@@ -225,8 +240,21 @@ class JavaTest(JavaCases):
 
     def run_source(self, source, *arguments):
         """A program of one file, given the controller's address."""
-        done = subprocess.run(["java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", self.classpath, source, self.store.controller,
-                               *arguments], capture_output=True, text=True, timeout=CASE_S, check=False)
+        done = subprocess.run(
+            [
+                "java",
+                "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
+                "-cp",
+                self.classpath,
+                source,
+                self.store.controller,
+                *arguments,
+            ],
+            capture_output=True,
+            text=True,
+            timeout=CASE_S,
+            check=False,
+        )
         self.assertEqual(done.returncode, 0, done.stderr[-4000:])
         return done
 
@@ -248,7 +276,9 @@ class JavaTest(JavaCases):
                 done = self.run_source(os.path.join(os.path.dirname(archive), "Readers.java"), "go-on")
                 with open(archive.replace(".tar.xz", ".json"), encoding="utf-8") as expected:
                     before = json.load(expected)["read_by_the_group"]
-                self.assertEqual(sorted(before + done.stdout.splitlines()), sorted(f"event {number}" for number in range(300)))
+                self.assertEqual(
+                    sorted(before + done.stdout.splitlines()), sorted(f"event {number}" for number in range(300))
+                )
                 self.assertEqual(self.store.terminate(), 0)
 
     def test_our_client_and_theirs_share_streams(self):

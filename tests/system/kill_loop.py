@@ -38,8 +38,9 @@ class Feeder(threading.Thread):
         self.stopping = False
         self.failure = None
         self.log = open(os.path.join(directory, f"write-{number}.log"), "wb")
-        self.process = spawn("write", STREAM, "--key-field", "1", controller=controller, stdin=subprocess.PIPE,
-                             stderr=self.log)
+        self.process = spawn(
+            "write", STREAM, "--key-field", "1", controller=controller, stdin=subprocess.PIPE, stderr=self.log
+        )
 
     def run(self):
         try:
@@ -48,7 +49,9 @@ class Feeder(threading.Thread):
                 for _ in range(50):
                     self.lines += 1
                     # key, writer, number: the key is shared by no two writers.
-                    batch.append(b"w%d-%d %d %s\n" % (self.number, self.lines % KEYS, self.lines, b"x" * (self.lines % 90)))
+                    batch.append(
+                        b"w%d-%d %d %s\n" % (self.number, self.lines % KEYS, self.lines, b"x" * (self.lines % 90))
+                    )
                 self.process.stdin.write(b"".join(batch))
                 self.process.stdin.flush()
                 time.sleep(self.pause_s)
@@ -65,7 +68,9 @@ class Feeder(threading.Thread):
         with open(self.log.name) as log:
             said = log.read()
         if self.failure or code != 0 or said.splitlines()[-1] != f"acknowledged {self.lines} events":
-            raise AssertionError(f"writer {self.number}: exit {code}, {self.failure}, {self.lines} lines, said {said!r}")
+            raise AssertionError(
+                f"writer {self.number}: exit {code}, {self.failure}, {self.lines} lines, said {said!r}"
+            )
         return self.lines
 
 
@@ -110,15 +115,25 @@ def scale(controller, chance):
     segments = json.loads(described.out)["segments"]
     if len(segments) > 2 and (len(segments) > 7 or chance.random() < 0.5):
         first = chance.randrange(len(segments) - 1)
-        gone = segments[first:first + 2]
+        gone = segments[first : first + 2]
         bounds = [gone[0]["min_key"], gone[1]["max_key"]]
     else:
         gone = [chance.choice(segments)]
         low, high = gone[0]["min_key"], gone[0]["max_key"]
         bounds = [low, low + (high - low) * chance.uniform(0.2, 0.8), high]
     ranges = ",".join(f"{low!r}-{high!r}" for low, high in zip(bounds, bounds[1:]))
-    done = run("stream", "scale", STREAM, "--seal", ",".join(str(segment["id"]) for segment in gone), "--ranges", ranges,
-               "--timeout", "5", controller=controller)
+    done = run(
+        "stream",
+        "scale",
+        STREAM,
+        "--seal",
+        ",".join(str(segment["id"]) for segment in gone),
+        "--ranges",
+        ranges,
+        "--timeout",
+        "5",
+        controller=controller,
+    )
     return done.code == 0
 
 
@@ -164,8 +179,11 @@ def main():
             if scaler.is_alive():
                 raise AssertionError("a scale command did not end")
             scaled += sum(results)
-            print(f"  round {number}: ready again after {restart_s:.2f} s, {len(follower.events)} events read, "
-                  f"{scaled} scales", flush=True)
+            print(
+                f"  round {number}: ready again after {restart_s:.2f} s, {len(follower.events)} events read, "
+                f"{scaled} scales",
+                flush=True,
+            )
 
         written = {feeder.number: feeder.finish() for feeder in feeders}
         total = sum(written.values())

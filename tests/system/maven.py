@@ -12,5 +12,11 @@ from local_cluster.maven import run
 def build(project, target):
     """Downloads the client once, and compiles the project into the directory `target`. Returns the class path."""
     target = os.path.abspath(target)
-    run(Path(project), f"-Dmillrace.build={target}", "package", "dependency:copy-dependencies", f"-DoutputDirectory={target}/lib")
+    run(
+        Path(project),
+        f"-Dmillrace.build={target}",
+        "package",
+        "dependency:copy-dependencies",
+        f"-DoutputDirectory={target}/lib",
+    )
     return f"{target}/classes:{target}/lib/*"

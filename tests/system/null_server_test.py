@@ -9,8 +9,16 @@ import subprocess
 import unittest
 
 from harness import MILLRACE, PATIENCE_S, SystemTest, run
-from raw_frames import (CONDITIONAL_APPEND, CONDITIONAL_CHECK_FAILED, DATA_APPENDED, KEEP_ALIVE, NONE, Connection, append_block,
-                        event)
+from raw_frames import (
+    CONDITIONAL_APPEND,
+    CONDITIONAL_CHECK_FAILED,
+    DATA_APPENDED,
+    KEEP_ALIVE,
+    NONE,
+    Connection,
+    append_block,
+    event,
+)
 
 SEGMENT = "scope/stream/0.#epoch.0"
 WRITER = bytes(range(16))
@@ -25,8 +33,13 @@ class NullServerTest(SystemTest):
     def setUp(self):
         super().setUp()
         with open(self.path("log"), "wb") as log:
-            self.process = subprocess.Popen([MILLRACE, "bench", "null-server"], stdin=subprocess.DEVNULL,
-                                            stdout=subprocess.PIPE, stderr=log, text=True)
+            self.process = subprocess.Popen(
+                [MILLRACE, "bench", "null-server"],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                text=True,
+            )
         self.addCleanup(self.end)
         line = self.process.stdout.readline()
         self.assertRegex(line, r"^ready segmentstore=\S+\n$")
@@ -58,7 +71,8 @@ class NullServerTest(SystemTest):
         self.connection.set_up(SEGMENT, WRITER)
         whole = event(b"x")
         self.connection.socket.sendall(
-            b"".join(append_block(WRITER, whole, 1, number, request=number) for number in range(1, 101)))
+            b"".join(append_block(WRITER, whole, 1, number, request=number) for number in range(1, 101))
+        )
         number = 0
         while number < 100:
             _, newest, before, request, length = acknowledged(self.connection.receive(DATA_APPENDED))
@@ -71,8 +85,9 @@ class NullServerTest(SystemTest):
         whole = event(b"x")
 
         def conditional(number, offset):
-            self.connection.send(CONDITIONAL_APPEND,
-                                 WRITER + struct.pack(">qq", number, offset) + whole + struct.pack(">q", 30 + number))
+            self.connection.send(
+                CONDITIONAL_APPEND, WRITER + struct.pack(">qq", number, offset) + whole + struct.pack(">q", 30 + number)
+            )
 
         conditional(1, 0)
         self.assertEqual(acknowledged(self.connection.receive(DATA_APPENDED))[1:], (1, NONE, 31, len(whole)))
@@ -98,8 +113,13 @@ class NullServerTest(SystemTest):
 
     def test_with_a_controller_it_takes_what_writers_write(self):
         with open(self.path("log"), "ab") as log:
-            both = subprocess.Popen([MILLRACE, "bench", "null-server", "--controller-port", "0"], stdin=subprocess.DEVNULL,
-                                    stdout=subprocess.PIPE, stderr=log, text=True)
+            both = subprocess.Popen(
+                [MILLRACE, "bench", "null-server", "--controller-port", "0"],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                text=True,
+            )
         self.addCleanup(both.stdout.close)
         self.addCleanup(both.wait)
         self.addCleanup(both.kill)

@@ -21,7 +21,9 @@ COMPILERS = [compiler for compiler in ("clang++-19", "g++") if shutil.which(comp
 def command(*arguments, **options):
     done = subprocess.run(arguments, capture_output=True, text=True, **options)
     if done.returncode != 0:
-        raise AssertionError(f"{' '.join(arguments)}: exit {done.returncode}\n{done.stdout[-3000:]}\n{done.stderr[-3000:]}")
+        raise AssertionError(
+            f"{' '.join(arguments)}: exit {done.returncode}\n{done.stdout[-3000:]}\n{done.stderr[-3000:]}"
+        )
     return done.stdout
 
 
@@ -39,11 +41,17 @@ class ExamplesTest(unittest.TestCase):
         position = os.path.join(examples, "position")
 
         def produce(lines):
-            command(os.path.join(examples, "producer"), server.controller, "examples/lines",
-                    input="".join(line + "\n" for line in lines))
+            command(
+                os.path.join(examples, "producer"),
+                server.controller,
+                "examples/lines",
+                input="".join(line + "\n" for line in lines),
+            )
 
         def consume(seconds="1"):
-            return command(os.path.join(examples, "consumer"), server.controller, "examples/lines", position, seconds).splitlines()
+            return command(
+                os.path.join(examples, "consumer"), server.controller, "examples/lines", position, seconds
+            ).splitlines()
 
         first = [f"key{i % 17} {i}" for i in range(5000)]
         produce(first)
@@ -60,8 +68,12 @@ class ExamplesTest(unittest.TestCase):
         sealed = run("stream", "seal", "examples/lines", controller=server.controller)
         self.assertEqual(sealed.code, 0, sealed)
         self.assertEqual(consume(seconds="100000"), [])
-        refused = subprocess.run([os.path.join(examples, "producer"), server.controller, "examples/lines"],
-                                 input="one more\n", capture_output=True, text=True)
+        refused = subprocess.run(
+            [os.path.join(examples, "producer"), server.controller, "examples/lines"],
+            input="one more\n",
+            capture_output=True,
+            text=True,
+        )
         self.assertEqual(refused.returncode, 1)
         self.assertIn("examples/lines is sealed", refused.stderr)
         self.assertEqual(server.terminate(), 0)
@@ -77,15 +89,25 @@ class PackageTest(ExamplesTest):
 
     def build_examples(self, compiler):
         build = os.path.join(self.directory, compiler)
-        command("cmake", "-S", os.path.join(ROOT, "client", "examples"), "-B", build, f"-DCMAKE_PREFIX_PATH={self.prefix}",
-                env={**os.environ, "CXX": compiler})
+        command(
+            "cmake",
+            "-S",
+            os.path.join(ROOT, "client", "examples"),
+            "-B",
+            build,
+            f"-DCMAKE_PREFIX_PATH={self.prefix}",
+            env={**os.environ, "CXX": compiler},
+        )
         command("cmake", "--build", build)
         return build
 
     def test_every_header_compiles_alone_and_stays_inside_the_package(self):
         include = os.path.join(self.prefix, "include")
-        headers = [os.path.relpath(os.path.join(folder, name), include)
-                   for folder, _, names in os.walk(include) for name in names]
+        headers = [
+            os.path.relpath(os.path.join(folder, name), include)
+            for folder, _, names in os.walk(include)
+            for name in names
+        ]
         self.assertIn("millrace/client.h", headers)
         for header in headers:
             with open(os.path.join(include, header), encoding="utf-8") as text:
@@ -93,8 +115,20 @@ class PackageTest(ExamplesTest):
             self.assertEqual([name for name in named if name not in headers], [], header)
             for compiler in COMPILERS:
                 with self.subTest(header=header, compiler=compiler):
-                    command(compiler, "-std=c++20", "-Wall", "-Wextra", "-Werror", "-fsyntax-only", f"-I{include}", "-x", "c++",
-                            "-include", header, os.devnull)
+                    command(
+                        compiler,
+                        "-std=c++20",
+                        "-Wall",
+                        "-Wextra",
+                        "-Werror",
+                        "-fsyntax-only",
+                        f"-I{include}",
+                        "-x",
+                        "c++",
+                        "-include",
+                        header,
+                        os.devnull,
+                    )
 
     def test_programs_of_released_versions_compile_link_and_run(self):
         library = os.path.dirname(command("find", self.prefix, "-name", "libmillrace_client.so").strip())
@@ -104,31 +138,63 @@ class PackageTest(ExamplesTest):
             for compiler in COMPILERS:
                 with self.subTest(source=source, compiler=compiler):
                     program = os.path.join(self.directory, "surface")
-                    command(compiler, "-std=c++20", "-Wall", "-Wextra", "-Werror", f"-I{self.prefix}/include", source, "-o", program,
-                            f"-L{library}", "-lmillrace_client", f"-Wl,-rpath,{library}")
+                    command(
+                        compiler,
+                        "-std=c++20",
+                        "-Wall",
+                        "-Wextra",
+                        "-Werror",
+                        f"-I{self.prefix}/include",
+                        source,
+                        "-o",
+                        program,
+                        f"-L{library}",
+                        "-lmillrace_client",
+                        f"-Wl,-rpath,{library}",
+                    )
                     command(program)
 
     def link(self, compiler, text):
         """Builds a program against the installed library, and returns its path."""
         library = os.path.dirname(command("find", self.prefix, "-name", "libmillrace_client.so").strip())
         program = os.path.join(self.directory, "program")
-        command(compiler, "-std=c++20", "-Wall", "-Wextra", "-Werror", "-Wno-unused-variable", f"-I{self.prefix}/include",
-                "-x", "c++", "-", "-o", program, f"-L{library}", "-lmillrace_client", f"-Wl,-rpath,{library}", input=text)
+        command(
+            compiler,
+            "-std=c++20",
+            "-Wall",
+            "-Wextra",
+            "-Werror",
+            "-Wno-unused-variable",
+            f"-I{self.prefix}/include",
+            "-x",
+            "c++",
+            "-",
+            "-o",
+            program,
+            f"-L{library}",
+            "-lmillrace_client",
+            f"-Wl,-rpath,{library}",
+            input=text,
+        )
         return program
 
     def test_the_first_program_of_the_page_runs(self):
         server = Server(os.path.join(self.directory, "hello")).start()
         self.addCleanup(server.close)
         (text,) = code_of("cpp.md", "c++")
-        self.assertEqual(command(self.link(COMPILERS[0], text.replace("127.0.0.1:9090", server.controller))), "hello\nworld\n")
+        self.assertEqual(
+            command(self.link(COMPILERS[0], text.replace("127.0.0.1:9090", server.controller))), "hello\nworld\n"
+        )
 
     def test_the_pages_code_compiles(self):
         pieces = code_of("cpp.md") + code_of("transactions.md") + code_of("tables.md")
         self.assertGreaterEqual(len(pieces), 8)
         text = "#include <millrace/client.h>\n#include <cstdio>\n#include <stdexcept>\n#include <string>\nusing millrace::ReaderOptions;\n"
         for number, piece in enumerate(pieces):
-            text += (f"void piece_{number}([[maybe_unused]] millrace::Client& client, "
-                     f"[[maybe_unused]] const millrace::StreamName& stream) {{\n{piece}}}\n")
+            text += (
+                f"void piece_{number}([[maybe_unused]] millrace::Client& client, "
+                f"[[maybe_unused]] const millrace::StreamName& stream) {{\n{piece}}}\n"
+            )
         for compiler in COMPILERS:
             with self.subTest(compiler=compiler):
                 self.link(compiler, text + "int main() {}\n")
@@ -170,10 +236,25 @@ class EmbeddingTest(ExamplesTest):
         """What this tree is now, committed or not, as others would fetch it."""
         repository = os.path.join(self.directory, "millrace.git")
         files = command("git", "-C", ROOT, "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")
-        git = ("git", f"--git-dir={repository}", f"--work-tree={ROOT}", "-c", "user.name=test", "-c", "user.email=test@localhost")
+        git = (
+            "git",
+            f"--git-dir={repository}",
+            f"--work-tree={ROOT}",
+            "-c",
+            "user.name=test",
+            "-c",
+            "user.email=test@localhost",
+        )
         command("git", "init", "-q", "--bare", "-b", "main", repository)
-        command(*git, "add", "-f", "--pathspec-from-file=-", "--pathspec-file-nul", cwd=ROOT,
-                input="\0".join(name for name in files if os.path.exists(os.path.join(ROOT, name))))
+        command(
+            *git,
+            "add",
+            "-f",
+            "--pathspec-from-file=-",
+            "--pathspec-file-nul",
+            cwd=ROOT,
+            input="\0".join(name for name in files if os.path.exists(os.path.join(ROOT, name))),
+        )
         command(*git, "commit", "-q", "-m", "now", cwd=ROOT)
         return "file://" + repository
 
@@ -189,8 +270,19 @@ class EmbeddingTest(ExamplesTest):
         if shutil.which("ccache"):
             sloppiness = "CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime"
             launcher = [f"-DCMAKE_CXX_COMPILER_LAUNCHER=cmake;-E;env;{sloppiness};ccache"]
-        command("cmake", "-G", "Ninja", "-S", self.directory, "-B", build, "-DCMAKE_CXX_COMPILER=clang++-19", *launcher,
-                f"-DMILLRACE_REPOSITORY={self.repository()}", f"-DMILLRACE_EXAMPLES={ROOT}/client/examples")
+        command(
+            "cmake",
+            "-G",
+            "Ninja",
+            "-S",
+            self.directory,
+            "-B",
+            build,
+            "-DCMAKE_CXX_COMPILER=clang++-19",
+            *launcher,
+            f"-DMILLRACE_REPOSITORY={self.repository()}",
+            f"-DMILLRACE_EXAMPLES={ROOT}/client/examples",
+        )
         command("cmake", "--build", build)
         self.write_read_and_resume(os.path.join(build, "examples"))
 

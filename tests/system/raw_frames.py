@@ -46,13 +46,16 @@ def event(payload):
 def append_block(writer, whole, events, last_number, padding=None, request=3):
     """The two frames of one append; with `padding`, that many bytes fill up the block."""
     tail = b"" if padding is None else frame(PADDING, bytes(padding))
-    return (frame(APPEND_BLOCK, writer + whole + tail) +
-            frame(APPEND_BLOCK_END, writer + struct.pack(">iiiqq", len(whole), 0, events, last_number, request)))
+    return frame(APPEND_BLOCK, writer + whole + tail) + frame(
+        APPEND_BLOCK_END, writer + struct.pack(">iiiqq", len(whole), 0, events, last_number, request)
+    )
 
 
 def conditional_append(writer, number, expected_offset, whole, request=5):
-    return frame(CONDITIONAL_BLOCK_END, writer + struct.pack(">qqi", number, expected_offset, len(whole)) + whole +
-                 struct.pack(">q", request))
+    return frame(
+        CONDITIONAL_BLOCK_END,
+        writer + struct.pack(">qqi", number, expected_offset, len(whole)) + whole + struct.pack(">q", request),
+    )
 
 
 class Ended(ConnectionError):
@@ -104,8 +107,8 @@ class Connection:
         while not self.whole():
             self.fill()
         kind, size = struct.unpack_from(">ii", self.received)
-        payload = bytes(memoryview(self.received)[8:8 + size])
-        del self.received[:8 + size]
+        payload = bytes(memoryview(self.received)[8 : 8 + size])
+        del self.received[: 8 + size]
         return kind, payload
 
     def receive(self, *expected):
@@ -154,8 +157,10 @@ class Connection:
 
     def set_attribute(self, segment, attribute, value, expected):
         """Whether it had the expected value."""
-        self.send(UPDATE_SEGMENT_ATTRIBUTE, struct.pack(">q", 1) + utf(segment) + attribute +
-                  struct.pack(">qq", value, expected) + utf(""))
+        self.send(
+            UPDATE_SEGMENT_ATTRIBUTE,
+            struct.pack(">q", 1) + utf(segment) + attribute + struct.pack(">qq", value, expected) + utf(""),
+        )
         return struct.unpack(">q?", self.receive(SEGMENT_ATTRIBUTE_UPDATED))[1]
 
     def set_up(self, segment, writer):
@@ -182,7 +187,7 @@ class Connection:
     def read_answer(segment, payload):
         at = 2 + len(segment)
         _, _, end, size = struct.unpack_from(">q??i", payload, at)
-        return payload[at + 14:at + 14 + size], end
+        return payload[at + 14 : at + 14 + size], end
 
     def read_all(self, segment, size, offset=0):
         """Exactly these bytes, in as many reads as it takes."""

@@ -31,8 +31,22 @@ from raw_load.lanes import Lane, Site
 from raw_load.readers import CatchUpReader, Follower, read_again
 from raw_load.writers import ConditionalWriter, Sender, Writer
 
-OPTIONS = ("--containers", "4", "--journal-file-bytes", "4MiB", "--journal-total-bytes-max", "64MiB", "--tiering-window-bytes",
-           "512KiB", "--tiering-age-max-seconds", "1s", "--cache-bytes", "8MiB", "--admitted-bytes-max", "32MiB")
+OPTIONS = (
+    "--containers",
+    "4",
+    "--journal-file-bytes",
+    "4MiB",
+    "--journal-total-bytes-max",
+    "64MiB",
+    "--tiering-window-bytes",
+    "512KiB",
+    "--tiering-age-max-seconds",
+    "1s",
+    "--cache-bytes",
+    "8MiB",
+    "--admitted-bytes-max",
+    "32MiB",
+)
 LANES = 5  # and one for conditional appends
 CONNECTIONS = 3
 WRITERS = 4  # on each connection
@@ -52,11 +66,16 @@ class Load:
         self.site = Site()
         self.verdict = Verdict()
         self.lanes = [Lane(number) for number in range(LANES + 1)]
-        self.writers = [Writer(number, self.lanes[number % LANES], chance(f"writer {number}"))
-                        for number in range(CONNECTIONS * WRITERS)]
-        self.conditional = ConditionalWriter(self.site, len(self.writers), self.lanes[LANES], chance("conditional writer"))
-        self.senders = [Sender(self.site, f"sender {number}", self.writers[number::CONNECTIONS])
-                        for number in range(CONNECTIONS)]
+        self.writers = [
+            Writer(number, self.lanes[number % LANES], chance(f"writer {number}"))
+            for number in range(CONNECTIONS * WRITERS)
+        ]
+        self.conditional = ConditionalWriter(
+            self.site, len(self.writers), self.lanes[LANES], chance("conditional writer")
+        )
+        self.senders = [
+            Sender(self.site, f"sender {number}", self.writers[number::CONNECTIONS]) for number in range(CONNECTIONS)
+        ]
         self.followers = [Follower(self.site, lane, self.verdict) for lane in self.lanes]
         self.changes = Changes(self.site, self.lanes, self.verdict, chance("changes"))
         self.catch_up = CatchUpReader(self.site, self.lanes, chance("catch-up reader"))
@@ -116,8 +135,9 @@ class Killer:
         self.kinds = {}
 
     def kill_once(self):
-        kind = self.chance.choices((self.under_load, self.during_a_start, self.at_an_object, self.at_a_journal_file),
-                                   (6, 2, 3, 2))[0]
+        kind = self.chance.choices(
+            (self.under_load, self.during_a_start, self.at_an_object, self.at_a_journal_file), (6, 2, 3, 2)
+        )[0]
         kind()
         self.kinds[kind.__name__] = self.kinds.get(kind.__name__, 0) + 1
         self.verify()
@@ -128,7 +148,10 @@ class Killer:
         before = self.load.acknowledged()
         # Everybody is back.
         compared = self.load.changes.compared
-        self.wait(lambda: self.load.acknowledged() > before and self.load.changes.compared > compared, "appends and changes go on")
+        self.wait(
+            lambda: self.load.acknowledged() > before and self.load.changes.compared > compared,
+            "appends and changes go on",
+        )
         return kind.__name__
 
     def wait(self, condition, what):
@@ -183,16 +206,23 @@ def main():
         begin, down_s = time.monotonic(), 0
         for number in range(1, kills + 1):
             kind = killer.kill_once()
-            print(f"  kill {number} {kind}: verified, ready again after {killer.ready_s[-1]:.2f} s, {load.acknowledged()} events "
-                  f"acknowledged, {load.changes.done}", flush=True)
+            print(
+                f"  kill {number} {kind}: verified, ready again after {killer.ready_s[-1]:.2f} s, {load.acknowledged()} events "
+                f"acknowledged, {load.changes.done}",
+                flush=True,
+            )
         seconds = time.monotonic() - begin
         events, again = load.finish(server.segmentstore)
         total = load.acknowledged()
         print(f"acknowledged={total} read={events} read_again={again} {load.verdict}")
-        print(f"{total / seconds:.0f} events/s over {seconds:.0f} s with all restarts; "
-              f"{sum(writer.large for writer in load.writers)} events of 1-8 MiB, {load.conditional.acknowledged} conditional "
-              f"appends stored and {load.conditional.refused} refused, {load.catch_up.blocks} old blocks compared; {load.changes.done}")
-        print(f"start to ready: median {statistics.median(killer.ready_s):.2f} s, worst {max(killer.ready_s):.2f} s; {killer.kinds}")
+        print(
+            f"{total / seconds:.0f} events/s over {seconds:.0f} s with all restarts; "
+            f"{sum(writer.large for writer in load.writers)} events of 1-8 MiB, {load.conditional.acknowledged} conditional "
+            f"appends stored and {load.conditional.refused} refused, {load.catch_up.blocks} old blocks compared; {load.changes.done}"
+        )
+        print(
+            f"start to ready: median {statistics.median(killer.ready_s):.2f} s, worst {max(killer.ready_s):.2f} s; {killer.kinds}"
+        )
         if server.terminate() != 0:
             raise AssertionError("the server did not stop cleanly")
         killer.verify()

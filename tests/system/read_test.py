@@ -43,7 +43,11 @@ class ReadTest(SystemTest):
         self.done(self.cli("stream", "delete", "s/t"))
         self.done(self.cli("stream", "create", "s/t"))
         self.write(b"new\n")
-        for arguments in (["--from", earlier], ["--from", earlier, "--follow", "--count", "1"], ["--from", "@" + self.place, "--save-position", self.place]):
+        for arguments in (
+            ["--from", earlier],
+            ["--from", earlier, "--follow", "--count", "1"],
+            ["--from", "@" + self.place, "--save-position", self.place],
+        ):
             read = self.done(self.cli("read", "s/t", *arguments))
             self.assertEqual(read.out, b"new\n")
             self.assertIn("an earlier stream s/t, which was deleted; going on at the oldest event there is", read.err)
@@ -53,9 +57,20 @@ class ReadTest(SystemTest):
 
     def test_a_position_that_does_not_fit_is_refused_with_a_way_to_go_on(self):
         self.write(b"one\n" * 3)  # of 11 bytes each
-        for offset, why in ((5000, "lies beyond the end"), (34, "lies beyond the end"), (1, "lies inside an event"), (30, "lies inside an event")):
+        for offset, why in (
+            (5000, "lies beyond the end"),
+            (34, "lies beyond the end"),
+            (1, "lies inside an event"),
+            (30, "lies inside an event"),
+        ):
             for arguments in ([], ["--follow"]):
-                self.refused(self.cli("read", "s/t", "--from", f"s/t:0.0@{offset}", *arguments), 1, why, "--from head", "--from tail")
+                self.refused(
+                    self.cli("read", "s/t", "--from", f"s/t:0.0@{offset}", *arguments),
+                    1,
+                    why,
+                    "--from head",
+                    "--from tail",
+                )
             self.refused(self.cli("read", "s/t", "--until", f"s/t:0.0@{offset}"), 1, why)
             self.refused(self.cli("stream", "truncate", "s/t", "--at", f"s/t:0.0@{offset}"), 1, why)
         self.refused(self.cli("read", "s/t", "--from", "s/t:1.1@0"), 1, "which the stream never had")
@@ -67,7 +82,9 @@ class ReadTest(SystemTest):
         shutil.copytree(self.standalone.directory, self.path("copy"))
         self.standalone.start()
         self.write(b"lost\n" * 10)
-        follower = spawn("read", "s/t", "--follow", "--save-position", self.place, controller=self.at, stdout=-1, stderr=-1)
+        follower = spawn(
+            "read", "s/t", "--follow", "--save-position", self.place, controller=self.at, stdout=-1, stderr=-1
+        )
         self.addCleanup(follower.kill)
         for _ in range(20):
             follower.stdout.readline()
@@ -79,7 +96,9 @@ class ReadTest(SystemTest):
         out, err = follower.communicate(timeout=PATIENCE_S)
         self.assertEqual((follower.returncode, out), (1, b""), err)
         self.assertIn(b"came back from an older copy", err)
-        self.refused(self.cli("read", "s/t", "--from", "@" + self.place), 1, "came back from an older copy", "--from head")
+        self.refused(
+            self.cli("read", "s/t", "--from", "@" + self.place), 1, "came back from an older copy", "--from head"
+        )
 
     def test_a_reader_ends_with_its_pipe(self):
         self.write(b"first\n")
@@ -142,9 +161,20 @@ class ReadTest(SystemTest):
 
     def test_full_and_closed_outputs(self):
         self.write(b"x" * 100 + b"\n")
-        commands = (["read", "s/t"], ["read", "s/t", "--output", "json"], ["scope", "list"], ["stream", "list", "s"], ["stream", "describe", "s/t"],
-                    ["stream", "epochs", "s/t"], ["settings"], ["read", "--help"], ["--version"], ["help", "--markdown"],
-                    ["write", "s/t", "/dev/null", "--output", "json"], ["bench", "write", "s/t", "--events", "10"])
+        commands = (
+            ["read", "s/t"],
+            ["read", "s/t", "--output", "json"],
+            ["scope", "list"],
+            ["stream", "list", "s"],
+            ["stream", "describe", "s/t"],
+            ["stream", "epochs", "s/t"],
+            ["settings"],
+            ["read", "--help"],
+            ["--version"],
+            ["help", "--markdown"],
+            ["write", "s/t", "/dev/null", "--output", "json"],
+            ["bench", "write", "s/t", "--events", "10"],
+        )
         environment = dict(os.environ, MILLRACE_CONTROLLER=self.at)
         for command in commands:
             with open("/dev/full", "wb") as full:
@@ -153,7 +183,9 @@ class ReadTest(SystemTest):
             self.assertIn(b"cannot write the output: No space left on device", done.stderr, command)
             read_end, write_end = os.pipe()
             os.close(read_end)
-            done = subprocess.run([MILLRACE, *command], stdout=write_end, stderr=-1, timeout=PATIENCE_S, env=environment)
+            done = subprocess.run(
+                [MILLRACE, *command], stdout=write_end, stderr=-1, timeout=PATIENCE_S, env=environment
+            )
             os.close(write_end)
             self.assertEqual(done.returncode, 1, (command, done.stderr))
             self.assertNotIn(b"cannot", done.stderr, command)
@@ -165,10 +197,17 @@ class ReadTest(SystemTest):
             for line in lines:
                 self.done(self.cli("write", "s/k", *options, stdin=line + b"\n"))
             read = self.done(self.cli("read", "s/k", "--framing", "length")).out
-            self.assertTrue(all(struct.pack(">i", len(line)) + line in read for line in lines), "events stay as they are")
-        segments = {json.loads(line)["segment"] for line in self.done(self.cli("read", "s/k", "--output", "json")).out.splitlines()}
+            self.assertTrue(
+                all(struct.pack(">i", len(line)) + line in read for line in lines), "events stay as they are"
+            )
+        segments = {
+            json.loads(line)["segment"]
+            for line in self.done(self.cli("read", "s/k", "--output", "json")).out.splitlines()
+        }
         self.assertEqual(len(segments), 1)
-        self.refused(self.cli("write", "s/k", stdin="alice\n".encode("utf-16")), 1, "UTF-16", "iconv", "acknowledged 0 events")
+        self.refused(
+            self.cli("write", "s/k", stdin="alice\n".encode("utf-16")), 1, "UTF-16", "iconv", "acknowledged 0 events"
+        )
 
     def test_a_writer_that_waits_for_input_ends_at_the_first_signal(self):
         read_end, write_end = os.pipe()

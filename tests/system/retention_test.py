@@ -33,7 +33,9 @@ class RetentionTest(SystemTest):
         return sum(segment["length"] - segment["start_offset"] for segment in segments)
 
     def metric(self, name):
-        return float(re.search(rf"^millrace_controller_retention_{name} (\S+)$", self.at.get("/metrics")[1], re.MULTILINE)[1])
+        return float(
+            re.search(rf"^millrace_controller_retention_{name} (\S+)$", self.at.get("/metrics")[1], re.MULTILINE)[1]
+        )
 
     def test_by_size(self):
         for stream in ("s/kept", "s/whole"):

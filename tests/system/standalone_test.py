@@ -20,8 +20,14 @@ from harness import MILLRACE, PATIENCE_S, Server, SystemTest, run, wait_for, wit
 
 
 def start_and_fail(*arguments, executable=MILLRACE, **options):
-    done = subprocess.run([executable, "standalone", *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                          timeout=PATIENCE_S, **options)
+    done = subprocess.run(
+        [executable, "standalone", *arguments],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_S,
+        **options,
+    )
     return done.returncode, done.stdout, done.stderr
 
 
@@ -48,10 +54,18 @@ class StandaloneTest(SystemTest):
 
     def test_settings_from_file_and_environment(self):
         with open(self.path("m.conf"), "w") as file:
-            file.write(f"data-dir = {self.path('by-file')}  # a comment\nhttp-port = 0\ncontroller-port = 0\nlog-level = error\n")
+            file.write(
+                f"data-dir = {self.path('by-file')}  # a comment\nhttp-port = 0\ncontroller-port = 0\nlog-level = error\n"
+            )
         environment = dict(os.environ, MILLRACE_SEGMENTSTORE_PORT="0", MILLRACE_CONFIG=self.path("m.conf"))
-        process = subprocess.Popen([MILLRACE, "standalone", "--log-level", "info"], stdin=subprocess.DEVNULL,
-                                   stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment, text=True)
+        process = subprocess.Popen(
+            [MILLRACE, "standalone", "--log-level", "info"],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            env=environment,
+            text=True,
+        )
         self.assertRegex(process.stdout.readline(), "^ready ")
         process.send_signal(signal.SIGTERM)
         _, err = process.communicate(timeout=PATIENCE_S)
@@ -76,9 +90,26 @@ class StandaloneTest(SystemTest):
                 self.assertEqual(manager.recv(100), b"STOPPING=1")
 
     def test_stderr_that_nobody_reads_holds_up_nothing(self):
-        process = subprocess.Popen([MILLRACE, "standalone", "--data-dir", self.path("data"), "--controller-port", "0",
-                                    "--segmentstore-port", "0", "--http-port", "0", "--log-level", "debug"],
-                                   stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        process = subprocess.Popen(
+            [
+                MILLRACE,
+                "standalone",
+                "--data-dir",
+                self.path("data"),
+                "--controller-port",
+                "0",
+                "--segmentstore-port",
+                "0",
+                "--http-port",
+                "0",
+                "--log-level",
+                "debug",
+            ],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
         self.addCleanup(process.stderr.close)
         self.addCleanup(process.stdout.close)
         at = re.match("ready controller=(\\S+)", process.stdout.readline()).group(1)
@@ -100,7 +131,9 @@ class StandaloneTest(SystemTest):
                     sockets.add(os.readlink(f"/proc/{process.pid}/fd/{name}"))
             with open("/proc/net/tcp", encoding="ascii") as table:
                 rows = [row.split() for row in table.readlines()[1:]]
-            for port in (int(row[1].split(":")[1], 16) for row in rows if row[3] == "0A" and f"socket:[{row[9]}]" in sockets):
+            for port in (
+                int(row[1].split(":")[1], 16) for row in rows if row[3] == "0A" and f"socket:[{row[9]}]" in sockets
+            ):
                 with contextlib.suppress(OSError, http.client.HTTPException):
                     with urllib.request.urlopen(f"http://127.0.0.1:{port}/health", timeout=5) as reply:
                         return json.load(reply) == {"status": "serving"}
@@ -108,12 +141,28 @@ class StandaloneTest(SystemTest):
 
         for number, redirections in enumerate((">&-", "<&- >&- 2>&-", ">/dev/full")):
             process = subprocess.Popen(
-                with_shell(redirections, MILLRACE, "standalone", "--data-dir", self.path(f"data{number}"), "--controller-port", "0",
-                           "--segmentstore-port", "0", "--http-port", "0"), stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+                with_shell(
+                    redirections,
+                    MILLRACE,
+                    "standalone",
+                    "--data-dir",
+                    self.path(f"data{number}"),
+                    "--controller-port",
+                    "0",
+                    "--segmentstore-port",
+                    "0",
+                    "--http-port",
+                    "0",
+                ),
+                stdin=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+            )
             try:
                 wait_for(lambda: serving(process), f"a server with {redirections}")
                 if ">&-" in redirections:
-                    self.assertEqual(os.readlink(f"/proc/{process.pid}/fd/1"), "/dev/null", "not what a library has opened")
+                    self.assertEqual(
+                        os.readlink(f"/proc/{process.pid}/fd/1"), "/dev/null", "not what a library has opened"
+                    )
                 process.terminate()
                 self.assertEqual(process.wait(timeout=PATIENCE_S), 0)
             finally:
@@ -137,8 +186,9 @@ class StandaloneTest(SystemTest):
         self.done(run("stream", "create", "s/t", controller=server.controller))
         environment = dict(os.environ, MILLRACE_CONTROLLER=server.controller)
         reader = subprocess.Popen([MILLRACE, "read", "s/t", "--follow"], stdout=subprocess.PIPE, env=environment)
-        writer = subprocess.Popen([MILLRACE, "write", "s/t", "--key", "k"], stdin=subprocess.PIPE,
-                                  stderr=subprocess.DEVNULL, env=environment)
+        writer = subprocess.Popen(
+            [MILLRACE, "write", "s/t", "--key", "k"], stdin=subprocess.PIPE, stderr=subprocess.DEVNULL, env=environment
+        )
         try:
             writer.stdin.write(b"hello\n")
             writer.stdin.flush()
@@ -161,8 +211,9 @@ class StandaloneTest(SystemTest):
 
     def test_second_server_on_the_same_directory(self):
         server = self.server()
-        code, out, err = start_and_fail("--data-dir", server.directory, "--controller-port", "0", "--segmentstore-port", "0",
-                                        "--http-port", "0")
+        code, out, err = start_and_fail(
+            "--data-dir", server.directory, "--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0"
+        )
         self.assertEqual((code, out), (1, ""), err)
         self.assertIn(str(server.process.pid), err)
         self.assertIn(server.directory, err)
@@ -249,8 +300,19 @@ class StandaloneTest(SystemTest):
         executable = shutil.copy(MILLRACE, self.path("millrace"))
         os.chmod(executable, 0o755)
         for directory in (self.path("private"), self.path("private/below")):
-            code, out, err = start_and_fail("--data-dir", directory, "--controller-port", "0", "--segmentstore-port", "0",
-                                            "--http-port", "0", executable=executable, user=nobody.pw_uid, group=nobody.pw_gid)
+            code, out, err = start_and_fail(
+                "--data-dir",
+                directory,
+                "--controller-port",
+                "0",
+                "--segmentstore-port",
+                "0",
+                "--http-port",
+                "0",
+                executable=executable,
+                user=nobody.pw_uid,
+                group=nobody.pw_gid,
+            )
             self.assertEqual((code, out), (1, ""), err)
             self.assertIn(directory, err)
             self.assertIn("ermission denied", err)
@@ -263,7 +325,7 @@ class StandaloneTest(SystemTest):
         host, port = server.segmentstore.rsplit(":", 1)
         attacks = {
             "garbage": os.urandom(4096),
-            "oversized": struct.pack(">ii", 1, 0x7fffffff),
+            "oversized": struct.pack(">ii", 1, 0x7FFFFFFF),
             "negative": struct.pack(">ii", 1, -1),
             "unknown type": struct.pack(">ii", 0x12345678, 4) + b"abcd",
             "short body": struct.pack(">ii", 1, 4) + b"abcd",
@@ -297,9 +359,11 @@ class StandaloneTest(SystemTest):
         finally:
             for connection in hostile:
                 connection.close()
-        for attack, answer in ((os.urandom(64 * 1024).replace(b"\n", b"x"), b" 4"),
-                               (b"GET /health HTTP/1.1\r\n" + b"A: b\r\n" * 10_000 + b"\r\n", b" 431 "),
-                               (b"POST /health HTTP/1.1\r\nContent-Length: 1000000\r\n\r\n", b" 405 ")):
+        for attack, answer in (
+            (os.urandom(64 * 1024).replace(b"\n", b"x"), b" 4"),
+            (b"GET /health HTTP/1.1\r\n" + b"A: b\r\n" * 10_000 + b"\r\n", b" 431 "),
+            (b"POST /health HTTP/1.1\r\nContent-Length: 1000000\r\n\r\n", b" 405 "),
+        ):
             with socket.create_connection((host, int(port)), timeout=PATIENCE_S) as connection:
                 connection.sendall(attack)
                 got = connection.recv(65536)

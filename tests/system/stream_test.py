@@ -27,26 +27,49 @@ class StreamTest(SystemTest):
         self.assertEqual(self.done(self.cli("scope", "delete", "s")).out, b"scope s deleted\n")
         self.refused(self.cli("scope", "delete", "s"), 1, "scope s does not exist")
         self.done(self.cli("scope", "create", "s"))
-        self.assertEqual(json.loads(self.done(self.cli("scope", "delete", "s", "--output", "json")).out),
-                         {"scope": "s", "deleted": True})
+        self.assertEqual(
+            json.loads(self.done(self.cli("scope", "delete", "s", "--output", "json")).out),
+            {"scope": "s", "deleted": True},
+        )
         self.refused(self.cli("scope", "delete", "a b"), 2, "a b")
 
     def test_configurations_change(self):
         self.refused(self.cli("stream", "update", "s/t"), 2, "nothing is to be changed")
         self.refused(self.cli("stream", "update", "s/nothing", "--min-segments", "2"), 1, "s/nothing")
         self.refused(self.cli("stream", "update", "s/t", "--target-rate", "5"), 2, "--scaling")
-        described = json.loads(self.done(self.cli("stream", "update", "s/t", "--scaling", "events", "--target-rate", "100",
-                                                  "--retention", "time", "--keep-at-least", "7d", "--output", "json")).out)
+        described = json.loads(
+            self.done(
+                self.cli(
+                    "stream",
+                    "update",
+                    "s/t",
+                    "--scaling",
+                    "events",
+                    "--target-rate",
+                    "100",
+                    "--retention",
+                    "time",
+                    "--keep-at-least",
+                    "7d",
+                    "--output",
+                    "json",
+                )
+            ).out
+        )
         self.assertEqual(described["scaling"], {"type": "events", "target_rate": 100, "scale_factor": 2})
-        self.assertEqual(described["retention"], {"type": "time", "keep_at_least_ms": 604800000, "keep_at_most_ms": None})
+        self.assertEqual(
+            described["retention"], {"type": "time", "keep_at_least_ms": 604800000, "keep_at_most_ms": None}
+        )
         self.assertEqual(described["min_segments"], 4)
         # What is not said stays; a larger minimum makes segments.
         self.done(self.cli("stream", "update", "s/t", "--min-segments", "6"))
         now = self.described()
         self.assertEqual((now["scaling"], now["retention"]), (described["scaling"], described["retention"]))
         self.assertGreaterEqual(len(now["segments"]), 6)
-        self.assertIn("to be split at 100 events/s (scale factor 2), to keep at least 168h",
-                      self.done(self.cli("stream", "describe", "s/t")).out.decode())
+        self.assertIn(
+            "to be split at 100 events/s (scale factor 2), to keep at least 168h",
+            self.done(self.cli("stream", "describe", "s/t")).out.decode(),
+        )
         self.done(self.cli("stream", "seal", "s/t"))
         self.refused(self.cli("stream", "update", "s/t", "--min-segments", "2"), 1, "sealed")
 
@@ -62,7 +85,9 @@ class StreamTest(SystemTest):
         self.done(self.cli("stream", "truncate", "s/t", "--at", "@" + self.path("here")))
         before = "s/t:" + ",".join(f"0.{n}@0" for n in range(4))
         self.refused(self.cli("stream", "truncate", "s/t", "--at", before), 1, "the position lies before its head")
-        head = json.loads(self.done(self.cli("stream", "truncate", "s/t", "--at", "tail", "--output", "json")).out)["head"]
+        head = json.loads(self.done(self.cli("stream", "truncate", "s/t", "--at", "tail", "--output", "json")).out)[
+            "head"
+        ]
         self.assertEqual(self.done(self.cli("read", "s/t")).out, b"")
         self.done(self.cli("write", "s/t", "--key", "k", stdin=b"four\n"))
         self.assertEqual(self.done(self.cli("read", "s/t", "--from", head)).out, b"four\n")
@@ -103,10 +128,14 @@ class StreamTest(SystemTest):
         shown = json.loads(self.done(self.cli("stream", "epochs", "s/t", "--output", "json")).out)
         self.assertEqual((shown["scope"], shown["stream"], shown["state"]), ("s", "t", "active"))
         self.assertEqual([epoch["epoch"] for epoch in shown["epochs"]], [0, 1, 2])
-        self.assertEqual([[(s["min_key"], s["max_key"]) for s in epoch["segments"]] for epoch in shown["epochs"]],
-                         [[(0, 0.25), (0.25, 0.5), (0.5, 0.75), (0.75, 1)],
-                          [(0, 0.125), (0.125, 0.25), (0.25, 0.5), (0.5, 0.75), (0.75, 1)],
-                          [(0, 0.125), (0.125, 0.25), (0.25, 0.5), (0.5, 1)]])
+        self.assertEqual(
+            [[(s["min_key"], s["max_key"]) for s in epoch["segments"]] for epoch in shown["epochs"]],
+            [
+                [(0, 0.25), (0.25, 0.5), (0.5, 0.75), (0.75, 1)],
+                [(0, 0.125), (0.125, 0.25), (0.25, 0.5), (0.5, 0.75), (0.75, 1)],
+                [(0, 0.125), (0.125, 0.25), (0.25, 0.5), (0.5, 1)],
+            ],
+        )
         only = json.loads(self.done(self.cli("stream", "epochs", "s/t", "--last", "1", "--output", "json")).out)
         self.assertEqual(only["epochs"], shown["epochs"][2:])
 
@@ -122,7 +151,10 @@ class StreamTest(SystemTest):
 
     def test_the_version(self):
         plain = self.done(run("version")).out.decode()
-        self.assertRegex(plain, r"^millrace \d+\.\d+\.\d+( \(commit [0-9a-f]+(-dirty)?\))?\nwire protocol 5 to \d+, controller protocol Pravega 0\.13\n$")
+        self.assertRegex(
+            plain,
+            r"^millrace \d+\.\d+\.\d+( \(commit [0-9a-f]+(-dirty)?\))?\nwire protocol 5 to \d+, controller protocol Pravega 0\.13\n$",
+        )
         version = json.loads(self.done(run("version", "--output", "json")).out)
         self.assertEqual(set(version), {"version", "commit", "wire_protocol", "controller_protocol"})
         self.assertIn(version["version"], plain)

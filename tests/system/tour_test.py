@@ -28,9 +28,15 @@ class TourTest(SystemTest):
         script = "".join(blocks).replace("127.0.0.1:9090", f"127.0.0.1:{controller}")
         script = script.replace("127.0.0.1:10080", f"127.0.0.1:{http}").replace("build/release", shlex.quote(BUILD))
         script = script.replace("$PWD/" + shlex.quote(BUILD), shlex.quote(BUILD))
-        environment = dict(os.environ, HOME=self.directory, LC_ALL="C.UTF-8", MILLRACE_CONTROLLER=f"127.0.0.1:{controller}",
-                           MILLRACE_CONTROLLER_PORT=str(controller), MILLRACE_SEGMENTSTORE_PORT=str(segmentstore),
-                           MILLRACE_HTTP_PORT=str(http))
+        environment = dict(
+            os.environ,
+            HOME=self.directory,
+            LC_ALL="C.UTF-8",
+            MILLRACE_CONTROLLER=f"127.0.0.1:{controller}",
+            MILLRACE_CONTROLLER_PORT=str(controller),
+            MILLRACE_SEGMENTSTORE_PORT=str(segmentstore),
+            MILLRACE_HTTP_PORT=str(http),
+        )
         environment.pop("MILLRACE", None)
         for name in ("BUILD_DIRECTORY", "SLOW_DISK", "SHIFTED_CLOCK"):
             environment.pop(name, None)
@@ -39,8 +45,15 @@ class TourTest(SystemTest):
             file.write("trap 'kill $(jobs -p) 2>/dev/null; wait' EXIT\nset -v\n" + script)
         # Job control, as a terminal has it: %1 means a job.
         with open(self.path("said"), "wb") as out:
-            done = subprocess.run(["bash", "-m", "-e", "-o", "pipefail", self.path("tour.sh")], cwd=ROOT, env=environment,
-                                  stdin=subprocess.DEVNULL, stdout=out, stderr=subprocess.STDOUT, timeout=5 * PATIENCE_S)
+            done = subprocess.run(
+                ["bash", "-m", "-e", "-o", "pipefail", self.path("tour.sh")],
+                cwd=ROOT,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=out,
+                stderr=subprocess.STDOUT,
+                timeout=5 * PATIENCE_S,
+            )
         with open(self.path("said"), encoding="utf-8") as out:
             said = out.read()
         self.assertEqual(done.returncode, 0, said[-5000:])

@@ -27,8 +27,21 @@ class WriteFailureTest(SystemTest):
 
     def write_and_break(self, server, break_it, *options):
         """Writes half of the lines, breaks the server when some are stored, and writes the rest. What stderr said."""
-        writer = spawn("write", "s/t", "--key-field", "1", "--number", "--retry-timeout", "1s", "--timeout", "5s", *options,
-                       controller=server.controller, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+        writer = spawn(
+            "write",
+            "s/t",
+            "--key-field",
+            "1",
+            "--number",
+            "--retry-timeout",
+            "1s",
+            "--timeout",
+            "5s",
+            *options,
+            controller=server.controller,
+            stdin=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        )
         self.addCleanup(writer.stderr.close)
         writer.stdin.write(b"\n".join(LINES[:30_000]) + b"\n")
         writer.stdin.flush()
@@ -59,8 +72,19 @@ class WriteFailureTest(SystemTest):
         self.assertEqual(set(range(1, stored + 1)) - set(before), set(), "what was called stored is")
         self.assertGreaterEqual(len(before), acknowledged)
 
-        done = self.done(run("write", "s/t", self.path("lines"), "--key-field", "1", "--number", "--skip", str(skip),
-                             controller=server.controller))
+        done = self.done(
+            run(
+                "write",
+                "s/t",
+                self.path("lines"),
+                "--key-field",
+                "1",
+                "--number",
+                "--skip",
+                str(skip),
+                controller=server.controller,
+            )
+        )
         self.assertTrue(done.err.endswith(f"acknowledged {len(LINES) - skip} events\n"), done)
         after = self.numbers(server)
         self.assertEqual(set(after), set(range(1, len(LINES) + 1)))
@@ -93,8 +117,17 @@ class WriteFailureTest(SystemTest):
     def test_an_interruption_while_the_server_hangs(self):
         server = self.server()
         self.stream_on(server)
-        writer = spawn("write", "s/t", "--key", "k", "--timeout", "1s", controller=server.controller, stdin=subprocess.PIPE,
-                       stderr=subprocess.PIPE)
+        writer = spawn(
+            "write",
+            "s/t",
+            "--key",
+            "k",
+            "--timeout",
+            "1s",
+            controller=server.controller,
+            stdin=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        )
         self.addCleanup(writer.stderr.close)
         writer.stdin.write(b"first\n")
         writer.stdin.flush()
@@ -108,7 +141,9 @@ class WriteFailureTest(SystemTest):
         said = writer.stderr.read().decode()
         self.assertEqual(writer.wait(timeout=PATIENCE_S), 1, said)
         self.assertIn("interrupted", said)
-        self.assertIn("lines 1 to 1 are stored: go on with --skip 1. Of the 1 lines behind that some may be stored", said)
+        self.assertIn(
+            "lines 1 to 1 are stored: go on with --skip 1. Of the 1 lines behind that some may be stored", said
+        )
         self.assertTrue(said.endswith("acknowledged 1 events\n"), said)
         server.process.send_signal(signal.SIGCONT)
 
@@ -116,19 +151,39 @@ class WriteFailureTest(SystemTest):
     def test_a_disk_that_is_full(self):
         place = self.path("small")
         os.mkdir(place)
-        done = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", place], capture_output=True, text=True)
+        done = subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", place], capture_output=True, text=True
+        )
         if done.returncode != 0:
             self.skipTest(f"no file system can be mounted here: {done.stderr.strip()}")
         self.addCleanup(subprocess.run, ["umount", "-l", place], check=True)
-        server = self.server("--containers", "2", "--journal-file-bytes", "4MiB", "--cache-bytes", "8MiB", "--journal-keep-free-bytes",
-                             "4MiB", name="small/data")
+        server = self.server(
+            "--containers",
+            "2",
+            "--journal-file-bytes",
+            "4MiB",
+            "--cache-bytes",
+            "8MiB",
+            "--journal-keep-free-bytes",
+            "4MiB",
+            name="small/data",
+        )
         self.stream_on(server)
         said = ""
 
         def write():
             nonlocal said
-            result = run("write", "s/t", self.path("lines"), "--key-field", "1", "--number", "--retry-timeout", "3s",
-                         controller=server.controller)
+            result = run(
+                "write",
+                "s/t",
+                self.path("lines"),
+                "--key-field",
+                "1",
+                "--number",
+                "--retry-timeout",
+                "3s",
+                controller=server.controller,
+            )
             said = result.err
             return result.code != 0
 
@@ -163,11 +218,18 @@ class WriteFailureTest(SystemTest):
         framed = b"".join(len(event).to_bytes(4, "big") + event for event in events)
         self.done(run("write", "s/t", "--framing", "length", "--key", "k", controller=at, stdin=framed))
         self.assertEqual(self.done(run("read", "s/t", "--framing", "length", controller=at)).out, framed)
-        for end, what in ((b"\0\0\0", "after 3 of its 4 bytes of length"), (b"\0\0\0\x09abc", "after 3 of its 9 bytes"),
-                          (b"\xff\xff\xff\xff", "has a length of 4294967295")):
+        for end, what in (
+            (b"\0\0\0", "after 3 of its 4 bytes of length"),
+            (b"\0\0\0\x09abc", "after 3 of its 9 bytes"),
+            (b"\xff\xff\xff\xff", "has a length of 4294967295"),
+        ):
             result = run("write", "s/t", "--framing", "length", "--key", "k", controller=at, stdin=framed + end)
-            self.refused(result, 1, f"event 5 at byte {len(framed)}", what, "events 1 to 4 are stored: go on with --skip 4")
-        self.refused(run("read", "s/t", "--framing", "length", "--output", "json", controller=at), 2, "exclude each other")
+            self.refused(
+                result, 1, f"event 5 at byte {len(framed)}", what, "events 1 to 4 are stored: go on with --skip 4"
+            )
+        self.refused(
+            run("read", "s/t", "--framing", "length", "--output", "json", controller=at), 2, "exclude each other"
+        )
 
 
 if __name__ == "__main__":

@@ -29,8 +29,18 @@ class Changes(Worker):
     def work(self, connection):
         self.compare(connection)
         while not self.site.stopping.is_set():
-            change = self.chance.choice((self.seal, self.seal, self.truncate, self.delete_old, self.delete_old, self.set_attribute,
-                                         self.set_attribute, self.use_scratch))
+            change = self.chance.choice(
+                (
+                    self.seal,
+                    self.seal,
+                    self.truncate,
+                    self.delete_old,
+                    self.delete_old,
+                    self.set_attribute,
+                    self.set_attribute,
+                    self.use_scratch,
+                )
+            )
             if change(connection):
                 self.done[change.__name__] = self.done.get(change.__name__, 0) + 1
             # A pace that leaves the processor to the others.
@@ -78,7 +88,7 @@ class Changes(Worker):
 
     def delete_old(self, connection):
         for lane in self.lanes:
-            for epoch, segment in enumerate(lane.segments[:-self.KEPT_SEGMENTS]):
+            for epoch, segment in enumerate(lane.segments[: -self.KEPT_SEGMENTS]):
                 if not segment.gone and segment.end is not None and lane.behind_all_writers(epoch):
                     self.again += read_again(connection, segment, self.verdict)
                     self.delete(connection, segment)
@@ -113,6 +123,7 @@ class Changes(Worker):
     def use_scratch(self, connection):
         segment = self.chance.choice(self.scratch)
         if segment.gone:
+
             def answered():
                 segment.gone = False
 

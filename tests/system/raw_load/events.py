@@ -13,8 +13,8 @@ POISON = 0
 
 def event(writer, sequence, size):
     """`size` counts the payload, at least 12 bytes."""
-    at = (sequence * 31 + writer * 977) & 0xffff
-    return HEAD.pack(0, size, writer, sequence) + FILLER[at:at + size - 12]
+    at = (sequence * 31 + writer * 977) & 0xFFFF
+    return HEAD.pack(0, size, writer, sequence) + FILLER[at : at + size - 12]
 
 
 class Verdict:
@@ -47,12 +47,12 @@ class Parser:
             kind, length, writer, sequence = HEAD.unpack_from(data, at)
             if kind != 0 or not 12 <= length <= LARGEST:
                 self.verdict.damaged += 1
-                raise AssertionError(f"no event but {data[at:at + 40]!r}")
+                raise AssertionError(f"no event but {data[at : at + 40]!r}")
             end = at + 8 + length
             if end > size:
                 break
-            filler = (sequence * 31 + writer * 977) & 0xffff
-            if data[at + HEAD.size:end] != FILLER[filler:filler + length - 12]:
+            filler = (sequence * 31 + writer * 977) & 0xFFFF
+            if data[at + HEAD.size : end] != FILLER[filler : filler + length - 12]:
                 self.verdict.damaged += 1
             self.judge(writer, sequence)
             self.events += 1

@@ -119,4 +119,3 @@ class Worker(threading.Thread):
 
     def work(self, connection):
         raise NotImplementedError
-

@@ -111,6 +111,8 @@ def read_again(connection, segment, verdict):
             del block[:BLOCK]
         end = end or at >= segment.followed
     if at != segment.followed or parser.rest:
-        raise AssertionError(f"{segment.name} ends at {at} with {len(parser.rest)} bytes of an event instead of {segment.followed}")
+        raise AssertionError(
+            f"{segment.name} ends at {at} with {len(parser.rest)} bytes of an event instead of {segment.followed}"
+        )
     verdict.lost += sum(number - parser.last.get(writer, 0) for writer, number in segment.end.items())
     return parser.events

@@ -4,8 +4,19 @@
 import collections
 import struct
 
-from raw_frames import (APPEND_SETUP, CONDITIONAL_APPEND, CONDITIONAL_CHECK_FAILED, DATA_APPENDED, NONE, SEGMENT_IS_SEALED,
-                        SETUP_APPEND, append_block, conditional_append, event as raw_event, utf)
+from raw_frames import (
+    APPEND_SETUP,
+    CONDITIONAL_APPEND,
+    CONDITIONAL_CHECK_FAILED,
+    DATA_APPENDED,
+    NONE,
+    SEGMENT_IS_SEALED,
+    SETUP_APPEND,
+    append_block,
+    conditional_append,
+    event as raw_event,
+    utf,
+)
 from raw_load.events import LARGEST, POISON, event
 from raw_load.lanes import Worker
 
@@ -19,7 +30,7 @@ class Writer:
 
     def __init__(self, number, lane, chance):
         self.number = number
-        self.id = struct.pack(">QQ", 0x6d72, number)
+        self.id = struct.pack(">QQ", 0x6D72, number)
         self.lane = lane
         self.chance = chance
         self.epoch = 0
@@ -51,13 +62,16 @@ class Writer:
     def set_up(self, connection):
         self.ready = False
         self.sent = 0
-        connection.send(SETUP_APPEND, struct.pack(">q", self.number) + self.id +
-                        utf(self.lane.segments[self.epoch].name) + utf(""))
+        connection.send(
+            SETUP_APPEND, struct.pack(">q", self.number) + self.id + utf(self.lane.segments[self.epoch].name) + utf("")
+        )
 
     def on_set_up(self, last):
         stored = self.floor if last == NONE else last
         if stored < self.acknowledged:
-            raise AssertionError(f"writer {self.number}: {self.acknowledged} was acknowledged, but {stored} is the last stored")
+            raise AssertionError(
+                f"writer {self.number}: {self.acknowledged} was acknowledged, but {stored} is the last stored"
+            )
         self.take(stored)
         self.ready = True
 
@@ -75,7 +89,9 @@ class Writer:
             self.acknowledged = self.waiting.popleft().last
             taken += 1
         if self.acknowledged != stored:
-            raise AssertionError(f"writer {self.number}: a part of an append, or what was never sent, is stored: {stored}")
+            raise AssertionError(
+                f"writer {self.number}: a part of an append, or what was never sent, is stored: {stored}"
+            )
         return taken
 
     def on_sealed(self, number, connection):
@@ -107,7 +123,10 @@ class Sender(Worker):
                     writer.sent = len(writer.waiting)
             if frames:
                 connection.socket.sendall(b"".join(frames))
-            elif all(writer.ready and not writer.waiting for writer in self.writers.values()) and self.site.stopping.is_set():
+            elif (
+                all(writer.ready and not writer.waiting for writer in self.writers.values())
+                and self.site.stopping.is_set()
+            ):
                 return
             else:
                 self.handle(connection, *connection.next())
@@ -121,7 +140,9 @@ class Sender(Worker):
         elif kind == APPEND_SETUP:
             self.by_id[payload[-24:-8]].on_set_up(struct.unpack(">q", payload[-8:])[0])
         elif kind == SEGMENT_IS_SEALED:
-            self.writers[struct.unpack_from(">q", payload)[0]].on_sealed(struct.unpack(">q", payload[-8:])[0], connection)
+            self.writers[struct.unpack_from(">q", payload)[0]].on_sealed(
+                struct.unpack(">q", payload[-8:])[0], connection
+            )
         else:
             raise AssertionError(f"frame {kind} for writers: {payload[:200]!r}")
 
@@ -132,7 +153,7 @@ class ConditionalWriter(Worker):
     def __init__(self, site, number, lane, chance):
         super().__init__(site, f"conditional writer {number}")
         self.number = number
-        self.id = struct.pack(">QQ", 0x6d72, number)
+        self.id = struct.pack(">QQ", 0x6D72, number)
         self.lane = lane
         self.chance = chance
         self.epoch = 0
@@ -152,7 +173,10 @@ class ConditionalWriter(Worker):
                     self.fail_once(connection)
                     continue
                 self.event_number += 1
-                self.asked = (self.event_number, event(self.number, self.acknowledged + 1, self.chance.randint(12, 2000)))
+                self.asked = (
+                    self.event_number,
+                    event(self.number, self.acknowledged + 1, self.chance.randint(12, 2000)),
+                )
             self.attempt(connection)
 
     def set_up(self, connection):
@@ -177,7 +201,9 @@ class ConditionalWriter(Worker):
         if self.chance.random() < 0.5:
             connection.socket.sendall(conditional_append(self.id, number, self.length, whole))
         else:
-            connection.send(CONDITIONAL_APPEND, self.id + struct.pack(">qq", number, self.length) + whole + struct.pack(">q", 5))
+            connection.send(
+                CONDITIONAL_APPEND, self.id + struct.pack(">qq", number, self.length) + whole + struct.pack(">q", 5)
+            )
         kind, payload = connection.receive(DATA_APPENDED, SEGMENT_IS_SEALED)
         if kind == SEGMENT_IS_SEALED:
             self.move_on(connection)
@@ -188,8 +214,12 @@ class ConditionalWriter(Worker):
 
     def fail_once(self, connection):
         self.event_number += 1
-        wrong = self.length + self.chance.choice((1, 8, 1 << 40)) * (-1 if self.length and self.chance.random() < 0.5 else 1)
-        connection.socket.sendall(conditional_append(self.id, self.event_number, wrong, raw_event(struct.pack(">IQ", self.number, POISON))))
+        wrong = self.length + self.chance.choice((1, 8, 1 << 40)) * (
+            -1 if self.length and self.chance.random() < 0.5 else 1
+        )
+        connection.socket.sendall(
+            conditional_append(self.id, self.event_number, wrong, raw_event(struct.pack(">IQ", self.number, POISON)))
+        )
         kind, _ = connection.receive(CONDITIONAL_CHECK_FAILED, SEGMENT_IS_SEALED)
         if kind == SEGMENT_IS_SEALED:
             self.move_on(connection)
