@@ -28,7 +28,7 @@ class ControllerTroubleTest(SystemTest):
     def test_closed_port(self):
         with socket.socket() as taken:  # bound, never listening: nobody else gets this port
             taken.bind(("127.0.0.1", 0))
-            self.commands_fail("127.0.0.1:%d" % taken.getsockname()[1], "nothing listens at", HOW_TO_GO_ON)
+            self.commands_fail(f"127.0.0.1:{taken.getsockname()[1]}", "nothing listens at", HOW_TO_GO_ON)
 
     def test_name_that_nobody_knows(self):
         self.commands_fail(
@@ -57,7 +57,7 @@ class ControllerTroubleTest(SystemTest):
     def test_list_with_bad_controllers_first(self):
         with socket.socket() as taken:
             taken.bind(("127.0.0.1", 0))
-            bad = ["127.0.0.1:%d" % taken.getsockname()[1], self.strange(Mute())]
+            bad = [f"127.0.0.1:{taken.getsockname()[1]}", self.strange(Mute())]
             self.refused(run("scope", "list", "--controller", ",".join(bad), "--timeout", "1"), 1, *bad, HOW_TO_GO_ON)
             good = self.server().controller
             self.done(run("scope", "create", "s", "--controller", f"tcp://{bad[0]}, {bad[1]}, {good},"))

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What clients say to a segment store, frame by frame and without them.
 
-docs/protocol/java-client.md names each test of the Java client. They are recorded from its version 0.13.0, with the numbers that it uses.
+docs/protocol/java-client.md lists each test. The frames were recorded from the Java client 0.13.0, with its numbers.
 """
 
 import os
@@ -21,7 +21,7 @@ MARK = uuid.UUID("7df9a874-246c-c9d6-9397-cdd19ead68c5").bytes
 
 
 def flow(number, count=0):
-    """The request id of one user of a shared connection: who asks is in the high half, the low half counts what is not a read."""
+    """A request id on a shared connection: the high half names the user, the low half counts requests except reads."""
     return number << 32 | count
 
 
@@ -147,7 +147,7 @@ class ConversationsTest(StoreTest):
             self.assertEqual(request_of(expected, connection.receive(expected)), mine, f"request {count}")
 
     def test_users_of_one_connection_share_nothing_else(self):
-        """Writers and readers of one segment on one connection; they tell replies apart by the request's id or the writer's."""
+        """Writers and readers of one segment share a connection. They match replies by request id or writer id."""
         connection = self.connect()
         connection.create(SEGMENT)
         writers = [self.writer() for _ in range(3)]
@@ -458,7 +458,7 @@ class RustConversationsTest(StoreTest):
     """What the Rust client relies on, and those for Python, Node.js and Go, which are made of it."""
 
     def test_a_block_of_writes_that_lost_its_race_fails_as_a_whole(self):
-        """It sends several writes of a byte stream as one, with the number of the last, and fails those from the number on that comes back."""
+        """The client joins writes of a byte stream under the last number, and fails all from the returned number on."""
         connection = self.connect()
         connection.create(SEGMENT)
         loser, winner = self.writer(), self.writer()
@@ -479,7 +479,7 @@ class RustConversationsTest(StoreTest):
         self.assertEqual(refused(9, 5), 7)
 
     def test_a_record_comes_in_one_reply(self):
-        """It reads a record of an index stream with one request and takes what comes for all of it, whatever their size is."""
+        """The client reads a record of an index stream with one request, and assumes that the reply holds all of it."""
         records = [os.urandom(size) for size in (3 << 10, 5000, 60_000, 200_000) * 30]
         connection = self.connect()
         connection.create(SEGMENT)

@@ -15,7 +15,7 @@ def text_of(*path):
 
 
 def source_strings():
-    """All string literals of the program, neighbours joined, what stands between the pieces of a sentence as one blank."""
+    """The source of the program, with adjacent string literals joined."""
     joined = []
     for room in ("common", "segmentstore", "controller", "client", "cli"):
         for at, _, names in os.walk(os.path.join(ROOT, room)):
@@ -27,7 +27,7 @@ def source_strings():
 
 
 def fragments(message):
-    """What of a message is the same in every case: the longer pieces between what is written in capitals, numbers or quoted."""
+    """The fixed parts of a message: the longer pieces between placeholders, numbers and quotes."""
     parts = re.split(r"\b[A-Z]+(?:/[A-Z]+)?\b|\b\d{3,}\b|'|--[a-z-]+port", message)
     return [part.strip(" ,;:(") for part in parts if len(part.strip(" ,;:(")) >= 9]
 
@@ -72,7 +72,7 @@ def tests_of_the_source():
                         text_of(os.path.relpath(os.path.join(at, name), ROOT)),
                         flags=re.MULTILINE,
                     )[1:]
-                    for suite, body in zip(suites[::2], suites[1::2]):
+                    for suite, body in zip(suites[::2], suites[1::2], strict=True):
                         names.update(
                             f"{suite}.{test}" for test in re.findall(r"^    def (test_\w+)\(", body, re.MULTILINE)
                         )
@@ -190,7 +190,8 @@ def anchors_of(page):
 
 class LinksTest(unittest.TestCase):
     def test_links_between_pages_lead_somewhere(self):
-        pages = ["README.md"] + sorted(
+        pages = ["README.md"]
+        pages += sorted(
             os.path.relpath(os.path.join(at, name), ROOT)
             for at, _, names in os.walk(DOCS)
             for name in names

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Damaged, missing, full, read-only and hanging directories: what is refused, by which words, and what goes on (docs/operate/health.md)."""
+"""Damaged, missing, full, read-only and hanging directories (docs/operate/health.md).
+
+Each test checks which requests fail, with which message, and which still work.
+"""
 
 import fcntl
 import json
@@ -23,8 +26,9 @@ WHOLE = event(PAYLOAD)
 # Everything stays in the journal; and everything leaves it.
 KEPT = ("--containers", "2", "--journal-file-bytes", "4MiB", "--cache-bytes", "8MiB")
 # With a cache that never has to move anything, so that every file of the journal stays.
-ALL_KEPT = KEPT[:-1] + ("64MiB",)
-MOVED = KEPT + (
+ALL_KEPT = (*KEPT[:-1], "64MiB")
+MOVED = (
+    *KEPT,
     "--journal-total-bytes-max",
     "32MiB",
     "--tiering-window-bytes",
@@ -154,7 +158,8 @@ class DamagedDirectoryTest(FaultTest):
         def take_over_by_a_newer_version():
             change(paths[1], 8, lambda _: 99)
 
-        # The middle of a batch of one block may be padding, which nothing misses. The last batch proves the one before it.
+        # The middle of a one-block batch may be padding, where damage is harmless.
+        # The last batch proves that the one before it was complete.
         long = [batch for batch in batches[:-1] if batch["bytes"] > 4096]
         in_the_middle = next(batch for batch in long if batch["file"] == files[1] and batch["offset"] > MIB)
         at_the_end = long[-1]

@@ -3,6 +3,7 @@
 
 import errno
 import random
+import contextlib
 import socket
 import struct
 import threading
@@ -73,10 +74,8 @@ class Direction:
         except OSError:
             pass
         for end in (source, sink):
-            try:
+            with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
-            except OSError:
-                pass
 
 
 def listen_and_reserve(host):

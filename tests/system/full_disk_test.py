@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A disk that is full, of others' files or of events: what frees space goes on, and everything else when there is some."""
+"""A disk filled by events or by other files: operations that free space work, and the rest resume afterwards."""
 
 import json
 import os

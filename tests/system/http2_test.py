@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The controller's port below gRPC: pings of clients that keep idle connections alive, and what a server that stops tells them.
+"""HTTP/2 on the controller port: keep-alive pings from clients, and the GOAWAY of a server that stops.
 
-Java's client pings every six minutes while it has a call, others every few seconds whether they have one or not; a server of gRPC's
-library ends such connections with ENHANCE_YOUR_CALM unless it is told not to.
+The Java client pings every six minutes during a call. Other clients ping every few seconds, even without a call.
+By default, a gRPC server ends such connections with ENHANCE_YOUR_CALM.
 """
 
 import socket
@@ -106,7 +106,7 @@ class Http2Test(SystemTest):
             frame = connection.until(lambda kind, flags, stream, payload: kind == PING and flags & ACK)
             self.assertEqual(frame[3], said)
         self.assertIn(b"127.0.0.1", connection.call(1, SERVER_LIST))
-        for number in range(100):
+        for _ in range(100):
             connection.send(PING, payload=bytes(8))
         self.assertIn(b"127.0.0.1", connection.call(3, SERVER_LIST))
 

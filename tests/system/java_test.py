@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The unmodified Java client (Maven's io.pravega:pravega-client) against a server of ours: cases of java/, each with a history that the checker judges.
+"""Runs the unmodified Java client (io.pravega:pravega-client) against Millrace.
 
-java_test.py [TEST...] is the slice of CI; with JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 it is the whole.
+Each case in java/ records a history, which the history checker judges. `java_test.py [TEST...]` runs the short form
+that CI uses. For the long form, set JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40.
 """
 
 import functools
@@ -28,7 +29,7 @@ STOP_S = int(os.environ.get("JAVA_CASES_STOP", "5"))
 
 
 class Behind(Server):
-    """A server whose data port clients are told of at an address where a proxy listens, with the port that the server has at its own."""
+    """A server behind a proxy. It advertises the proxy's address, where the data port has the same number."""
 
     OWN, TOLD = "127.0.0.1", "127.0.0.2"
 

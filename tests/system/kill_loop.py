@@ -10,6 +10,7 @@ and each key's lines in order. Prints `lost=0 doubled=0 reordered=0` and exits w
 ROUNDS (default 3) is the number of kills. MILLRACE_SEED replays the choices, not the timing.
 """
 
+import itertools
 import json
 import os
 import random
@@ -37,7 +38,7 @@ class Feeder(threading.Thread):
         self.lines = 0
         self.stopping = False
         self.failure = None
-        self.log = open(os.path.join(directory, f"write-{number}.log"), "wb")
+        self.log = open(os.path.join(directory, f"write-{number}.log"), "wb")  # noqa: SIM115 (outlives the call)
         self.process = spawn(
             "write", STREAM, "--key-field", "1", controller=controller, stdin=subprocess.PIPE, stderr=self.log
         )
@@ -121,7 +122,7 @@ def scale(controller, chance):
         gone = [chance.choice(segments)]
         low, high = gone[0]["min_key"], gone[0]["max_key"]
         bounds = [low, low + (high - low) * chance.uniform(0.2, 0.8), high]
-    ranges = ",".join(f"{low!r}-{high!r}" for low, high in zip(bounds, bounds[1:]))
+    ranges = ",".join(f"{low!r}-{high!r}" for low, high in itertools.pairwise(bounds))
     done = run(
         "stream",
         "scale",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The client library as other projects use it: installed and found, or fetched and built as a part of them; linked and run."""
+"""Builds and runs other projects with the client library: installed and found, or fetched as a part of them."""
 
 import glob
 import json
@@ -189,7 +189,8 @@ class PackageTest(ExamplesTest):
     def test_the_pages_code_compiles(self):
         pieces = code_of("cpp.md") + code_of("transactions.md") + code_of("tables.md")
         self.assertGreaterEqual(len(pieces), 8)
-        text = "#include <millrace/client.h>\n#include <cstdio>\n#include <stdexcept>\n#include <string>\nusing millrace::ReaderOptions;\n"
+        text = "#include <millrace/client.h>\n#include <cstdio>\n#include <stdexcept>\n#include <string>\n"
+        text += "using millrace::ReaderOptions;\n"
         for number, piece in enumerate(pieces):
             text += (
                 f"void piece_{number}([[maybe_unused]] millrace::Client& client, "

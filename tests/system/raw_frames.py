@@ -71,7 +71,7 @@ class Refused(AssertionError):
 
 
 class Connection:
-    """One connection. The methods that ask for something wait for its answer: use those while nothing else is under way."""
+    """One connection. Request methods wait for their reply, so call them only while no other request is pending."""
 
     def __init__(self, address, hello=True):
         host, port = address.rsplit(":", 1)

@@ -2,17 +2,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """raw_kill_loop.py [KILLS]: kill -9 of `millrace segmentstore` under raw frames.
 
-Writers on several connections send blocks of events, single events of up to 8 MiB and conditional appends into segments that
-are sealed and continued, truncated, deleted, and whose attributes change, while readers follow the tail and others compare old
-bytes. The journal, the cache and the tiering windows are small, so that bytes move to long-term storage and come back all the
-time. The server is killed at random moments: under load, while it starts, when it makes an object or a journal file. After each
-kill `millrace admin verify` must find no damage, and after the restart each writer asks for its last event number and goes on
-behind it, and every seal, truncation, deletion and attribute that was answered must be there.
+Writers on several connections send blocks of events, single events of up to 8 MiB and conditional appends. Meanwhile
+segments are sealed, truncated and deleted, and their attributes change. Some readers follow the tail, and others
+compare old bytes. The journal, the cache and the tiering windows are small, so data keeps moving to long-term storage.
 
-At the end every event of every writer must have come once and in order: read while it was written, and again at the end or
-before its segment was deleted. Prints `lost=0 doubled=0 reordered=0 damaged=0` and exits with 0 when so.
+The server is killed at random moments: under load, while it starts, and when it creates an object or a journal file.
+After each kill, `millrace admin verify` must find no damage. After the restart, each writer resumes behind its last
+stored event, and every acknowledged seal, truncation, deletion and attribute change must still hold.
 
-KILLS (default 5) is their number. MILLRACE_SEED replays the choices, not the timing.
+Every event is read twice: while it is written, and again at the end or before its segment is deleted. Both reads must
+return it once and in order. If they do, the script prints `lost=0 doubled=0 reordered=0 damaged=0` and exits with 0.
+
+KILLS (default 5) is the number of kills. MILLRACE_SEED replays the choices, not the timing.
 """
 
 import os
@@ -203,12 +204,12 @@ def main():
         server.start()
         killer.ready_s.append(time.monotonic() - begin)
         load.start(server.segmentstore)
-        begin, down_s = time.monotonic(), 0
+        begin = time.monotonic()
         for number in range(1, kills + 1):
             kind = killer.kill_once()
             print(
-                f"  kill {number} {kind}: verified, ready again after {killer.ready_s[-1]:.2f} s, {load.acknowledged()} events "
-                f"acknowledged, {load.changes.done}",
+                f"  kill {number} {kind}: verified, ready again after {killer.ready_s[-1]:.2f} s, "
+                f"{load.acknowledged()} events acknowledged, {load.changes.done}",
                 flush=True,
             )
         seconds = time.monotonic() - begin
@@ -217,11 +218,13 @@ def main():
         print(f"acknowledged={total} read={events} read_again={again} {load.verdict}")
         print(
             f"{total / seconds:.0f} events/s over {seconds:.0f} s with all restarts; "
-            f"{sum(writer.large for writer in load.writers)} events of 1-8 MiB, {load.conditional.acknowledged} conditional "
-            f"appends stored and {load.conditional.refused} refused, {load.catch_up.blocks} old blocks compared; {load.changes.done}"
+            f"{sum(writer.large for writer in load.writers)} events of 1-8 MiB, "
+            f"{load.conditional.acknowledged} conditional appends stored and {load.conditional.refused} refused, "
+            f"{load.catch_up.blocks} old blocks compared; {load.changes.done}"
         )
         print(
-            f"start to ready: median {statistics.median(killer.ready_s):.2f} s, worst {max(killer.ready_s):.2f} s; {killer.kinds}"
+            f"start to ready: median {statistics.median(killer.ready_s):.2f} s, "
+            f"worst {max(killer.ready_s):.2f} s; {killer.kinds}"
         )
         if server.terminate() != 0:
             raise AssertionError("the server did not stop cleanly")

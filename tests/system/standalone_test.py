@@ -55,7 +55,8 @@ class StandaloneTest(SystemTest):
     def test_settings_from_file_and_environment(self):
         with open(self.path("m.conf"), "w") as file:
             file.write(
-                f"data-dir = {self.path('by-file')}  # a comment\nhttp-port = 0\ncontroller-port = 0\nlog-level = error\n"
+                f"data-dir = {self.path('by-file')}  # a comment\n"
+                "http-port = 0\ncontroller-port = 0\nlog-level = error\n"
             )
         environment = dict(os.environ, MILLRACE_SEGMENTSTORE_PORT="0", MILLRACE_CONFIG=self.path("m.conf"))
         process = subprocess.Popen(
@@ -77,7 +78,7 @@ class StandaloneTest(SystemTest):
         self.assertIn("Did you mean 'MILLRACE_CACHE_BYTES'?", err)
 
     def test_systemd_learns_when_it_serves(self):
-        for name in (self.path("notify"), "\0millrace-test-%d" % os.getpid()):
+        for name in (self.path("notify"), f"\0millrace-test-{os.getpid()}"):
             with self.subTest(name=name), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
                 manager.bind(name)
                 manager.settimeout(PATIENCE_S)
@@ -134,9 +135,11 @@ class StandaloneTest(SystemTest):
             for port in (
                 int(row[1].split(":")[1], 16) for row in rows if row[3] == "0A" and f"socket:[{row[9]}]" in sockets
             ):
-                with contextlib.suppress(OSError, http.client.HTTPException):
-                    with urllib.request.urlopen(f"http://127.0.0.1:{port}/health", timeout=5) as reply:
-                        return json.load(reply) == {"status": "serving"}
+                with (
+                    contextlib.suppress(OSError, http.client.HTTPException),
+                    urllib.request.urlopen(f"http://127.0.0.1:{port}/health", timeout=5) as reply,
+                ):
+                    return json.load(reply) == {"status": "serving"}
             return False
 
         for number, redirections in enumerate((">&-", "<&- >&- 2>&-", ">/dev/full")):
@@ -331,7 +334,7 @@ class StandaloneTest(SystemTest):
             "short body": struct.pack(">ii", 1, 4) + b"abcd",
             "http": b"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
         }
-        for name, attack in attacks.items():
+        for attack in attacks.values():
             with socket.create_connection((host, int(port)), timeout=PATIENCE_S) as connection:
                 connection.sendall(attack)
                 connection.shutdown(socket.SHUT_WR)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What may be at a controller's address instead of a controller that works. Each listens on a port of its own until close()."""
+"""Stand-ins for a broken controller, or for another program at its address. Each listens until close()."""
 
+import contextlib
 import http.server
 import socket
 import struct
@@ -16,7 +17,7 @@ class Listener:
 
     def __init__(self):
         self.socket = socket.create_server(("127.0.0.1", 0))
-        self.address = "127.0.0.1:%d" % self.socket.getsockname()[1]
+        self.address = f"127.0.0.1:{self.socket.getsockname()[1]}"
         self.connections = []
         self.thread = threading.Thread(target=self.accept, daemon=True)
         self.thread.start()
@@ -31,10 +32,8 @@ class Listener:
             threading.Thread(target=self.guarded, args=(connection,), daemon=True).start()
 
     def guarded(self, connection):
-        try:
+        with contextlib.suppress(OSError):
             self.serve(connection)
-        except OSError:
-            pass
 
     def serve(self, connection):
         """Says nothing."""
@@ -42,10 +41,8 @@ class Listener:
     def close(self):
         # Wakes accept(), which close() alone does not.
         for each in [self.socket, *self.connections]:
-            try:
+            with contextlib.suppress(OSError):
                 each.shutdown(socket.SHUT_RDWR)
-            except OSError:
-                pass
             each.close()
 
 
@@ -62,7 +59,7 @@ class Web:
 
     def __init__(self):
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), self.Handler)
-        self.address = "127.0.0.1:%d" % self.server.server_address[1]
+        self.address = f"127.0.0.1:{self.server.server_address[1]}"
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
     def close(self):

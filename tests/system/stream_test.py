@@ -153,7 +153,8 @@ class StreamTest(SystemTest):
         plain = self.done(run("version")).out.decode()
         self.assertRegex(
             plain,
-            r"^millrace \d+\.\d+\.\d+( \(commit [0-9a-f]+(-dirty)?\))?\nwire protocol 5 to \d+, controller protocol Pravega 0\.13\n$",
+            r"^millrace \d+\.\d+\.\d+( \(commit [0-9a-f]+(-dirty)?\))?\n"
+            r"wire protocol 5 to \d+, controller protocol Pravega 0\.13\n$",
         )
         version = json.loads(self.done(run("version", "--output", "json")).out)
         self.assertEqual(set(version), {"version", "commit", "wire_protocol", "controller_protocol"})

@@ -96,7 +96,7 @@ class WriteFailureTest(SystemTest):
     def numbers(self, server):
         events = self.done(run("read", "s/t", controller=server.controller)).out.splitlines()
         numbers = [int(event.split(b" ", 1)[0]) for event in events]
-        for number, event in zip(numbers, events):
+        for number, event in zip(numbers, events, strict=True):
             self.assertEqual(event, b"%d %s" % (number, LINES[number - 1]))
         return numbers
 

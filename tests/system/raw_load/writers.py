@@ -148,7 +148,7 @@ class Sender(Worker):
 
 
 class ConditionalWriter(Worker):
-    """Appends where the segment ends, one after the other, and now and then where it does not. The only writer of its lane."""
+    """The only writer of its lane. It appends at the segment's end, and now and then at a wrong offset."""
 
     def __init__(self, site, number, lane, chance):
         super().__init__(site, f"conditional writer {number}")
