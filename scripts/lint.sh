@@ -1,18 +1,23 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Checks format, types and common mistakes in all C++ and shell code, and in the Python below. Add new Python there.
+# Checks format, types and common mistakes in the C++, shell and Python code of the tree.
 # scripts/install-tests.sh installs the tools.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 cd "$root"
 shopt -s globstar nullglob
 
-python=(scripts/local_cluster scripts/*.py tests/system/{cluster_script,compose}_test.py)
-# Tests and benchmarks need no type annotations, and follow their harness in imports and paths.
-untyped=(tests/system/{nodes,java_cases,cluster_kill_loop}.py tests/system/{shell_user,{seek,group,heatmap,formats,scaling}_test}.py
-    tests/system/{crashes,python_cases,table_*,{python,flink,cluster_clients,merge,atomic_write}_test}.py
-    tests/bench/{{failover,scaling,segments,table,transaction}_bench,java_scale_pause,scale_calls}.py)
+typed=({cli,client,cmake,common,controller,docker,proto,scripts,segmentstore}/**/*.py
+    tests/system/{cluster_script,compose}_test.py)
+# The other tests and benchmarks need no type annotations.
+untyped=(tests/**/*.py)
+# These files are not formatted yet, so ruff only looks for errors in them. Do not add to the list.
+unformatted=(tests/rooms/rooms_test.py tests/system/{bookies,harness}.py
+    tests/system/{admin,backup,bookies,cluster,released,tiering,usage}_test.py
+    tests/bench/{bench_server,figures,plots,process,report,report_test,soak}.py
+    tests/bench/{catch_up,client,cluster,java,kills}_bench.py)
+mapfile -t untyped < <(printf '%s\n' "${untyped[@]}" | grep -vxFf <(printf '%s\n' "${unformatted[@]}"))
 shell=({scripts,docker,tests}/**/*.sh)
 # The programs in tests/released stay as they were released.
 mapfile -t cpp < <(find cli client cmake common controller proto segmentstore tests \
@@ -24,11 +29,14 @@ check() {
     command -v "$1" >/dev/null || die "lint.sh: $1 is not installed; run scripts/install-tests.sh first."
     "$@" </dev/null || failed+=("$1")
 }
-check ruff check --quiet --no-cache --config scripts/ruff.toml "${python[@]}"
-check ruff check --quiet --no-cache --config scripts/ruff.toml --ignore ANN,I,PTH "${untyped[@]}"
-check ruff format --quiet --no-cache --config scripts/ruff.toml --diff "${python[@]}" "${untyped[@]}"
+ruff_options=(--quiet --no-cache --config scripts/ruff.toml)
+check ruff check "${ruff_options[@]}" "${typed[@]}"
+# Tests follow their harness in imports and paths. B023 objects to every lambda that a loop passes to wait_for().
+check ruff check "${ruff_options[@]}" --ignore ANN,B023,I,PTH "${untyped[@]}"
+check ruff check "${ruff_options[@]}" --select F "${unformatted[@]}"
+check ruff format "${ruff_options[@]}" --diff "${typed[@]}" "${untyped[@]}"
 # The tests call a harness that has no annotations.
-check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir build/lint/mypy "${python[@]}"
+check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir build/lint/mypy "${typed[@]}"
 check shellcheck --external-sources --source-path=SCRIPTDIR "${shell[@]}"
 check clang-format-19 --dry-run -Werror "${cpp[@]}"
 ((${#failed[@]} == 0)) || die "lint.sh: these tools found mistakes: ${failed[*]}"
