@@ -16,7 +16,7 @@ constexpr std::uint32_t kIdentityVersion = 1;
 constexpr std::size_t kIdentityBytes = 8 + 4 + 16 + 4 + 4;
 constexpr std::string_view kIdentityFile = "identity";
 // The first files and directories that a standalone server makes.
-constexpr std::array<std::string_view, 3> kStandaloneNames{"metadata", "journal", "segmentstore.format"};
+constexpr std::array<std::string_view, 2> kStandaloneNames{"metadata", "segmentstore.format"};
 
 }  // namespace
 
@@ -61,7 +61,13 @@ Task<Result<std::optional<NodeIdentity>>> read_identity(Disk& disk, std::string 
     }
     const std::string path = directory + "/" + std::string{kIdentityFile};
     auto file = co_await disk.open(path, {OpenMode::kReadOnly, false});
-    if (!file && file.error().is(ErrorCode::kNotFound)) co_return std::optional<NodeIdentity>{};
+    if (!file && file.error().is(ErrorCode::kNotFound)) {
+        // A node writes its identity before it makes its journal.
+        if (std::find(names.begin(), names.end(), "journal") == names.end()) co_return std::optional<NodeIdentity>{};
+        co_return Error{ErrorCode::kFailedPrecondition, "the data directory '" + directory +
+                                                            "' has a journal but no file 'identity'. Put that file "
+                                                            "back, or give the node an empty directory"};
+    }
     if (!file) co_return std::move(file).error();
     ByteBuffer bytes;
     bytes.resize(kIdentityBytes + 1);  // one more, to notice a longer file
