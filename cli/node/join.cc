@@ -5,6 +5,7 @@
 #include <chrono>
 #include <utility>
 
+#include "common/cluster/settings.h"
 #include "common/metadata/settled_store.h"
 #include "common/model/segment_name.h"
 #include "common/telemetry/log.h"
@@ -13,18 +14,17 @@
 namespace millrace::cli {
 namespace {
 
+using cluster::kSettingsPath;
 using metadata::Create;
 using metadata::Freshness;
 using metadata::Operation;
 using metadata::SettledStore;
 
-constexpr std::string_view kSettingsPath = "/cluster";
 // In the long-term storage (docs/formats/storage-directory.md).
 constexpr std::string_view kClusterMark = "CLUSTER";
 constexpr std::string_view kFormingPath = "/forming";
 constexpr std::string_view kNextNodePath = "/cluster/next-node";
 constexpr std::string_view kBookKeeperRoot = "/bookkeeper";
-constexpr std::uint32_t kClusterLayout = 1;
 constexpr std::chrono::milliseconds kFormingPause{200};
 // Ledger ids are 2^62, 30 random bits for the cluster, and a counter of 32 bits.
 constexpr std::uint64_t kLedgerIds = 1ull << 62;
@@ -116,11 +116,7 @@ private:
         if (!settings.ParseFromString(value) || settings.cluster().size() != ClusterId{}.size()) {
             co_return Error{ErrorCode::kCorrupt, "the settings of the cluster at " + request_.place + " are damaged"};
         }
-        if (settings.version() > kClusterLayout) {
-            co_return Error{ErrorCode::kUnsupported, "the cluster at " + request_.place +
-                                                         " belongs to a newer version of Millrace (layout " +
-                                                         std::to_string(settings.version()) + ")"};
-        }
+        MR_CO_TRY_VOID(cluster::check_level(settings.version(), "the cluster at " + request_.place));
         if (request_.identity && request_.identity->cluster != cluster.id()) {
             co_return refuse("the data directory '" + request_.data_directory +
                              "' belongs to another cluster than the one at " + request_.place +
@@ -209,7 +205,7 @@ private:
         std::array<std::byte, 16> password{};
         random.fill(password);
         records::ClusterSettings settings;
-        settings.set_version(kClusterLayout);
+        settings.set_version(cluster::kNewestLevel);
         settings.set_cluster(std::string{as_text(id)});
         settings.set_created_ms(runtime_.clock.wall_now().time_since_epoch().count());
         settings.set_containers(request_.containers);

@@ -9,12 +9,14 @@ namespace millrace::cluster {
 
 Membership::Membership(Runtime runtime, View& view, Registration mine)
     : runtime_{runtime}, view_{view}, mine_{std::move(mine)} {
+    mine_.report.limit_size();
     gate_.spawn(runtime_.executor, [this] { return keep(); });
 }
 
-void Membership::update(const Registration& mine) {
+void Membership::update(Registration mine) {
+    mine.report.limit_size();
     if (mine == mine_) return;
-    mine_ = mine;
+    mine_ = std::move(mine);
     view_.wake();
 }
 

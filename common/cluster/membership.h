@@ -17,7 +17,7 @@ public:
     Membership(Runtime runtime, View& view, Registration mine);
 
     // Other nodes see the change a moment later.
-    void update(const Registration& mine);
+    void update(Registration mine);
     // Removes the registration in the background, for good.
     void withdraw();
     bool is_published() const;

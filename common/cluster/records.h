@@ -26,6 +26,13 @@ inline Result<NodeState> to_state(records::NodeState state) {
     return Error{ErrorCode::kCorrupt, "a node has the unknown state " + std::to_string(state)};
 }
 
+void set_report(records::NodeReport* record, const NodeReport& report);
+NodeReport to_report(const records::NodeReport& record);
+
+// A kind that this version does not know counts as kBoth. Only a cluster of a higher level can have one.
+LogKind to_log_kind(records::LogKind kind);
+Settings to_settings(const records::ClusterSettings& record);
+
 // `what` names the record in errors.
 template <class Record>
 Result<Record> parse_record(const std::string& bytes, const std::string& what) {

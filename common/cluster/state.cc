@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/cluster/state.h"
 
+#include <algorithm>
+
 #include "common/cluster/records.h"
 
 namespace millrace::cluster {
@@ -19,6 +21,12 @@ std::string_view to_string(NodeState state) {
             break;
     }
     return "gone";
+}
+
+void ContainerMap::forget(NodeId node) {
+    known.erase(node);
+    drained.erase(node);
+    std::erase_if(pinned, [node](const auto& pin) { return pin.second == node; });
 }
 
 const Member* ClusterState::member(NodeId node) const {
@@ -44,6 +52,10 @@ const Member* ClusterState::server(ContainerId container) const {
     return nullptr;
 }
 
+bool ClusterState::may_have_containers(const Member& node) const {
+    return node.takes_containers() && !map.drained.contains(node.id) && node.report.level >= settings.level;
+}
+
 NodeId ClusterState::leader() const {
     const Member* oldest = nullptr;
     for (const auto& [id, node] : members) {
@@ -66,6 +78,9 @@ std::string encode(const Registration& registration) {
     for (const ContainerId container : registration.containers.serving) record.add_serving(container.number());
     for (const ContainerId container : registration.containers.unservable) record.add_unservable(container.number());
     record.set_under_replicated(registration.containers.under_replicated);
+    for (const ContainerId container : registration.containers.released) record.add_released(container.number());
+    for (const ContainerId container : registration.containers.awaited) record.add_awaited(container.number());
+    set_report(record.mutable_report(), registration.report);
     return record.SerializeAsString();
 }
 
@@ -84,6 +99,9 @@ Result<Registration> decode_registration(const std::string& bytes) {
     for (const std::uint32_t number : record.serving()) registration.containers.serving.emplace(number);
     for (const std::uint32_t number : record.unservable()) registration.containers.unservable.emplace(number);
     registration.containers.under_replicated = record.under_replicated();
+    for (const std::uint32_t number : record.released()) registration.containers.released.emplace(number);
+    for (const std::uint32_t number : record.awaited()) registration.containers.awaited.emplace(number);
+    registration.report = to_report(record.report());
     return registration;
 }
 
@@ -96,6 +114,9 @@ std::string encode(const ContainerMap& map) {
         node.set_id(id);
         set_address(node.mutable_address(), address);
     }
+    for (const NodeId node : map.drained) record.add_drained(node);
+    if (!map.pinned.empty()) record.mutable_pinned()->Resize(record.assigned_size(), kNoNode);
+    for (const auto& [container, node] : map.pinned) record.set_pinned(static_cast<int>(container.number()), node);
     return record.SerializeAsString();
 }
 
@@ -108,6 +129,11 @@ Result<ContainerMap> decode_map(const std::string& bytes, std::uint32_t containe
                                               " containers, but the cluster has " + std::to_string(containers)};
     }
     for (const records::ContainerMap::Node& node : record.known()) map.known[node.id()] = to_endpoint(node.address());
+    map.drained.insert(record.drained().begin(), record.drained().end());
+    for (int number = 0; number < std::min(record.pinned_size(), record.assigned_size()); ++number) {
+        if (record.pinned(number) != kNoNode)
+            map.pinned.emplace(static_cast<std::uint32_t>(number), record.pinned(number));
+    }
     return map;
 }
 

@@ -14,6 +14,8 @@
 #include <vector>
 
 #include "common/base/result.h"
+#include "common/cluster/node_report.h"
+#include "common/cluster/settings.h"
 #include "common/metadata/metadata_store.h"
 #include "common/model/ids.h"
 #include "common/runtime/network.h"
@@ -36,6 +38,8 @@ struct ContainerReport {
     std::set<ContainerId> serving;
     std::set<ContainerId> unservable;    // another node should try these
     std::uint32_t under_replicated = 0;  // logs with entries on too few bookies
+    std::set<ContainerId> released{};    // ready for their next owner, which need not wait any longer
+    std::set<ContainerId> awaited{};     // this node takes them over as soon as their owner has released them
     bool operator==(const ContainerReport&) const = default;
 };
 
@@ -48,6 +52,7 @@ struct Registration {
     std::optional<Endpoint> data;        // for clients; empty if the node runs no segment store
     Endpoint data_inside;                // the same port, for controllers
     ContainerReport containers;
+    NodeReport report{};
 
     // The address by which people know the node.
     Endpoint address() const { return controller.value_or(data.value_or(Endpoint{})); }
@@ -60,8 +65,13 @@ struct Member : Registration {
 };
 
 struct ContainerMap {
-    std::vector<NodeId> assigned;      // by container
-    std::map<NodeId, Endpoint> known;  // nodes that the leader has seen, also those that are gone
+    std::vector<NodeId> assigned;            // by container
+    std::map<NodeId, Endpoint> known;        // nodes that the leader has seen, also those that are gone
+    std::set<NodeId> drained{};              // they should serve no container
+    std::map<ContainerId, NodeId> pinned{};  // where operators want containers
+
+    // Drops all that the map knows about a node, except for its assignments.
+    void forget(NodeId node);
     bool operator==(const ContainerMap&) const = default;
 };
 
@@ -69,6 +79,7 @@ struct ClusterState {
     std::map<NodeId, Member> members;
     ContainerMap map;
     metadata::Version map_version;
+    Settings settings{};
 
     std::uint32_t containers() const { return static_cast<std::uint32_t>(map.assigned.size()); }
     // Null: the node is not registered.
@@ -79,6 +90,8 @@ struct ClusterState {
     bool is_in_place(ContainerId container) const;
     // A node that says that it serves the container: its assignee, or else the previous owner during a move.
     const Member* server(ContainerId container) const;
+    // False for a store that leaves, is drained, or is too old for the cluster.
+    bool may_have_containers(const Member& node) const;
     // The controller with the oldest registration. No older one can appear, so two never both believe that they lead.
     NodeId leader() const;
 };

@@ -16,6 +16,14 @@ Member node(NodeId id, std::uint64_t registered_at, std::set<ContainerId> servin
     member.controller = Endpoint{"host" + std::to_string(id), 9090};
     member.data = member.data_inside = Endpoint{"host" + std::to_string(id), 12345};
     member.containers.serving = std::move(serving);
+    member.containers.released = member.containers.serving;
+    member.containers.awaited = {ContainerId{2}};
+    member.report = {.software = "1.2.3",
+                     .troubles = {{"disk space", "the disk is full"}},
+                     .bookie = BookieReport{{"host", 3181}, BookieState::kReadOnly, 7, {4, 5}, true},
+                     .logs_on_built_in = 2,
+                     .logs_on_bookkeeper = 1,
+                     .roll_call = 5};
     member.stat.created = metadata::ChangeId{registered_at};
     return member;
 }
@@ -23,7 +31,10 @@ Member node(NodeId id, std::uint64_t registered_at, std::set<ContainerId> servin
 // Container 0 has just moved to node 2, container 1 is on its way there, and container 2 has lost its node.
 ClusterState moving_cluster() {
     return {.members = {{1, node(1, 20, {ContainerId{0}, ContainerId{1}})}, {2, node(2, 10, {ContainerId{0}})}},
-            .map = {.assigned = {2, 2, 3}, .known = {{3, {"host3", 9090}}}},
+            .map = {.assigned = {2, 2, 3},
+                    .known = {{3, {"host3", 9090}}},
+                    .drained = {1},
+                    .pinned = {{ContainerId{1}, 2}}},
             .map_version = {}};
 }
 
@@ -38,10 +49,32 @@ TEST(ClusterStateTest, TheOldestControllerLeads) {
 
 TEST(ClusterStateTest, TheStatusCountsEachContainerOnce) {
     const Status status = status_of(moving_cluster());
-    EXPECT_EQ(status.nodes, (std::vector<Status::Node>{{1, NodeState::kServing, 1, {"host1", 9090}},
-                                                       {2, NodeState::kServing, 1, {"host2", 9090}},
+    const NodeReport report = node(1, 0, {}).report;
+    EXPECT_EQ(status.places, (std::vector<Status::Place>{{2, 2, 0}, {1, 2, 2}, {0, 3, 0}}));
+    EXPECT_EQ(status.nodes, (std::vector<Status::Node>{{1, NodeState::kServing, 1, {"host1", 9090}, report, true},
+                                                       {2, NodeState::kServing, 1, {"host2", 9090}, report},
                                                        {3, NodeState::kGone, 0, {"host3", 9090}}}));
     EXPECT_EQ(status.unserved(), 1u);
+}
+
+TEST(ClusterStateTest, RecordsWithoutTheNewerFieldsAreOfLevelOne) {
+    EXPECT_EQ(decode_registration("\x08\x01\x10\x07").value().report.level, 1u);
+    EXPECT_EQ(decode_status("\x08\x01").value().level, 1u);
+    EXPECT_EQ(decode_settings("\x08\x01").value(), (Settings{.level = 1, .log = LogKind::kBookKeeper}));
+}
+
+TEST(ClusterStateTest, AProcessRefusesALevelThatItDoesNotKnow) {
+    EXPECT_TRUE(check_level(2, "it", {2, 3}).ok());
+    EXPECT_TRUE(check_level(3, "it", {2, 3}).ok());
+    EXPECT_NE(check_level(4, "it", {2, 3}).error().detail().find("newer version"), std::string::npos);
+    EXPECT_NE(check_level(1, "it", {2, 3}).error().detail().find("finish-upgrade"), std::string::npos);
+}
+
+TEST(ClusterStateTest, TroublesAreCutBetweenCharacters) {
+    NodeReport report{.troubles = std::vector<Trouble>(20, {"disk", std::string(396, 'x') + "\u20ac\u20ac"})};
+    report.troubles.front().sentence.clear();
+    report.limit_size();
+    EXPECT_EQ(report.troubles, std::vector<Trouble>(8, {"disk", std::string(396, 'x') + "..."}));
 }
 
 // Mutated bytes give an error, or a value that survives another round trip.

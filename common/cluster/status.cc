@@ -17,18 +17,27 @@ Status status_of(const ClusterState& state) {
     Status status;
     status.containers = state.containers();
     status.leader = state.leader();
+    status.level = std::max(state.settings.level, kFirstLevel);
+    status.log = state.settings.log;
+    status.roll_call = state.settings.roll_call;
     std::map<NodeId, Status::Node> nodes;
     for (const auto& [id, address] : state.map.known) nodes[id] = {id, NodeState::kGone, 0, address};
     for (const auto& [id, member] : state.members) {
-        nodes[id] = {id, member.state, 0, member.address()};
+        nodes[id] = {id, member.state, 0, member.address(), member.report};
         status.under_replicated += member.containers.under_replicated;
     }
     // During a move, two nodes report the same log.
     status.under_replicated = std::min(status.under_replicated, status.containers);
     for (std::uint32_t number = 0; number < status.containers; ++number) {
-        if (const Member* const server = state.server(ContainerId{number})) ++nodes[server->id].containers;
+        const Member* const server = state.server(ContainerId{number});
+        if (server != nullptr) ++nodes[server->id].containers;
+        status.places.push_back({server != nullptr ? server->id : kNoNode, state.map.assigned[number]});
     }
-    for (const auto& [id, node] : nodes) status.nodes.push_back(node);
+    for (const auto& [container, node] : state.map.pinned) status.places[container.number()].pinned = node;
+    for (auto& [id, node] : nodes) {
+        node.drained = state.map.drained.contains(id);
+        status.nodes.push_back(node);
+    }
     return status;
 }
 
@@ -41,7 +50,18 @@ std::string encode(const Status& status) {
         row.set_state(static_cast<records::NodeState>(node.state));
         row.set_containers(node.containers);
         set_address(row.mutable_address(), node.address);
+        if (node.state != NodeState::kGone) set_report(row.mutable_report(), node.report);
+        row.set_drained(node.drained);
     }
+    for (const Status::Place& place : status.places) {
+        records::ClusterStatus::Place& row = *record.add_places();
+        row.set_server(place.server);
+        row.set_assigned(place.assigned);
+        row.set_pinned(place.pinned);
+    }
+    record.set_level(status.level);
+    record.set_log(static_cast<records::LogKind>(status.log));
+    record.set_roll_call(status.roll_call);
     record.set_containers(status.containers);
     record.set_under_replicated(status.under_replicated);
     record.set_leader(status.leader);
@@ -53,8 +73,15 @@ Result<Status> decode_status(const std::string& bytes) {
     Status status;
     for (const records::ClusterStatus::Node& row : record.nodes()) {
         MR_TRY(const NodeState state, to_state(row.state()));
-        status.nodes.push_back({row.id(), state, row.containers(), to_endpoint(row.address())});
+        status.nodes.push_back({row.id(), state, row.containers(), to_endpoint(row.address()),
+                                state == NodeState::kGone ? NodeReport{} : to_report(row.report()), row.drained()});
     }
+    for (const records::ClusterStatus::Place& row : record.places()) {
+        status.places.push_back({row.server(), row.assigned(), row.pinned()});
+    }
+    status.level = std::max(record.level(), kFirstLevel);
+    status.log = to_log_kind(record.log());
+    status.roll_call = record.roll_call();
     status.containers = record.containers();
     status.under_replicated = record.under_replicated();
     status.leader = record.leader();

@@ -21,13 +21,25 @@ struct Status {
         NodeState state = NodeState::kGone;
         std::uint32_t containers = 0;  // how many it serves now
         Endpoint address;
+        NodeReport report{};  // says nothing if the node is gone
+        bool drained = false;
         bool operator==(const Node&) const = default;
+    };
+    struct Place {
+        NodeId server = kNoNode;    // serves the container now
+        NodeId assigned = kNoNode;  // should serve it
+        NodeId pinned = kNoNode;    // an operator's choice
+        bool operator==(const Place&) const = default;
     };
 
     std::vector<Node> nodes;  // by id
     std::uint32_t containers = 0;
     std::uint32_t under_replicated = 0;
     NodeId leader = kNoNode;
+    std::uint32_t level = kFirstLevel;
+    LogKind log = LogKind::kBookKeeper;
+    std::vector<Place> places;  // by container; empty if a controller of level 1 answered
+    std::uint64_t roll_call = 0;
 
     // Containers that no node serves now.
     std::uint32_t unserved() const;

@@ -87,6 +87,8 @@ Task<Result<void>> View::read_changes() {
         MR_CO_TRY_VOID(co_await session_->stat(std::string{kMapPath}, {.freshness = metadata::Freshness::kLatest}));
     }
     watches_->read_again = false;
+    // The settings come first, so that the rest of the state is at least as new as a roll call.
+    MR_CO_TRY_VOID(co_await read_settings());
     MR_CO_TRY_VOID(co_await read_names());
     for (const std::string& path : listed_) MR_CO_TRY_VOID(co_await read_member(path));
     MR_CO_TRY_VOID(co_await read_map());
@@ -163,6 +165,22 @@ Task<Result<void>> View::read_map() {
     if (!map) MR_LOG_WARN("ignoring the map of containers", {"reason", map.error().detail()});
     reading_.map = map ? *map : empty_map();
     reading_.map_version = node->stat.version;
+    co_return ok();
+}
+
+Task<Result<void>> View::read_settings() {
+    const std::string path{kSettingsPath};
+    if (watches_->unchanged.contains(path)) co_return ok();
+    const Result<metadata::Node> node = co_await session_->get(path, watch(path));
+    if (!node) {
+        watches_->unchanged.erase(path);
+        co_return node.error();
+    }
+    if (const Result<Settings> settings = decode_settings(node->value)) {
+        reading_.settings = *settings;
+    } else {
+        MR_LOG_WARN("ignoring the settings of the cluster", {"reason", settings.error().detail()});
+    }
     co_return ok();
 }
 

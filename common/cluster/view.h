@@ -63,6 +63,7 @@ private:
     Task<Result<void>> read_names();
     Task<Result<void>> read_member(std::string path);
     Task<Result<void>> read_map();
+    Task<Result<void>> read_settings();
     // Creates the znode if it is missing.
     Task<Result<void>> ensure(std::string path, std::string value);
     metadata::ReadOptions watch(const std::string& path);

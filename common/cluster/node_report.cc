@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/cluster/node_report.h"
+
+#include <algorithm>
+
+#include "common/cluster/records.h"
+
+namespace millrace::cluster {
+
+std::string_view to_string(BookieState state) {
+    switch (state) {
+        case BookieState::kStarting:
+            return "starting";
+        case BookieState::kWritable:
+            return "writable";
+        case BookieState::kReadOnly:
+            return "read-only";
+        case BookieState::kRetiring:
+            return "retiring";
+        case BookieState::kFailed:
+            break;
+    }
+    return "failed";
+}
+
+void NodeReport::limit_size() {
+    constexpr std::string_view kCut = "...";
+    while (bookie && bookie->crowding.size() > kCrowdingMax) bookie->crowding.erase(std::prev(bookie->crowding.end()));
+    std::erase_if(troubles, [](const Trouble& trouble) { return trouble.sentence.empty(); });
+    troubles.resize(std::min(troubles.size(), kTroublesMax));
+    for (auto& [part, sentence] : troubles) {
+        if (sentence.size() <= kTroubleBytesMax) continue;
+        std::size_t end = kTroubleBytesMax - kCut.size();
+        // Do not cut inside a character of UTF-8.
+        while (end > 0 && (static_cast<unsigned char>(sentence[end]) & 0xc0) == 0x80) --end;
+        sentence.replace(end, std::string::npos, kCut);
+    }
+}
+
+void set_report(records::NodeReport* record, const NodeReport& report) {
+    record->set_software(report.software);
+    record->set_level(report.level);
+    for (const Trouble& trouble : report.troubles) {
+        records::NodeReport::Trouble& row = *record->add_troubles();
+        row.set_part(trouble.part);
+        row.set_sentence(trouble.sentence);
+    }
+    if (report.bookie) {
+        records::NodeReport::Bookie& bookie = *record->mutable_bookie();
+        set_address(bookie.mutable_address(), report.bookie->address);
+        bookie.set_state(static_cast<records::BookieState>(report.bookie->state));
+        bookie.set_ledgers(report.bookie->ledgers);
+        bookie.set_nearly_full(report.bookie->nearly_full);
+        for (const std::int64_t ledger : report.bookie->crowding) bookie.add_crowding(ledger);
+    }
+    record->set_logs_on_built_in(report.logs_on_built_in);
+    record->set_logs_on_bookkeeper(report.logs_on_bookkeeper);
+    record->set_roll_call(report.roll_call);
+}
+
+NodeReport to_report(const records::NodeReport& record) {
+    NodeReport report{.software = record.software(),
+                      .level = std::max(record.level(), kFirstLevel),
+                      .logs_on_built_in = record.logs_on_built_in(),
+                      .logs_on_bookkeeper = record.logs_on_bookkeeper(),
+                      .roll_call = record.roll_call()};
+    for (const auto& row : record.troubles()) report.troubles.push_back({row.part(), row.sentence()});
+    if (!record.has_bookie()) return report;
+    const records::NodeReport::Bookie& bookie = record.bookie();
+    // A state from a newer version must not make the whole registration unreadable.
+    const bool is_known = records::BookieState_IsValid(bookie.state());
+    report.bookie = BookieReport{to_endpoint(bookie.address()),
+                                 is_known ? static_cast<BookieState>(bookie.state()) : BookieState::kFailed,
+                                 bookie.ledgers(),
+                                 {bookie.crowding().begin(), bookie.crowding().end()},
+                                 bookie.nearly_full()};
+    return report;
+}
+
+}  // namespace millrace::cluster
