@@ -56,6 +56,12 @@ public:
 
     // Bookies that are registered and take new entries, as last heard.
     virtual std::vector<BookieId> writable() const = 0;
+    // Whether logs should leave this bookie although it still works. writable() does not list it.
+    virtual bool is_retiring(const BookieId& /*bookie*/) const { return false; }
+    // Whether a bookie needs the disk space that this ledger keeps in use.
+    virtual bool is_crowding(LedgerId /*ledger*/) const { return false; }
+    // Bookies with the same host tend to fail together.
+    virtual std::string host_of(const BookieId& bookie) const { return bookie; }
 
     // The open connection to this bookie, or a new one. kUnavailable names the bookie, its address and the reason;
     // kClosed.

@@ -103,11 +103,16 @@ std::vector<BookieId> BookieWatch::choose(std::size_t copies, std::size_t at_lea
         else
             sound.push_back(bookie);
     }
+    std::set<std::string> hosts;
+    std::vector<BookieId> neighbours;  // on the host of a member
     while (!sound.empty() && members.size() < copies) {
         const auto one = sound.begin() + static_cast<std::ptrdiff_t>(runtime_.random.between(0, sound.size()));
-        members.push_back(std::move(*one));
+        const bool is_first = hosts.insert(bookies_.host_of(*one)).second;
+        (is_first ? members : neighbours).push_back(std::move(*one));
         sound.erase(one);
     }
+    for (BookieId& bookie : neighbours)
+        if (members.size() < copies) members.push_back(std::move(bookie));
     for (const auto& [since, bookie] : suspects)
         if (members.size() < at_least) members.push_back(bookie);
     return members;
@@ -134,6 +139,12 @@ std::size_t BookieWatch::sound(std::size_t copies) const {
     const auto count =
         std::ranges::count_if(known_, [](const auto& one) { return one.second.writable && !one.second.suspect; });
     return std::min(copies, static_cast<std::size_t>(count));
+}
+
+bool BookieWatch::can_leave(const BookieId& bookie, std::size_t at_least) const {
+    if (!bookies_.is_retiring(bookie)) return false;
+    const auto others = std::ranges::count_if(known_, [](const auto& one) { return one.second.writable; });
+    return static_cast<std::size_t>(others) >= at_least;
 }
 
 std::string BookieWatch::missing() const {
@@ -179,12 +190,13 @@ void BookieWatch::look_at_registrations() {
     }
     for (auto& [bookie, known] : known_) {
         const bool is_writable = now.contains(bookie);
-        if (is_writable && !known.writable) {
+        if (is_writable && !known.writable && !known.retired) {
             known.suspect = true;
             known.sound_since = runtime_.clock.now();
             known.reason = "it came back a moment ago";
         }
         known.writable = is_writable;
+        known.retired = !is_writable && (known.retired || bookies_.is_retiring(bookie));
         // After its probation, a suspect must also answer a probe.
         if (!known.writable || !known.suspect || known.probing || runtime_.clock.now() - known.sound_since < kProbation)
             continue;

@@ -55,13 +55,16 @@ public:
     // Clears the mark from a member that has returned with all the entries that it confirmed.
     void trust(const BookieId& bookie) { known_[bookie].suspect = false; }
 
-    // Picks up to `copies` random members for a new ledger among the healthy, writable bookies. Adds suspects only to
-    // reach `at_least`. Returns fewer if there are not enough bookies.
+    // Picks up to `copies` random members for a new ledger among the healthy, writable bookies, on different hosts
+    // where it can. Adds suspects only to reach `at_least`. Returns fewer if there are not enough bookies.
     std::vector<BookieId> choose(std::size_t copies, std::size_t at_least);
     // Like choose(), but returns only bookies to which it could just connect.
     Task<std::vector<BookieId>> choose_reachable(std::size_t copies, std::size_t at_least);
     // How many members choose() would find without suspects, at most `copies`.
     std::size_t sound(std::size_t copies) const;
+    // Whether the bookie retires, and `at_least` others can take a new ledger.
+    bool can_leave(const BookieId& bookie, std::size_t at_least) const;
+    bool is_crowding(LedgerId ledger) const { return bookies_.is_crowding(ledger); }
 
     // The bookies that are not registered as writable, or in trouble, with the reasons; empty: none.
     std::string missing() const;
@@ -77,6 +80,7 @@ private:
         bool writable = false;
         bool suspect = false;
         bool probing = false;
+        bool retired = false;  // it stopped being writable on purpose, so it returns without probation
         MonotonicTime sound_since{};
         std::string reason;  // describes the last failure
     };

@@ -33,8 +33,11 @@ const std::string kReadOnly = kAvailable + "/" + std::string{bookkeeper::kReadOn
 
 class ListedBookies final : public Bookies {
 public:
-    ListedBookies(Runtime runtime, metadata::Sessions& sessions, const std::string& password)
-        : runtime_{runtime}, sessions_{sessions}, key_{bookkeeper::master_key(password)} {}
+    ListedBookies(Runtime runtime, metadata::Sessions& sessions, const std::string& password, AddressBook address_book)
+        : runtime_{runtime},
+          sessions_{sessions},
+          key_{bookkeeper::master_key(password)},
+          address_book_{std::move(address_book)} {}
 
     void start() {
         gate_.spawn(runtime_.executor, [this] { return follow_list(); });
@@ -68,6 +71,7 @@ private:
     Runtime runtime_;
     metadata::Sessions& sessions_;
     const bookkeeper::MasterKey key_;
+    const AddressBook address_book_;
     std::vector<BookieId> writable_;
     std::map<BookieId, Known> known_;
     const std::shared_ptr<Changes> changes_ = std::make_shared<Changes>();
@@ -156,6 +160,7 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::open(BookieId boo
 
 // Asks ZooKeeper each time, because a bookie may have moved.
 Task<ListedBookies::Address> ListedBookies::address_of(BookieId bookie, Deadline deadline) {
+    if (const std::optional<Endpoint> known = address_book_ ? address_book_(bookie) : std::nullopt) co_return *known;
     const auto answer = std::make_shared<OneShot<Address>>();
     gate_.spawn(runtime_.executor, [answer, session = sessions_.current(), bookie]() -> Task<void> {
         answer->set(co_await registered_address(session, bookie));
@@ -200,8 +205,9 @@ Task<void> ListedBookies::close() {
 
 }  // namespace
 
-std::unique_ptr<Bookies> make_bookies(Runtime runtime, metadata::Sessions& sessions, std::string password) {
-    auto bookies = std::make_unique<ListedBookies>(runtime, sessions, password);
+std::unique_ptr<Bookies> make_bookies(Runtime runtime, metadata::Sessions& sessions, std::string password,
+                                      AddressBook address_book) {
+    auto bookies = std::make_unique<ListedBookies>(runtime, sessions, password, std::move(address_book));
     bookies->start();
     return bookies;
 }

@@ -4,7 +4,9 @@
 // last known list and addresses stay in use.
 #pragma once
 
+#include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "common/metadata/sessions.h"
@@ -13,7 +15,11 @@
 
 namespace millrace::ledger {
 
+// Returns the address of a bookie that need not be looked up in BookKeeper's root.
+using AddressBook = std::function<std::optional<Endpoint>(const BookieId&)>;
+
 // `sessions` must outlive the result. `password` protects the cluster's ledgers.
-std::unique_ptr<Bookies> make_bookies(Runtime runtime, metadata::Sessions& sessions, std::string password);
+std::unique_ptr<Bookies> make_bookies(Runtime runtime, metadata::Sessions& sessions, std::string password,
+                                      AddressBook address_book = nullptr);
 
 }  // namespace millrace::ledger

@@ -48,6 +48,8 @@ public:
     std::string trouble() const;
     // Whether one of its ledgers has fewer healthy members than it should.
     bool lacks_copies() const;
+    // Whether one of its ledgers has a member that `matches`.
+    bool has_member(const std::function<bool(const BookieId&)>& matches) const;
     // Ends recover() with kClosed.
     void abandon();
 
@@ -102,6 +104,8 @@ private:
     Task<Result<void>> roll();
     // Why the log should move to another ledger; empty: it should not.
     std::string reason_to_roll() const;
+    // Why a bookie wants the current ledger to end; empty: none does.
+    std::string request_to_roll() const;
     std::size_t healthy_members(const LedgerRun& run) const;
     void shed_weak_ledgers();
     void look();
@@ -126,6 +130,7 @@ private:
     bool switching_ = false;  // commits are paused
     std::uint64_t switches_ = 0;
     bool rolling_ = false;
+    std::string roll_request_;  // request_to_roll() at the last look()
 
     log::Index next_{1};             // the next entry to commit
     std::deque<AppendPtr> sent_;     // sent but uncommitted, starting at next_

@@ -20,6 +20,8 @@ constexpr std::chrono::milliseconds kRollRetry = 500ms;
 constexpr std::chrono::seconds kProofOfClaim = 2s;
 // While old ledgers lack copies, the log asks this often to be truncated.
 constexpr std::chrono::seconds kShedEvery = 5s;
+// A bookie that stays short of space must not make the log roll all the time.
+constexpr std::chrono::seconds kCrowdingAge = 2s;
 // An owner whose ledger is fenced waits this long for ZooKeeper to name the process that fenced it.
 constexpr std::chrono::seconds kFencedPatience = 2s;
 // The polling interval for conditions without a signal, such as how long a member has been unreachable.
@@ -180,6 +182,7 @@ void LedgerLog::make_current(log::Index first) {
     current_first_ = first;
     current_since_ = context_.runtime.clock.now();
     counted_bytes_ = kEmptyLedgerBytes;
+    roll_request_.clear();
     const std::size_t ledgers = keeper_->record().ledgers.size();
     if (ledgers >= kLedgersMax / 2 && context_.options.wants_truncation) context_.options.wants_truncation(id_);
 }
@@ -190,12 +193,21 @@ std::string LedgerLog::reason_to_roll() const {
     const std::vector<BookieId> gone = current_->gone(options.member_patience);
     if (!gone.empty()) return "bookie " + gone.front() + " is gone";
     if (keeper_->record().ledgers.size() + 1 >= kLedgersMax) return "";
+    if (!roll_request_.empty()) return roll_request_;
     if (context_.watch.sound(options.copies) > current_->run().members.size()) return "there are more bookies again";
     if (next_ == current_first_) return "";
     if (counted_bytes_ >= options.ledger_bytes_max) return "the ledger is large";
     if (context_.runtime.clock.now() - current_since_ >= options.ledger_age_max) return "the ledger is old";
     if (MR_RARE("ledger.rolls_early")) return "the simulation wants it";
     return "";
+}
+
+std::string LedgerLog::request_to_roll() const {
+    if (!current_) return "";
+    for (const BookieId& bookie : current_->run().members)
+        if (context_.watch.can_leave(bookie, context_.options.ack_quorum)) return "bookie " + bookie + " retires";
+    const bool is_young = context_.runtime.clock.now() - current_since_ < kCrowdingAge;
+    return !is_young && context_.watch.is_crowding(current_->run().id) ? "a bookie needs the ledger's space" : "";
 }
 
 Task<void> LedgerLog::roll_loop() {
@@ -261,6 +273,12 @@ bool LedgerLog::lacks_copies() const {
                                [this](const LedgerRun& run) { return healthy_members(run) < context_.options.copies; });
 }
 
+bool LedgerLog::has_member(const std::function<bool(const BookieId&)>& matches) const {
+    const LogRecord& record = keeper_->record();
+    const auto in = [&](const LedgerRun& run) { return std::ranges::any_of(run.members, matches); };
+    return std::ranges::any_of(record.ledgers, in) || (record.prepared && in(*record.prepared));
+}
+
 // We never re-replicate a ledger. Instead we ask to move its entries to long-term storage and then delete it.
 void LedgerLog::shed_weak_ledgers() {
     const MonotonicTime now = context_.runtime.clock.now();
@@ -279,6 +297,11 @@ void LedgerLog::look() {
     if (current_) current_->look();
     if (next_ledger_) next_ledger_->look();
     reader_.look();
+    roll_request_ = request_to_roll();
+    const bool crowds = std::ranges::any_of(keeper_->record().ledgers, [this](const LedgerRun& run) {
+        return run.id != current_->run().id && context_.watch.is_crowding(run.id);
+    });
+    if (crowds && !is_over() && context_.options.wants_truncation) context_.options.wants_truncation(id_);
     shed_weak_ledgers();
     if (!rolling_ && !reason_to_roll().empty()) roll_.notify_all();
 }

@@ -59,6 +59,11 @@ public:
             *living_, [](const auto& one) { return one.second != nullptr && one.second->lacks_copies(); }));
     }
 
+    std::uint32_t logs_on(const std::function<bool(const BookieId&)>& matches) const override {
+        return static_cast<std::uint32_t>(std::ranges::count_if(
+            *living_, [&](const auto& one) { return one.second != nullptr && one.second->has_member(matches); }));
+    }
+
     Task<Result<void>> confirm_ownership(ContainerId id) override {
         const auto log = living_->find(id);
         if (log == living_->end() || log->second == nullptr || std::ranges::count(opening_, log->second) > 0)

@@ -38,6 +38,8 @@ class LedgerLogs : public log::Logs {
 public:
     // How many of this process's logs have a ledger with fewer than `copies` healthy members.
     virtual std::uint32_t under_replicated() const = 0;
+    // How many of this process's logs have a ledger on a bookie that `matches`.
+    virtual std::uint32_t logs_on(const std::function<bool(const BookieId&)>& matches) const = 0;
     // As DurableLog::confirm_ownership(). kNotFound: the log is not open here.
     virtual Task<Result<void>> confirm_ownership(ContainerId log) = 0;
 };

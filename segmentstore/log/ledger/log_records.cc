@@ -492,8 +492,9 @@ private:
 
 }  // namespace
 
-Task<Result<LogRecord>> read_log_record(std::shared_ptr<MetadataStore> session, ContainerId log) {
-    MR_CO_TRY(const metadata::Node node, co_await session->get(record_path(log)));
+Task<Result<LogRecord>> read_log_record(std::shared_ptr<MetadataStore> session, ContainerId log,
+                                        metadata::ReadOptions options) {
+    MR_CO_TRY(const metadata::Node node, co_await session->get(record_path(log), std::move(options)));
     MR_CO_TRY(StoredRecord stored, decode_record(log, node.value));
     co_return std::move(stored.record);
 }

@@ -24,6 +24,7 @@ struct LogRecordsOptions {
 std::unique_ptr<LogRecords> make_log_records(Runtime runtime, metadata::Sessions& sessions, LogRecordsOptions options);
 
 // Reads a record without owning the log. Errors: as MetadataStore::get(); kCorrupt, kUnsupported.
-Task<Result<LogRecord>> read_log_record(std::shared_ptr<metadata::MetadataStore> session, ContainerId log);
+Task<Result<LogRecord>> read_log_record(std::shared_ptr<metadata::MetadataStore> session, ContainerId log,
+                                        metadata::ReadOptions options = {});
 
 }  // namespace millrace::ledger
