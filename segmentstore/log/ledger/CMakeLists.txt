@@ -12,7 +12,7 @@ millrace_test(ledger_bookies
 # ledger: the logs themselves, of one process: writing, takeovers, reading.
 millrace_library(ledger
   SOURCES bookie_watch.cc ledger_end.cc ledger_header.cc ledger_log.cc ledger_log_roll.cc ledger_logs.cc ledger_reader.cc
-    ledger_writer.cc tail_reader.cc
+    ledger_writer.cc tail_reader.cc copy_audit.cc
   USES bookkeeper log model telemetry runtime base)
 millrace_test(ledger SOURCES ledger_end_test.cc ledger_header_test.cc USES ledger)
 millrace_test(ledger_logs

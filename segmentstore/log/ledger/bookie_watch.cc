@@ -54,6 +54,7 @@ Task<void> BookieWatch::close() {
 Task<Result<ConnectionPtr>> BookieWatch::connect(BookieId bookie) {
     Result<ConnectionPtr> connected = co_await bookies_.connect(bookie, Deadline::after(runtime_.clock, kAnswerTime));
     if (!connected && !connected.error().is(ErrorCode::kClosed)) known_[bookie].reason = connected.error().detail();
+    if (connected) known_[bookie].connection = *connected;
     co_return connected;
 }
 
@@ -82,8 +83,15 @@ Task<Result<Entry>> BookieWatch::read_soon(ConnectionPtr connection, LedgerId le
 void BookieWatch::suspect(const BookieId& bookie, std::string reason) {
     Known& known = known_[bookie];
     if (!known.suspect) MR_LOG_WARN("bookie in trouble", {"bookie", bookie}, {"reason", reason});
+    begin_probation(known, known.was_full, std::move(reason));
+}
+
+void BookieWatch::begin_probation(Known& known, bool is_brief, std::string reason) {
+    const MonotonicTime now = runtime_.clock.now();
+    known.probation_end =
+        std::max(known.suspect ? known.probation_end : now, now + (is_brief ? kBriefProbation : kProbation));
     known.suspect = true;
-    known.sound_since = runtime_.clock.now();
+    known.sound_since = now;
     known.reason = std::move(reason);
 }
 
@@ -191,15 +199,14 @@ void BookieWatch::look_at_registrations() {
     for (auto& [bookie, known] : known_) {
         const bool is_writable = now.contains(bookie);
         if (is_writable && !known.writable && !known.retired) {
-            known.suspect = true;
-            known.sound_since = runtime_.clock.now();
-            known.reason = "it came back a moment ago";
+            const ConnectionPtr connection = known.connection.lock();
+            const bool kept_running = connection && connection->is_open();
+            begin_probation(known, known.was_full || kept_running, "it came back a moment ago");
         }
         known.writable = is_writable;
         known.retired = !is_writable && (known.retired || bookies_.is_retiring(bookie));
         // After its probation, a suspect must also answer a probe.
-        if (!known.writable || !known.suspect || known.probing || runtime_.clock.now() - known.sound_since < kProbation)
-            continue;
+        if (!known.writable || !known.suspect || known.probing || runtime_.clock.now() < known.probation_end) continue;
         known.probing = true;
         spawn([this, bookie] { return probe(bookie); });
     }
@@ -210,9 +217,9 @@ Task<void> BookieWatch::probe(BookieId bookie) {
     Known& known = known_[bookie];
     known.probing = false;
     if (connected)
-        known.suspect = false;
+        known.suspect = known.was_full = false;
     else
-        known.sound_since = runtime_.clock.now();
+        begin_probation(known, false, known.reason);
 }
 
 void BookieWatch::close_silent() {

@@ -29,6 +29,8 @@ public:
     static constexpr std::chrono::seconds kAnswerTime{1};
     // How long a failed bookie must stay healthy before it gets new ledgers, unless too few others are available.
     static constexpr std::chrono::seconds kProbation{30};
+    // The same for a bookie that only lacked space or its registration, and kept running.
+    static constexpr std::chrono::seconds kBriefProbation{2};
 
     // `bookies` must outlive the watch. It closes a connection with outstanding calls after `patience` of silence.
     BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds patience);
@@ -51,6 +53,8 @@ public:
 
     // Marks a bookie that did not answer, refused entries or lost some.
     void suspect(const BookieId& bookie, std::string reason);
+    // Shortens the next probation of a bookie that has refused an entry for lack of space.
+    void note_full(const BookieId& bookie) { known_[bookie].was_full = true; }
     bool is_suspect(const BookieId& bookie) const;
     // Clears the mark from a member that has returned with all the entries that it confirmed.
     void trust(const BookieId& bookie) { known_[bookie].suspect = false; }
@@ -81,7 +85,10 @@ private:
         bool suspect = false;
         bool probing = false;
         bool retired = false;  // it stopped being writable on purpose, so it returns without probation
+        bool was_full = false;
+        std::weak_ptr<BookieConnection> connection{};  // the newest one
         MonotonicTime sound_since{};
+        MonotonicTime probation_end{};
         std::string reason;  // describes the last failure
     };
     struct Traffic {
@@ -92,6 +99,7 @@ private:
     };
     class Call;
 
+    void begin_probation(Known& known, bool is_brief, std::string reason);
     Task<void> tick_loop();
     void tick();
     void look_at_registrations();

@@ -13,6 +13,7 @@
 #include <string>
 
 #include "common/runtime/gate.h"
+#include "segmentstore/log/ledger/copy_audit.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/ledger_mutations.h"
 #include "segmentstore/log/ledger/ledger_reader.h"
@@ -120,6 +121,7 @@ private:
     const OwnerEpoch epoch_;
     std::shared_ptr<void> lease_;
     LedgerReader reader_;
+    const std::shared_ptr<CopyAudit> audit_ = std::make_shared<CopyAudit>(context_.runtime.clock, context_.watch);
 
     std::shared_ptr<TailReader> tail_;  // while the log is recovered
     WriterPtr current_;

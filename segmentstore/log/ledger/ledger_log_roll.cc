@@ -262,8 +262,9 @@ Task<Result<void>> LedgerLog::roll() {
 }
 
 std::size_t LedgerLog::healthy_members(const LedgerRun& run) const {
-    return static_cast<std::size_t>(
-        std::ranges::count_if(run.members, [this](const BookieId& one) { return !context_.watch.is_suspect(one); }));
+    return static_cast<std::size_t>(std::ranges::count_if(run.members, [&](const BookieId& one) {
+        return !context_.watch.is_suspect(one) && !audit_->lacks(run.id, one);
+    }));
 }
 
 bool LedgerLog::lacks_copies() const {
@@ -297,6 +298,7 @@ void LedgerLog::look() {
     if (current_) current_->look();
     if (next_ledger_) next_ledger_->look();
     reader_.look();
+    if (!is_over()) audit_->look(keeper_->record());
     roll_request_ = request_to_roll();
     const bool crowds = std::ranges::any_of(keeper_->record().ledgers, [this](const LedgerRun& run) {
         return run.id != current_->run().id && context_.watch.is_crowding(run.id);

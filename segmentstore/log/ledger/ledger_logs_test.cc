@@ -189,6 +189,98 @@ TEST_F(LedgerLogsTest, LeavesADeadBookieAndComesBackToIt) {
     expect_all(owner, 1, number - 1);
 }
 
+TEST_F(LedgerLogsTest, LeavesASlowBookieWithoutWaitingForIt) {
+    LogProcess& owner = start_owner();
+    bookies_[1]->trouble().sync_time_max = 1s;
+    const MonotonicTime begun = world_.now();
+    int number = 1;
+    for (; record().ledgers.back().members.size() == 3; ++number) {
+        ASSERT_LT(world_.now() - begun, 12s);
+        const MonotonicTime sent = world_.now();
+        append_all(owner, number, number);
+        ASSERT_LT(world_.now() - sent, 30ms);
+        world_.run_for(20ms);
+    }
+    EXPECT_EQ(std::ranges::count(record().ledgers.back().members, "b2:1"), 0);
+    expect_all(owner, 1, number - 1);
+}
+
+TEST_F(LedgerLogsTest, KeepsASlowBookieThatKeepsUp) {
+    LogProcess& owner = start_owner();
+    bookies_[1]->trouble().sync_time_max = 1s;
+    for (int number = 1; number <= 100; ++number) {
+        append_all(owner, number, number);
+        world_.run_for(300ms);
+    }
+    EXPECT_EQ(record().ledgers.size(), 1u);
+}
+
+TEST_F(LedgerLogsTest, ReturnsToAFullBookieSoonAfterItHasSpace) {
+    LogProcess& owner = start_owner();
+    int number = 0;
+    for (const bool is_busy : {true, false}) {
+        bookies_[1]->trouble().read_only = true;
+        if (is_busy) append_all(owner, 1, number = 5);
+        world_.run_for(20s);
+        EXPECT_EQ(record().ledgers.back().members.size(), is_busy ? 2u : 3u);
+        bookies_[1]->trouble().read_only = false;
+        world_.run_for(5s);
+        ++number;
+        append_all(owner, number, number);
+        EXPECT_EQ(record().ledgers.back().members.size(), 3u);
+        const log::Index next = owner.log->next();
+        EXPECT_TRUE(world_.run([&] { return owner.log->truncate(next, Bytes{}); }).ok());
+        EXPECT_EQ(static_cast<LedgerLogs&>(*owner.logs).under_replicated(), 0u);
+    }
+}
+
+TEST_F(LedgerLogsTest, NoticesThatAHealthyMemberLacksAnEndedLedger) {
+    options_.ledger_bytes_max = 600;
+    int asked = 0;
+    options_.wants_truncation = [&](ContainerId) { ++asked; };
+    LogProcess& owner = start_owner();
+    const auto& logs = static_cast<LedgerLogs&>(*owner.logs);
+    append_all(owner, 1, 150);
+    world_.run_for(5s);
+    ASSERT_GT(record().ledgers.size(), 1u);
+    EXPECT_EQ(logs.under_replicated(), 0u);
+    EXPECT_EQ(asked, 0);
+
+    // The current ledger is intact, so its writer sees nothing wrong.
+    bookies_[1]->forget(record().ledgers.front().id);
+    bookies_[1]->restart();
+    world_.run_for(5s);
+    EXPECT_EQ(logs.under_replicated(), 1u);
+    EXPECT_GT(asked, 0);
+    const log::Index second = record().ledgers[1].first;
+    EXPECT_TRUE(world_.run([&] { return owner.log->truncate(second, Bytes{}); }).ok());
+    EXPECT_EQ(logs.under_replicated(), 0u);
+}
+
+TEST_F(LedgerLogsTest, ATakeoverNamesTheRolledBackMemberThatItCannotBelieve) {
+    LogProcess& owner = start_owner();
+    append_all(owner, 1, 5);
+    world_.run_for(1s);
+    bookies_[0]->keep_disk();
+    owner.bookies.set_reachable("b2:1", false);
+    append_all(owner, 6, 9);
+    owner.die();
+    bookies_[0]->return_to_kept_disk();
+    bookies_[0]->trouble().unsure = true;
+    bookies_[2]->stop();
+
+    LogProcess& successor = start();
+    world_.spawn([&]() -> Task<void> { successor.log = (co_await successor.logs->take_over(kScenarioLog)).value(); });
+    world_.run_for(1min);
+    EXPECT_FALSE(successor.log) << "only the third member has entries 6 to 9";
+    const std::string trouble = successor.logs->trouble();
+    for (const char* part : {"b1:1 (it may have lost entries)", "b3:1"})
+        EXPECT_NE(trouble.find(part), std::string::npos) << trouble;
+    bookies_[2]->start();
+    ASSERT_TRUE(world_.run_until([&] { return successor.log != nullptr; }, 10s));
+    expect_all(successor, 1, 9);
+}
+
 TEST_F(LedgerLogsTest, RollsBySizeAndFreesWholeLedgers) {
     options_.ledger_bytes_max = 400;
     int asked = 0;

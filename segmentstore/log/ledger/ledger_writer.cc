@@ -107,6 +107,7 @@ Task<void> LedgerWriter::connect_loop(std::size_t member) {
                 m.connecting = false;
                 m.in_flight = 0;
                 m.next = first_kept_;
+                lag_mark_ = kNoEntry;  // it needs time to catch up
                 send(member);
                 co_return;
             }
@@ -225,6 +226,7 @@ void LedgerWriter::refused(std::size_t member, const Error& error) {
         if (!is_over()) events_.fenced();
         return;
     }
+    if (error.is(ErrorCode::kNoSpace)) watch_.note_full(members_[member].id);
     give_up(member, error.detail(), false);
 }
 
@@ -283,6 +285,21 @@ std::vector<BookieId> LedgerWriter::without_header() const {
 void LedgerWriter::look() {
     for (std::size_t i = 0; i < members_.size(); ++i)
         if (members_[i].connection && !members_[i].connection->is_open()) disconnected(i, "the connection broke");
+    drop_laggards();
+}
+
+// Counts calls instead of time, because a pause of this process says nothing about the members.
+void LedgerWriter::drop_laggards() {
+    if (!ready_ || ++lag_looks_ < kLagLooksMax) return;
+    lag_looks_ = 0;
+    if (lag_mark_ >= first_kept_) {
+        for (std::size_t i = 0; i < members_.size(); ++i)
+            if (members_[i].connection && (at(lag_mark_).members & member_bit(i)) == 0)
+                give_up(i, "it is too slow to keep up", false);
+        forget_complete();
+    }
+    lag_mark_ = EntryId{next().number() - 1};
+    while (!confirmed(lag_mark_)) lag_mark_ = EntryId{lag_mark_.number() - 1};
 }
 
 void LedgerWriter::stop() {

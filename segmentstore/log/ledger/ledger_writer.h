@@ -25,6 +25,9 @@ class LedgerWriter : public std::enable_shared_from_this<LedgerWriter> {
 public:
     // Limit on entries kept in memory for lagging members. Beyond it, the writer gives up on the slowest member.
     static constexpr std::uint64_t kBacklogBytesMax = 16ull * 1024 * 1024;
+    // The writer also gives up on a connected member that still lacks a confirmed entry after this many calls of
+    // look(). Small entries would take hours to reach the limit above, and have too few copies meanwhile.
+    static constexpr std::uint32_t kLagLooksMax = 5;
     // Limit on unacknowledged entries per member.
     static constexpr std::size_t kInFlightMax = 8;
 
@@ -67,7 +70,7 @@ public:
     std::vector<BookieId> without_header() const;
     const LedgerRun& run() const { return run_; }
 
-    // Call this periodically. It detects connections that broke while idle.
+    // Call this periodically. It detects connections that broke while idle, and members that lag.
     void look();
     // Stops sending entries and reporting events.
     void stop();
@@ -116,6 +119,7 @@ private:
                       std::shared_ptr<Proof> proof);
     void refused(std::size_t member, const Error& error);
     void forget_complete();
+    void drop_laggards();
     void tell_changed();
 
     Clock& clock_;
@@ -131,7 +135,9 @@ private:
     std::deque<Sent> entries_;
     EntryId first_kept_{0};
     std::uint64_t kept_bytes_ = 0;
-    std::uint64_t bytes_ = 0;  // total payload size
+    std::uint64_t bytes_ = 0;      // total payload size
+    EntryId lag_mark_ = kNoEntry;  // was confirmed `lag_looks_` calls of look() ago
+    std::uint32_t lag_looks_ = 0;
     bool ready_ = false;
     bool stopped_ = false;
     bool retired_ = false;

@@ -67,6 +67,7 @@ Task<void> TailReader::serve(std::size_t member) {
                 end_.reconnected(member);
                 m.asked.clear();
                 m.refused.clear();
+                m.unsure = false;
                 m.connection = std::move(*connected);
                 ask(member, kNoEntry);
                 ask(member, kHeaderEntry);
@@ -115,8 +116,9 @@ void TailReader::answered(std::size_t member, EntryId entry, const Result<Entry>
                 end_.lacks(member, entry);
         } else {
             // An I/O error or a damaged copy does not prove that the entry is absent.
-            MR_LOG_WARN("bookie cannot say how a ledger ends", {"log", log_.number()}, {"ledger", run_.id.number()},
-                        {"bookie", m.id}, {"reason", error});
+            if (!std::exchange(m.unsure, true))
+                MR_LOG_WARN("bookie cannot say how a ledger ends", {"log", log_.number()}, {"ledger", run_.id.number()},
+                            {"bookie", m.id}, {"reason", error});
             m.refused.push_back(entry);
             m.refused_at = clock_.now();
         }
@@ -191,10 +193,15 @@ Task<std::uint64_t> TailReader::bytes_at_base() {
 }
 
 std::string TailReader::trouble() const {
-    if (done_ || stopped_ || end_.covered()) return "";
+    if (done_ || stopped_) return "";
+    const bool is_in_doubt = std::ranges::any_of(members_, &Member::unsure) && !end_.missing(end_.next_unknown());
+    if (end_.covered() && !is_in_doubt) return "";
     std::string missing;
-    for (std::size_t i = 0; i < members_.size(); ++i)
-        if (!end_.is_witness(i)) missing += (missing.empty() ? "" : ", ") + members_[i].id;
+    for (std::size_t i = 0; i < members_.size(); ++i) {
+        const Member& m = members_[i];
+        if (end_.is_witness(i) && !m.unsure) continue;
+        missing += (missing.empty() ? "" : ", ") + m.id + (m.unsure ? " (it may have lost entries)" : "");
+    }
     return "log " + to_string(log_) + " needs " + std::to_string(end_.needed()) + " of the bookies that have ledger " +
            to_string(run_.id) + ", and waits for " + missing;
 }

@@ -46,6 +46,7 @@ private:
         std::set<EntryId> asked{};       // on this connection
         std::vector<EntryId> refused{};  // failed reads, to be retried
         MonotonicTime refused_at{};
+        bool unsure = false;  // a read has failed on this connection
     };
 
     Task<void> serve(std::size_t member);

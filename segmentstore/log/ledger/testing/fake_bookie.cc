@@ -65,7 +65,7 @@ Status FakeBookie::read(const Request& request, std::uint64_t& record, Bytes& bl
     if (found == entries.end()) {
         // Answered before the fence is on disk.
         record = 0;
-        return Status::kNoEntry;
+        return trouble_.unsure ? Status::kIo : Status::kNoEntry;
     }
     block = found->second;
     return Status::kOk;

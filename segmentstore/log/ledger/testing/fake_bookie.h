@@ -31,6 +31,7 @@ namespace millrace::ledger::testing {
 struct BookieTrouble {
     bool read_only = false;
     bool silent = false;                // accepts connections and requests, and answers nothing
+    bool unsure = false;                // answers EIO instead of "no such entry", as after a rollback
     std::uint32_t io_error_one_in = 0;  // fails an add; half of those entries are stored anyway
     std::uint32_t too_busy_one_in = 0;
     std::chrono::nanoseconds sync_time_max = std::chrono::milliseconds{2};
