@@ -20,8 +20,6 @@ using metadata::Freshness;
 using metadata::Operation;
 using metadata::SettledStore;
 
-// In the long-term storage (docs/formats/storage-directory.md).
-constexpr std::string_view kClusterMark = "CLUSTER";
 constexpr std::string_view kFormingPath = "/forming";
 constexpr std::string_view kNextNodePath = "/cluster/next-node";
 constexpr std::string_view kBookKeeperRoot = "/bookkeeper";
@@ -153,43 +151,15 @@ private:
         co_return forming && forming->ephemeral_owner == store_.unsettled().session();
     }
 
-    // Creates the storage, or adopts the one that an interrupted node created. The file CLUSTER identifies its cluster
-    // even while the storage is otherwise empty.
+    // Creates the storage, or adopts the one that an interrupted node created.
     Task<Result<storage::StorageId>> new_storage() {
         const std::string& root = request_.storage_root;
-        Disk& disk = runtime_.remote_disk;
-        auto storage = co_await storage::FileStorage::open(runtime_, root);
-        if (!storage && storage.error().is(ErrorCode::kNotFound)) {
-            MR_CO_TRY_VOID(co_await storage::FileStorage::format(runtime_, root));
-            storage = co_await storage::FileStorage::open(runtime_, root);
-        }
-        if (!storage) co_return std::move(storage).error();
-        const std::string mark = root + "/" + std::string{kClusterMark};
-        const std::string mine = request_.place + "\n";
-        MR_CO_TRY(const bool used, co_await (*storage)->used());
-        MR_CO_TRY(const std::vector<std::string> names, co_await disk.list(root));
-        // Look for objects, or for a standalone server's OWNER file.
-        const bool taken = std::any_of(names.begin(), names.end(), [](const std::string& name) {
-            return name == "OWNER" ||
-                   (name.size() == 8 && name.find_first_not_of("0123456789abcdef") == std::string::npos);
-        });
-        if (!used && !taken) {
-            MR_CO_TRY(const auto file, co_await disk.open(mark, {OpenMode::kCreateNew, false}));
-            MR_CO_TRY_VOID(co_await file->write_and_sync(0, as_bytes(mine)));
-            MR_CO_TRY_VOID(co_await disk.sync_directory(root));
-            co_return (*storage)->id();
-        }
-        const auto file = co_await disk.open(mark, {OpenMode::kReadOnly, false});
-        ByteBuffer found;
-        found.resize(mine.size() + 1);
-        if (file) {
-            MR_CO_TRY(const std::size_t count, co_await (*file)->read_at(0, found.mutable_view()));
-            found.resize(count);
-        }
-        if (file && !taken && as_text(found.view()) == mine) co_return (*storage)->id();
+        MR_CO_TRY(const auto storage, co_await storage::open_storage(runtime_, root, storage::IfMissing::kFormat));
+        MR_CO_TRY(const bool ours, co_await storage->claim_for_cluster(request_.place));
+        if (ours) co_return storage->id();
         co_return refuse("'" + root +
                          "' is the long-term storage of another cluster or server; a new cluster needs an " +
-                         "empty directory");
+                         (storage::directory_of_place(root).empty() ? "empty prefix" : "empty directory"));
     }
 
     Task<Result<void>> form() {
@@ -251,9 +221,9 @@ Task<Result<T>> insist(Runtime runtime, metadata::Sessions& sessions, Attempt at
 
 }  // namespace
 
-Task<Result<std::unique_ptr<storage::FileStorage>>> open_cluster_storage(Runtime runtime, std::string root,
-                                                                         const records::ClusterSettings& settings) {
-    auto storage = co_await storage::FileStorage::open(runtime, root);
+Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_cluster_storage(Runtime runtime, std::string root,
+                                                                             const records::ClusterSettings& settings) {
+    auto storage = co_await storage::open_storage(runtime, root);
     if (!storage && storage.error().is(ErrorCode::kNotFound)) {
         co_return refuse("'" + root +
                          "' is not the long-term storage of the cluster: it has no file STORAGE. Is it mounted?");

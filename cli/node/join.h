@@ -14,7 +14,7 @@
 #include "common/metadata/sessions.h"
 #include "common/runtime/runtime.h"
 #include "proto/records/cluster.pb.h"
-#include "segmentstore/storage/file/file_storage.h"
+#include "segmentstore/storage/open_storage.h"
 
 namespace millrace::cli {
 
@@ -34,7 +34,7 @@ struct ClusterRequest {
 
 struct Cluster {
     records::ClusterSettings settings;
-    std::unique_ptr<storage::FileStorage> storage;  // null for a controller
+    std::unique_ptr<storage::LongTermStorage> storage;  // null for a controller
 
     ClusterId id() const;
 };
@@ -45,8 +45,8 @@ struct Cluster {
 Task<Result<Cluster>> join_cluster(Runtime runtime, metadata::Sessions& sessions, ClusterRequest request);
 
 // kFailedPrecondition: the storage is missing or is not this cluster's. `settings` outlives the call.
-Task<Result<std::unique_ptr<storage::FileStorage>>> open_cluster_storage(Runtime runtime, std::string root,
-                                                                         const records::ClusterSettings& settings);
+Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_cluster_storage(Runtime runtime, std::string root,
+                                                                             const records::ClusterSettings& settings);
 
 // Reserves a node number: `wanted`, or a new one if that is 0. Errors: kClosed, kCorrupt.
 Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions& sessions, std::uint32_t wanted);

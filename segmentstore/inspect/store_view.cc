@@ -27,7 +27,7 @@ Task<Result<std::unique_ptr<StoreView>>> StoreView::open(Runtime runtime, StoreP
     MR_CO_TRY(const segmentstore::StoreFormat format,
               co_await segmentstore::read_store_format(runtime, place.data_directory));
     std::unique_ptr<StoreView> view{new StoreView};
-    MR_CO_TRY(view->storage_, co_await storage::FileStorage::open(runtime, place.storage()));
+    MR_CO_TRY(view->storage_, co_await storage::open_storage(runtime, place.storage()));
     if (view->storage_->id() != format.storage) {
         co_return Error{
             ErrorCode::kFailedPrecondition,

@@ -14,13 +14,13 @@
 #include "common/runtime/runtime.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/log/journal/journal_view.h"
-#include "segmentstore/storage/file/file_storage.h"
+#include "segmentstore/storage/open_storage.h"
 
 namespace millrace::inspect {
 
 struct StorePlace {
     std::string data_directory;
-    std::string storage_directory;  // empty: <data_directory>/storage
+    std::string storage_directory;  // a place as open_storage() takes it; empty: <data_directory>/storage
 
     std::string journal() const { return data_directory + "/journal"; }
     std::string storage() const { return storage_directory.empty() ? data_directory + "/storage" : storage_directory; }
@@ -46,7 +46,7 @@ public:
     const container::Container* container(ContainerId id) const;
     const log::DurableLog* log(ContainerId id) const;
     const std::optional<Error>& trouble(ContainerId id) const { return slots_.at(id.number()).trouble; }
-    storage::FileStorage& storage() { return *storage_; }
+    storage::LongTermStorage& storage() { return *storage_; }
     // Describes where the journal's last write was torn. Empty if it is intact.
     const std::string& torn() const { return journal_->torn(); }
 
@@ -61,7 +61,7 @@ private:
 
     container::AdmissionCredits credits_;
     container::DataCache cache_;
-    std::unique_ptr<storage::FileStorage> storage_;
+    std::unique_ptr<storage::LongTermStorage> storage_;
     std::unique_ptr<log::JournalView> journal_;
     std::vector<std::unique_ptr<StoreView>> others_;  // keeps the resources of adopted containers alive
     std::vector<Slot> slots_;

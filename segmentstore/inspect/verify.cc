@@ -136,7 +136,7 @@ private:
 
     // Checks the objects that exist. Without a readable journal, missing objects cannot be detected.
     Task<void> check_storage_alone() {
-        auto storage = co_await storage::FileStorage::open(runtime_, place_.storage());
+        auto storage = co_await storage::open_storage(runtime_, place_.storage());
         if (!storage) {
             report_.add(storage.error());
             co_return;

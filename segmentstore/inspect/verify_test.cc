@@ -170,7 +170,7 @@ TEST_F(VerifyTest, AnObjectThatNothingRefersToIsARemark) {
     const std::string stray = path.substr(0, path.size() - 1) + "f";
     auto name = storage::ObjectName::parse(stray.substr(sizeof("/data/storage/") - 1));
     ASSERT_TRUE(name.ok());
-    auto storage = world.run([&] { return storage::FileStorage::open(node.runtime(), "/data/storage"); });
+    auto storage = world.run([&] { return storage::open_storage(node.runtime(), "/data/storage"); });
     auto writer = world.run([&] { return (*storage)->create(*name); });
     ASSERT_TRUE(writer.ok());
     const ByteBuffer header = tiering::encode_object_header({tiering::ObjectKind::kData, *name});

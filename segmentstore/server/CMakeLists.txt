@@ -5,7 +5,7 @@ millrace_library(segmentstore
   SOURCES answers.cc container_host.cc held_requests.cc late_answers.cc principal.cc reply_queue.cc segment_reads.cc
     segment_store.cc server_metrics.cc session.cc session_appends.cc session_late.cc session_reads.cc session_replies.cc
     session_merges.cc session_segments.cc session_tables.cc store_format.cc throttle.cc unsupported.cc
-  USES tables container storage log transport wire telemetry model runtime base)
+  USES tables container storage_open storage log transport wire telemetry model runtime base)
 millrace_test(segmentstore
   SOURCES session_access_test.cc session_appends_test.cc session_throttle_test.cc session_containers_test.cc session_test.cc
     store_test.cc takeover_test.cc

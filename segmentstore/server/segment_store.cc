@@ -9,7 +9,6 @@
 #include "common/telemetry/log.h"
 #include "segmentstore/server/segment_store_impl.h"
 #include "segmentstore/server/store_format.h"
-#include "segmentstore/storage/file/file_storage.h"
 
 namespace millrace::segmentstore {
 
@@ -189,7 +188,7 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
         options_.storage_directory.empty() ? options_.data_directory + "/storage" : options_.storage_directory;
     MR_CO_TRY(OpenedStore opened,
               co_await open_store(runtime_, options_.data_directory, storage_directory, options_.containers));
-    storage::FileStorage& storage = *opened.storage;
+    storage::LongTermStorage& storage = *opened.storage;
     storage_ = std::move(opened.storage);
     log::JournalOptions options;
     options.store = opened.format.journal;

@@ -75,17 +75,13 @@ Result<StoreFormat> decode_store_format(ByteView bytes) {
 namespace {
 
 // Creates the storage for an unformatted directory, or opens the one that an interrupted start created.
-Task<Result<std::unique_ptr<storage::FileStorage>>> new_storage(Runtime runtime, std::string root) {
-    auto storage = co_await storage::FileStorage::open(runtime, root);
-    if (!storage && storage.error().is(ErrorCode::kNotFound)) {
-        MR_CO_TRY_VOID(co_await storage::FileStorage::format(runtime, root));
-        co_return co_await storage::FileStorage::open(runtime, root);
-    }
-    if (!storage) co_return std::move(storage).error();
-    MR_CO_TRY(const bool used, co_await (*storage)->used());
+Task<Result<std::unique_ptr<storage::LongTermStorage>>> new_storage(Runtime runtime, std::string root) {
+    MR_CO_TRY(auto storage, co_await storage::open_storage(runtime, root, storage::IfMissing::kFormat));
+    MR_CO_TRY(const bool used, co_await storage->used());
     if (used) {
         co_return Error{ErrorCode::kFailedPrecondition,
-                        "'" + root + "' is the long-term storage of another store: give each its own directory"};
+                        "'" + root + "' is the long-term storage of another store: give each its own " +
+                            (storage::directory_of_place(root).empty() ? "prefix" : "directory")};
     }
     co_return std::move(storage);
 }
@@ -126,12 +122,13 @@ Task<Result<OpenedStore>> open_store(Runtime runtime, std::string directory, std
                             "'" + directory + "' was formatted with " + std::to_string(format->containers) +
                                 " containers, which cannot change; it was opened with " + std::to_string(containers)};
         }
-        MR_CO_TRY(auto storage, co_await storage::FileStorage::open(runtime, storage_root));
+        MR_CO_TRY(auto storage, co_await storage::open_storage(runtime, storage_root));
         if (storage->id() != format->storage) {
             co_return Error{
                 ErrorCode::kFailedPrecondition,
                 "'" + storage_root + "' is the long-term storage of another store than '" + directory + "'"};
         }
+        MR_CO_TRY_VOID(co_await storage->claim_for_server(directory, false));
         co_return OpenedStore{*format, std::move(storage)};
     }
     auto journal = co_await runtime.disk.list(directory + "/journal");
@@ -141,6 +138,7 @@ Task<Result<OpenedStore>> open_store(Runtime runtime, std::string directory, std
                                                  "': restore that file, or use another directory"};
     }
     MR_CO_TRY(auto storage, co_await new_storage(runtime, storage_root));
+    MR_CO_TRY_VOID(co_await storage->claim_for_server(directory, true));
     const StoreFormat format{containers, storage->id(), std::nullopt};
     MR_CO_TRY_VOID(co_await write_store_format(runtime, directory, format));
     co_return OpenedStore{format, std::move(storage)};

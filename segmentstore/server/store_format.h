@@ -14,7 +14,7 @@
 #include "common/runtime/runtime.h"
 #include "common/runtime/task.h"
 #include "segmentstore/log/journal/format.h"
-#include "segmentstore/storage/file/file_storage.h"
+#include "segmentstore/storage/open_storage.h"
 
 namespace millrace::segmentstore {
 
@@ -36,12 +36,12 @@ Task<Result<StoreFormat>> read_store_format(Runtime runtime, std::string directo
 
 struct OpenedStore {
     StoreFormat format;
-    std::unique_ptr<storage::FileStorage> storage;
+    std::unique_ptr<storage::LongTermStorage> storage;
 };
 
-// Checks the data directory and opens the long-term storage in `storage_root`. Formats both if they are new.
-// Errors: kFailedPrecondition (another number of containers, another store's storage), kNotFound (the storage is gone;
-// is it mounted?), kCorrupt, kUnsupported, those of Disk.
+// Checks the data directory and opens the long-term storage at `storage_root`, a place as open_storage() takes it.
+// Formats both if they are new. Errors: kFailedPrecondition (another number of containers, another store's storage),
+// kNotFound (the storage is gone; is it mounted?), kCorrupt, kUnsupported, those of Disk.
 Task<Result<OpenedStore>> open_store(Runtime runtime, std::string directory, std::string storage_root,
                                      std::uint32_t containers);
 

@@ -29,6 +29,17 @@ Task<Result<StorageId>> read_mark(Disk& disk, std::string root) {
     co_return id;
 }
 
+Task<Result<void>> write_mark(Disk& disk, std::string root, StorageId id) {
+    const std::string unfinished = mark_path(root) + ".tmp";
+    MR_CO_TRY(auto file, co_await disk.open(unfinished, {.mode = OpenMode::kCreate}));
+    MR_CO_TRY_VOID(co_await file->truncate(0));
+    const ByteBuffer mark = encode_storage_mark(id);
+    MR_CO_TRY_VOID(co_await file->write_and_sync(0, mark.view()));
+    file.reset();
+    MR_CO_TRY_VOID(co_await disk.rename(unfinished, mark_path(root)));
+    co_return co_await disk.sync_directory(root);
+}
+
 }  // namespace
 
 Task<Result<StorageId>> FileStorage::format(Runtime runtime, std::string root) {
@@ -42,14 +53,16 @@ Task<Result<StorageId>> FileStorage::format(Runtime runtime, std::string root) {
     }
     StorageId id;
     runtime.random.fill(id);
-    MR_CO_TRY(auto file, co_await runtime.remote_disk.open(root + unfinished, {.mode = OpenMode::kCreate}));
-    MR_CO_TRY_VOID(co_await file->truncate(0));
-    const ByteBuffer mark = encode_storage_mark(id);
-    MR_CO_TRY_VOID(co_await file->write_and_sync(0, mark.view()));
-    file.reset();
-    MR_CO_TRY_VOID(co_await runtime.remote_disk.rename(root + unfinished, mark_path(root)));
-    MR_CO_TRY_VOID(co_await runtime.remote_disk.sync_directory(root));
+    MR_CO_TRY_VOID(co_await write_mark(runtime.remote_disk, root, id));
     co_return id;
+}
+
+Task<Result<void>> FileStorage::change_id(StorageId id) {
+    MR_CO_TRY_VOID(co_await check_mark());
+    Result<void> written = co_await write_mark(runtime_.remote_disk, root_, id);
+    if (!written) co_return std::move(written).error().with_unknown_fate();
+    id_ = id;
+    co_return ok();
 }
 
 Task<Result<std::unique_ptr<FileStorage>>> FileStorage::open(Runtime runtime, std::string root) {

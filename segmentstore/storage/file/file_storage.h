@@ -8,7 +8,6 @@
 // Thread rule: one executor. Lifetime: outlives its writers and calls.
 #pragma once
 
-#include <array>
 #include <memory>
 #include <set>
 #include <string>
@@ -16,18 +15,11 @@
 #include "common/runtime/permits.h"
 #include "common/runtime/reserve_file.h"
 #include "common/runtime/runtime.h"
-#include "segmentstore/storage/object_storage.h"
+#include "segmentstore/storage/long_term_storage.h"
 
 namespace millrace::storage {
 
-// Random, given when the directory is formatted.
-using StorageId = std::array<std::byte, 16>;
-
-ByteBuffer encode_storage_mark(const StorageId& id);
-// kCorrupt, kUnsupported (a newer version).
-Result<StorageId> decode_storage_mark(ByteView bytes);
-
-class FileStorage final : public ObjectStorage {
+class FileStorage final : public LongTermStorage {
 public:
     // Makes `root` a storage directory. It may exist, but must be empty, apart from what file systems put there
     // themselves. kFailedPrecondition, kIo, kNoSpace.
@@ -35,17 +27,23 @@ public:
     // kNotFound: `root` is not a storage directory; kCorrupt, kUnsupported.
     static Task<Result<std::unique_ptr<FileStorage>>> open(Runtime runtime, std::string root);
 
-    // Call this once, before the first write. It reserves `reserve` bytes, as far as available, for objects that free
-    // space. Ordinary objects must leave `keep_free` bytes free. Each is capped at a 16th of the disk.
-    Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free);
+    // Reserves as much as is available. Both amounts are capped at a 16th of the disk.
+    Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free) override;
     std::string lack_of_space() const override;
     // Also refills the reserve.
     Task<void> look_at_space() override;
 
-    // Whether anything was ever put here.
-    Task<Result<bool>> used();
-    const StorageId& id() const { return id_; }
-    const std::string& root() const { return root_; }
+    const StorageId& id() const override { return id_; }
+    const std::string& place() const override { return root_; }
+    Task<Result<void>> check_mark() override;
+    Task<Result<void>> change_id(StorageId id) override;
+    Task<Result<bool>> used() override;
+    Task<Result<bool>> claim_for_cluster(std::string cluster) override;
+
+    Task<Result<void>> create_document(std::string name, Bytes contents) override;
+    Task<Result<Bytes>> read_document(std::string name) override;
+    Task<Result<std::vector<std::string>>> list_documents(std::string folder) override;
+    Task<Result<void>> remove_document(std::string name) override;
 
     Task<Result<std::unique_ptr<ObjectWriter>>> create(ObjectName name, Claim claim = Claim::kOrdinary) override;
     Task<Result<Bytes>> read(ObjectName name, std::uint64_t offset, std::size_t length) override;
@@ -63,8 +61,6 @@ private:
     // The space that a new directory or directory entry may need.
     static constexpr std::uint64_t kNameBytes = 64 * 1024;
 
-    // Returns kUnavailable if the mark is missing or belongs to another storage.
-    Task<Result<void>> check_mark();
     // Distinguishes an error of the object's file from the loss of the whole directory.
     Task<Error> explain(Error error);
     Task<Result<std::unique_ptr<File>>> open_object(ObjectName name);

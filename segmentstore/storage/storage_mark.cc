@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
-#include "segmentstore/storage/file/file_storage.h"
+#include "segmentstore/storage/long_term_storage.h"
 
 namespace millrace::storage {
 

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/storage/open_storage.h"
+
+#include "segmentstore/storage/file/file_storage.h"
+
+namespace millrace::storage {
+
+namespace {
+
+constexpr std::string_view kFileScheme = "file:";
+
+}  // namespace
+
+Result<void> check_place(std::string_view place) {
+    if (place.starts_with(kFileScheme) && place.size() > kFileScheme.size()) return ok();
+    return Error{ErrorCode::kInvalidArgument, "it should be file:DIR"};
+}
+
+std::string directory_of_place(std::string_view place) {
+    return std::string{place.starts_with(kFileScheme) ? place.substr(kFileScheme.size()) : place};
+}
+
+Task<Result<std::unique_ptr<LongTermStorage>>> open_storage(Runtime runtime, std::string place, IfMissing if_missing) {
+    const std::string root = directory_of_place(place);
+    auto storage = co_await FileStorage::open(runtime, root);
+    if (!storage && storage.error().is(ErrorCode::kNotFound) && if_missing == IfMissing::kFormat) {
+        MR_CO_TRY_VOID(co_await FileStorage::format(runtime, root));
+        storage = co_await FileStorage::open(runtime, root);
+    }
+    if (!storage) co_return std::move(storage).error();
+    co_return std::unique_ptr<LongTermStorage>{std::move(*storage)};
+}
+
+}  // namespace millrace::storage

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Opens a long-term storage of any kind. A place is s3://BUCKET/PREFIX, file:DIR, or the plain path of a directory.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "common/runtime/runtime.h"
+#include "segmentstore/storage/long_term_storage.h"
+
+namespace millrace::storage {
+
+// Checks the value of --storage, which must name its kind. kInvalidArgument says what is expected.
+Result<void> check_place(std::string_view place);
+// The directory that `place` names; empty for S3.
+std::string directory_of_place(std::string_view place);
+
+enum class IfMissing : std::uint8_t { kFail, kFormat };
+
+// Errors: kNotFound (no storage is there, with kFail), kFailedPrecondition (kFormat found other things there),
+// kInvalidArgument, kCorrupt, kUnsupported, and those of the disk or of S3.
+Task<Result<std::unique_ptr<LongTermStorage>>> open_storage(Runtime runtime, std::string place,
+                                                            IfMissing if_missing = IfMissing::kFail);
+
+}  // namespace millrace::storage
