@@ -38,7 +38,7 @@ struct Status {
     NodeId leader = kNoNode;
     std::uint32_t level = kFirstLevel;
     LogKind log = LogKind::kBookKeeper;
-    std::vector<Place> places;  // by container; empty if a controller of level 1 answered
+    std::vector<Place> places{};  // by container; empty if a controller of level 1 answered
     std::uint64_t roll_call = 0;
 
     // Containers that no node serves now.
