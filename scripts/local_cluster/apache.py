@@ -10,6 +10,8 @@ from . import maven
 ROOT = Path(__file__).resolve().parents[2]
 PROJECT = ROOT / "scripts" / "bookkeeper"
 
+# Debian's package libzookeeper-java. The manifest names all libraries that the server needs.
+ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
 ZOOKEEPER = "org.apache.zookeeper.server.ZooKeeperServerMain"
 BOOKIE = "org.apache.bookkeeper.server.Main"
 SHELL = "org.apache.bookkeeper.bookie.BookieShell"
@@ -20,20 +22,29 @@ BOOKIE_READY = "Started component bookie-server"
 def java(memory_mb: int) -> list[str]:
     """Returns the command up to the main class. The first call downloads BookKeeper, which includes ZooKeeper."""
     libraries = maven.libraries(PROJECT, Path(os.environ.get("BOOKIES_BUILD", ROOT / "build" / "bookies")))
+    logging = f"-Dlog4j2.configurationFile={(PROJECT / 'log4j2.properties').as_uri()}"
+    return [*_virtual_machine(memory_mb), logging, "-cp", f"{libraries}/*"]
+
+
+def zookeeper_java(memory_mb: int) -> list[str]:
+    """Returns the command up to the main class for Debian's ZooKeeper, which needs no download."""
+    # Without a logger on the class path, the server says nothing.
+    classes = f"{ZOOKEEPER_JAR}:{ZOOKEEPER_JAR.with_name('slf4j-simple.jar')}"
+    return [*_virtual_machine(memory_mb), "-Dorg.slf4j.simpleLogger.showDateTime=true", "-cp", classes]
+
+
+def _virtual_machine(memory_mb: int) -> list[str]:
     return [
         "java",
         f"-Xmx{memory_mb}m",
         f"-XX:MaxDirectMemorySize={memory_mb}m",
         "-XX:+ExitOnOutOfMemoryError",
-        # Four virtual machines start together, often on few cores.
+        # Up to four virtual machines start together, often on few cores.
         "-Xss512k",
         "-XX:+UseSerialGC",
         "-XX:TieredStopAtLevel=1",
         "-XX:-UsePerfData",
         "-Djava.net.preferIPv4Stack=true",
-        f"-Dlog4j2.configurationFile={(PROJECT / 'log4j2.properties').as_uri()}",
-        "-cp",
-        f"{libraries}/*",
     ]
 
 

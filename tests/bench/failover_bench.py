@@ -97,7 +97,9 @@ def main():
     for session_s in (10, 4):
         with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
             ensemble = stack.enter_context(contextlib.closing(Ensemble(os.path.join(directory, "ensemble")))).start()
-            nodes = Nodes(ensemble, directory, "--rebalance-after-seconds", "1", session_s=session_s)
+            nodes = Nodes(
+                directory, "--rebalance-after-seconds", "1", session_s=session_s, log="bookkeeper", ensemble=ensemble
+            )
             stack.enter_context(contextlib.closing(nodes)).start()
             succeed("scope", "create", "s", controller=nodes.controllers)
             succeed("stream", "create", "s/t", "--segments", "16", controller=nodes.controllers)

@@ -3,12 +3,14 @@
 """Apache's own bookies and ZooKeeper on loopback, for tests that kill them.
 
 bookies.py DIRECTORY starts ZooKeeper and three bookies there, prints ZooKeeper's address, and ends them when its standard
-input ends. Tests use the class Ensemble.
+input ends. Tests use the class Ensemble, which is ZooKeeper alone when it has no bookies.
 """
 
+import itertools
 import os
 import re
 import shutil
+import socket
 import subprocess
 import sys
 import threading
@@ -21,6 +23,7 @@ from local_cluster import apache
 from local_cluster.apache import listens
 
 CAN_RUN = shutil.which("mvn") is not None and shutil.which("java") is not None
+HAS_ZOOKEEPER = shutil.which("java") is not None and apache.ZOOKEEPER_JAR.exists()
 
 ZOOKEEPER_PORT = 2181
 BOOKIE_PORT = 3181
@@ -28,20 +31,23 @@ BOOKIE_PORT = 3181
 SESSION_MS = 4000
 
 
-def own_address(number):
+_host_numbers = itertools.cycle(range(1, 255))
+
+
+def new_address():
     """A loopback address of this process alone, so that nobody takes its ports between a kill and a restart."""
     process = os.getpid()
-    return f"127.{1 + (process >> 14) % 250}.{(process >> 6) & 0xFF}.{(process & 0x3F) * 4 + number}"
+    return f"127.{1 + (process >> 8) % 250}.{process & 0xFF}.{next(_host_numbers)}"
 
 
 class Java:
     """A Java program of the ensemble. stop() is kill -9."""
 
-    def __init__(self, ensemble, name, heap_mb, *arguments):
+    def __init__(self, ensemble, name, java, *arguments):
         self.name = name
         self.log_path = os.path.join(ensemble.directory, f"{name}.log")
         # setpriv ends the program with a test that is killed itself. ZooKeeper need not sync, because no test cuts the power.
-        self.command = ["setpriv", "--pdeathsig", "KILL", *apache.java(heap_mb), "-Dzookeeper.forceSync=no", *arguments]
+        self.command = ["setpriv", "--pdeathsig", "KILL", *java, "-Dzookeeper.forceSync=no", *arguments]
         self.directory = ensemble.directory
         self.process = None
         self.stopped = True
@@ -83,29 +89,32 @@ class Java:
 class Ensemble:
     """ZooKeeper and some bookies. Each can be killed and started again; close() ends all."""
 
-    def __init__(self, directory, count=3):
+    def __init__(self, directory, count=3, address=None):
         self.directory = os.path.abspath(directory)
         os.makedirs(self.directory, exist_ok=True)
-        self.address = own_address(0)
+        self.address = address or new_address()
         self.zookeeper_at = f"{self.address}:{ZOOKEEPER_PORT}"
         with open(os.path.join(self.directory, "zookeeper.cfg"), "w") as config:
-            config.write(apache.zookeeper_settings(self.address, ZOOKEEPER_PORT))
-        self.zookeeper = Java(self, "zookeeper", 128, apache.ZOOKEEPER, "zookeeper.cfg")
+            config.write(apache.zookeeper_settings(self.address, ZOOKEEPER_PORT) + "4lw.commands.whitelist=srvr\n")
+        self.zookeeper = Java(self, "zookeeper", apache.zookeeper_java(128), apache.ZOOKEEPER, "zookeeper.cfg")
         self.closed = threading.Event()
         self.bookies = {}  # by id
-        for number in range(1, count + 1):
+        self.hosts = {number: new_address() for number in range(1, count + 1)}
+        for number in self.hosts:
             self.configure(number)
-            bookie = Java(self, f"bookie{number}", 128, apache.BOOKIE, "--conf", f"bookie{number}.conf")
-            self.bookies[f"{own_address(number)}:{BOOKIE_PORT}"] = bookie
+            bookie = Java(self, f"bookie{number}", apache.java(128), apache.BOOKIE, "--conf", f"bookie{number}.conf")
+            self.bookies[f"{self.hosts[number]}:{BOOKIE_PORT}"] = bookie
 
     def configure(self, number, *more):
-        settings = apache.bookie_settings(f"bookie{number}", own_address(number), BOOKIE_PORT, self.zookeeper_at,
+        settings = apache.bookie_settings(f"bookie{number}", self.hosts[number], BOOKIE_PORT, self.zookeeper_at,
                                           f"zkTimeout={SESSION_MS}", *more)
         with open(os.path.join(self.directory, f"bookie{number}.conf"), "w") as config:
             config.write(settings)
 
     def start(self):
         self.start_zookeeper()
+        if not self.bookies:
+            return self
         self.shell("initnewcluster")
         for bookie in self.bookies.values():
             bookie.launch()
@@ -132,6 +141,11 @@ class Ensemble:
     def start_zookeeper(self):
         self.zookeeper.launch()
         self.zookeeper.wait_until_ready(lambda: listens(self.address, ZOOKEEPER_PORT))
+
+    def count_znodes(self):
+        with socket.create_connection((self.address, ZOOKEEPER_PORT), timeout=30) as server, server.makefile() as answer:
+            server.sendall(b"srvr")
+            return int(re.search(r"Node count: (\d+)", answer.read())[1])
 
     def start_bookie(self, name):
         self.bookies[name].launch()

@@ -21,7 +21,9 @@ class ClusterClientsTest(JavaCases):
         directory = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="millrace-clients-"))
         ensemble = Ensemble(f"{directory}/ensemble")
         cls.addClassCleanup(ensemble.close)
-        cls.nodes = Nodes(ensemble.start(), directory, *SERVER_OPTIONS, "--rebalance-after-seconds", "1")
+        cls.nodes = Nodes(
+            directory, *SERVER_OPTIONS, "--rebalance-after-seconds", "1", log="bookkeeper", ensemble=ensemble.start()
+        )
         cls.addClassCleanup(cls.nodes.close)
         cls.nodes.start()
 

@@ -53,7 +53,7 @@ def kill_loop(directory, rounds, chance):
     with contextlib.ExitStack() as stack:
         ensemble = stack.enter_context(contextlib.closing(Ensemble(os.path.join(directory, "ensemble")))).start()
         nodes = stack.enter_context(
-            contextlib.closing(Nodes(ensemble, directory, "--rebalance-after-seconds", "1"))
+            contextlib.closing(Nodes(directory, "--rebalance-after-seconds", "1", log="bookkeeper", ensemble=ensemble))
         ).start()
         load = stack.enter_context(contextlib.closing(Load(nodes.controllers, directory, writers=3)))
         load.wait_for_every_key()

@@ -82,7 +82,7 @@ class ClusterTest(JavaCases):
 
     def three_nodes(self):
         self.addCleanup(self.restore)
-        self.nodes = Nodes(self.ensemble, self.directory, "--rebalance-after-seconds", "1")
+        self.nodes = Nodes(self.directory, "--rebalance-after-seconds", "1", log="bookkeeper", ensemble=self.ensemble)
         self.addCleanup(self.nodes.close)
         return self.nodes.start()
 

@@ -74,6 +74,9 @@ class Server:
         # Another test could take an unreserved port between a kill and the restart.
         self.ports = ports if "--bind" in options else tuple(port or reserve_port() for port in ports)
         self.environment = {}
+        self.executable = MILLRACE
+        # A command that becomes the server, such as nsenter.
+        self.prefix = ()
         self.process = None
 
     def store_options(self):
@@ -83,7 +86,7 @@ class Server:
         """Starts the process and does not wait until it is ready."""
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
-                [MILLRACE, *self.COMMAND, *self.store_options(), "--controller-port", str(self.ports[0]),
+                [*self.prefix, self.executable, *self.COMMAND, *self.store_options(), "--controller-port", str(self.ports[0]),
                  "--http-port", str(self.ports[2]), *self.options],
                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, text=True, env={**os.environ, **self.environment})
 
