@@ -8,3 +8,7 @@ millrace_library(wire_testing NO_PCH SOURCES testing/golden_frames.cc USES wire)
 millrace_test(wire NO_PCH
   SOURCES append_assembler_test.cc event_test.cc extension_test.cc messages_test.cc utf_test.cc
   USES wire wire_testing)
+millrace_test(wire_page NO_PCH SOURCES page_test.cc USES wire)
+if(TARGET millrace_wire_page_test)
+  target_compile_definitions(millrace_wire_page_test PRIVATE MILLRACE_WIRE_PAGE="${PROJECT_SOURCE_DIR}/docs/protocol/wire.md")
+endif()

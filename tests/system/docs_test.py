@@ -107,79 +107,18 @@ class LessonsTest(unittest.TestCase):
                 self.assertIn(f"`{test}`", page)
 
 
-WIRE_TYPES = {
-    "std::int64_t": "i64",
-    "RequestId": "i64",
-    "std::int32_t": "i32",
-    "std::int8_t": "i8",
-    "bool": "bool",
-    "std::string": "utf",
-    "WriterId": "id",
-    "AttributeId": "id",
-    "Bytes": "blob",
-}
-
-
-def fields_of(structs, name):
-    """The layout that a struct of common/wire/messages gives itself in walk(), as docs/protocol/wire.md spells it."""
-    members = {
-        member: (kind, default)
-        for kind, member, default in re.findall(r"^    ([\w:<>]+) (\w+)(?: = ([^;]+))?;", structs[name], re.MULTILINE)
-    }
-    fields = []
-    for since, part, how, member in re.findall(
-        r'(?:if \(v\.since\((\d+)\)\) )?(?:(\w+)::walk\(v, |v(?:\.(\w+))?\((?:"\w+", )?)(?:m\.(\w+))?',
-        structs[name].partition("static void walk")[2],
-    ):
-        kind, default = members.get(member, ("", ""))
-        if part:
-            fields += fields_of(structs, part)
-        elif how == "unused_blob":
-            fields.append(f"+{since} blob unused")
-        elif how != "since":
-            item = kind.removeprefix("std::vector<").removesuffix(">")
-            kind = {
-                "rest": "rest",
-                "zeros": "zeros",
-                "event": "event",
-                "list": "list of " + WIRE_TYPES.get(item, item),
-            }.get(how) or WIRE_TYPES[kind]
-            fields.append(
-                f"+{since} {kind} {member} = {default or ('none' if how == 'list' else chr(34) * 2)}"
-                if since
-                else f"{kind} {member}"
-            )
-    return fields
-
-
 class WireTest(unittest.TestCase):
-    """docs/protocol/wire.md has every message as the code has it, and says which requests are served."""
+    """docs/protocol/wire.md says which requests the server serves. common/wire/page_test.cc checks the layouts."""
 
-    # Their fields are said in words.
-    IN_WORDS = ("KeepAlive", "Padding", "PartialEvent")
-
-    def test_every_message(self):
-        structs = {}
-        for at, _, names in os.walk(os.path.join(ROOT, "common", "wire", "messages")):
-            for name in names:
-                structs.update(
-                    re.findall(
-                        r"^struct (\w+) \{\n(.*?)^\};", text_of(os.path.join(at, name)), re.DOTALL | re.MULTILINE
-                    )
-                )
-        catalogue = re.findall(r"X\((\w+), (-?\d+), k(\w+)\)", text_of("common", "wire", "catalogue.h"))
-        self.assertGreater(len(catalogue), 60)
+    def test_requests_that_are_not_served_have_their_own_section(self):
+        requests = re.findall(r"X\((\w+), -?\d+, kClient\)", text_of("common", "wire", "catalogue.h"))
+        self.assertGreater(len(requests), 25)
         served = set(re.findall(r"Next on\(wire::(\w+) ", text_of("segmentstore", "server", "session.h")))
         served.update(re.findall(r"wire::(\w+)", text_of("segmentstore", "tables", "request.h")))
         self.assertIn("ReadSegment", served)
         page, not_served = text_of("docs", "protocol", "wire.md").split("\n## Requests that are not served\n")
-        for name, code, sender in catalogue:
-            row = f"| {code} | {name} | " + (
-                "" if name in self.IN_WORDS else f"`{', '.join(fields_of(structs, name))}` |"
-            )
-            self.assertIn("\n" + row, page + not_served)
-            if sender == "Client":
-                self.assertIn(f"| {code} | {name} |", page if name in served else not_served)
+        for name in requests:
+            self.assertIn(f"\n| {name} |", page if name in served else not_served)
 
 
 def anchors_of(page):
