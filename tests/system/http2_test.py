@@ -115,7 +115,7 @@ class Http2Test(SystemTest):
         connection = self.connect(server)
         self.assertIn(b"127.0.0.1", connection.call(1, SERVER_LIST))
         server.process.terminate()
-        # Which calls were carried out, and that it is no error: the client connects anew and asks again.
+        # The GOAWAY must have error code 0, so that the client reconnects and repeats its unfinished calls.
         _, _, _, payload = connection.until(lambda kind, flags, stream, payload: kind == GOAWAY)
         self.assertEqual(struct.unpack(">I", payload[4:8])[0], 0, payload)
         while connection.receive():
