@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Checks format, types and common mistakes in the C++, shell and Python code of the tree.
-# scripts/install-tests.sh installs the tools.
+# scripts/install-tests.sh installs the tools. clang-tidy needs a build, so scripts/tidy.py runs it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 cd "$root"

@@ -5,6 +5,7 @@
 #   install  packages
 #   lint     format, types and common mistakes (scripts/lint.sh)
 #   quick    the executable, and a first verdict: a server takes and returns events, also through the command line's errors
+#   tidy     clang-tidy on changed files, for at most two minutes (scripts/tidy.py)
 #   asan     most unit, simulation and conformance tests, with the address and undefined-behaviour sanitizers
 #   tsan     tests of code that meets threads, with the thread sanitizer
 #   release  what needs speed or the whole executable: simulated crashes, and system tests with real processes
@@ -22,11 +23,11 @@ if [[ ${1:-} == --begin-within ]]; then
     shift 2
 fi
 parts=("$@")
-((${#parts[@]} > 0)) || parts=(install lint quick asan tsan release java)
+((${#parts[@]} > 0)) || parts=(install lint quick tidy asan tsan release java)
 for part in "${parts[@]}"; do
     case $part in
-    install | lint | quick | asan | tsan | release | java) ;;
-    *) die "test.sh: '$part' is not a part; the parts are install, lint, quick, asan, tsan, release and java." ;;
+    install | lint | quick | tidy | asan | tsan | release | java) ;;
+    *) die "test.sh: '$part' is not a part; the parts are install, lint, quick, tidy, asan, tsan, release and java." ;;
     esac
 done
 jobs=$(nproc)
@@ -37,7 +38,7 @@ mkdir -p "$logs"
 : >"$ctest_log"
 
 # The minutes that a part takes on two cores with an empty compiler cache. The script only reports them.
-declare -A budget=([install]=2 [lint]=1 [quick]=15 [asan]=25 [tsan]=4 [release]=18 [java]=4)
+declare -A budget=([install]=2 [lint]=1 [quick]=15 [tidy]=3 [asan]=25 [tsan]=4 [release]=18 [java]=4)
 # part NAME: runs the function test_NAME if the part is wanted, says how long it took, remembers a failure and goes on.
 part() {
     local name=$1 begin=$SECONDS
@@ -78,6 +79,10 @@ test_quick() {
     "$root/scripts/build.sh" release millrace
     run_ctest release -R "$quick"
 }
+test_tidy() {
+    "$root/scripts/build.sh" release millrace
+    "$root/scripts/tidy.py"
+}
 test_asan() {
     "$root/scripts/build.sh" asan millrace_tests
     run_ctest asan -L '^once$'
@@ -96,7 +101,7 @@ test_java() {
     run_ctest release -R "$java"
 }
 
-for name in install lint quick asan tsan release java; do part "$name"; done
+for name in install lint quick tidy asan tsan release java; do part "$name"; done
 ((${#left_out[@]} == 0)) || say "== left out, because $begin_within minutes had passed: ${left_out[*]}. scripts/nightly.sh runs everything."
 repeat_failures
 ((${#failed[@]} == 0)) || die "== failed: ${failed[*]}"
