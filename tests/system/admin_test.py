@@ -32,8 +32,10 @@ class AdminTest(SystemTest):
         report = self.table("verify", server.directory)
         self.assertEqual(report["damage"], [])
         self.assertIn(f"process {server.process.pid}", " ".join(report["remarks"]))
-        self.assertEqual(sum(row["length"] for row in self.table("segments", server.directory, "--match", "s/t/")),
-                         sum(len(b"%d " % number) + 1008 for number in range(40_000)))
+        self.assertEqual(
+            sum(row["length"] for row in self.table("segments", server.directory, "--match", "s/t/")),
+            sum(len(b"%d " % number) + 1008 for number in range(40_000)),
+        )
         server.kill()
         report = self.table("verify", server.directory)
         self.assertEqual(report["damage"], [])
@@ -59,8 +61,10 @@ class AdminTest(SystemTest):
         objects = self.table("objects", server.directory)
         self.assertEqual({row["kind"] for row in objects}, {"data", "snapshot"})
         files = self.table("journal", server.directory)
-        self.assertEqual([row["file"] for row in files],
-                         sorted(os.path.basename(path) for path in glob.glob(server.directory + "/journal/*.wal")))
+        self.assertEqual(
+            [row["file"] for row in files],
+            sorted(os.path.basename(path) for path in glob.glob(server.directory + "/journal/*.wal")),
+        )
         batches = self.table("journal", server.directory, "--batches")
         self.assertEqual(len(batches), sum(row["batches"] for row in files))
 
@@ -95,8 +99,12 @@ class AdminTest(SystemTest):
         self.assertIn(os.path.basename(table), result.out.decode())
 
     def verify_as(self, directory, *prefix, **options):
-        done = subprocess.run([*prefix, self.path("millrace"), "admin", "verify", directory, "--output", "json"], capture_output=True,
-                              timeout=PATIENCE_S, **options)
+        done = subprocess.run(
+            [*prefix, self.path("millrace"), "admin", "verify", directory, "--output", "json"],
+            capture_output=True,
+            timeout=PATIENCE_S,
+            **options,
+        )
         report = json.loads(done.stdout)
         self.assertEqual(report["damage"], [], done.stderr)
         return done.returncode, report["unchecked"], " ".join(report["remarks"])
@@ -109,7 +117,14 @@ class AdminTest(SystemTest):
         server = self.server()
         self.done(run("scope", "create", "s", controller=server.controller))
         nobody = {"user": "nobody", "group": pwd.getpwnam("nobody").pw_gid}
-        read_only = ("unshare", "-m", "sh", "-c", 'mount --bind "$0" "$0" && mount -o remount,bind,ro "$0" && exec "$@"', server.directory)
+        read_only = (
+            "unshare",
+            "-m",
+            "sh",
+            "-c",
+            'mount --bind "$0" "$0" && mount -o remount,bind,ro "$0" && exec "$@"',
+            server.directory,
+        )
         ways = [((), nobody)]
         if subprocess.run([*read_only, "true"], capture_output=True, check=False).returncode == 0:
             ways.append((read_only, {}))

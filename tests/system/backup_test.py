@@ -34,10 +34,22 @@ class Load(threading.Thread):
         while not self.stopping:
             stream = f"s/load{number}"
             number += 1
-            for command in (["create", stream, "--segments", "2"], ["write"], ["scale", stream, "--seal", "0,1", "--ranges", "0-0.2,0.2-1"],
-                            ["seal", stream], ["delete", stream]):
+            for command in (
+                ["create", stream, "--segments", "2"],
+                ["write"],
+                ["scale", stream, "--seal", "0,1", "--ranges", "0-0.2,0.2-1"],
+                ["seal", stream],
+                ["delete", stream],
+            ):
                 if command == ["write"]:
-                    run("write", stream, "--key-field", "1", controller=self.controller, stdin=b"".join(b"%d\n" % n * 100 for n in range(2000)))
+                    run(
+                        "write",
+                        stream,
+                        "--key-field",
+                        "1",
+                        controller=self.controller,
+                        stdin=b"".join(b"%d\n" % n * 100 for n in range(2000)),
+                    )
                 elif not self.stopping:
                     run("stream", *command, controller=self.controller)
 
@@ -54,13 +66,17 @@ class BackupTest(SystemTest):
             commands = re.sub(rf"^{name}=\S+", f"{name}='{place}'", commands, flags=re.MULTILINE)
         commands = "".join(f"{name}='{place}'\n" for name, place in places.items()) + commands
         environment = dict(os.environ, PATH=f"{os.path.dirname(os.path.abspath(MILLRACE))}:{os.environ['PATH']}")
-        done = subprocess.run(["bash", "-e", "-c", commands], capture_output=True, text=True, timeout=PATIENCE_S, env=environment)
+        done = subprocess.run(
+            ["bash", "-e", "-c", commands], capture_output=True, text=True, timeout=PATIENCE_S, env=environment
+        )
         self.assertEqual(done.returncode, 0, done)
         return done.stdout
 
     def test_a_copy_of_a_running_server_is_whole(self):
         # Little files and windows: much changes while it is copied.
-        server = self.server("--journal-file-bytes", "4MiB", "--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1s")
+        server = self.server(
+            "--journal-file-bytes", "4MiB", "--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1s"
+        )
         self.done(run("scope", "create", "s", controller=server.controller))
         self.done(run("stream", "create", "s/t", "--segments", "4", controller=server.controller))
         lines = [b"%d %s" % (number, b"x" * 100) for number in range(30_000)]
@@ -80,7 +96,9 @@ class BackupTest(SystemTest):
         self.assertTrue(restore.pop().startswith("millrace standalone"))
         self.assertIn("no damage", self.shell("\n".join(restore)))
         server.start()
-        self.assertEqual(sorted(self.done(run("read", "s/t", controller=server.controller)).out.splitlines()), sorted(lines))
+        self.assertEqual(
+            sorted(self.done(run("read", "s/t", controller=server.controller)).out.splitlines()), sorted(lines)
+        )
         self.done(run("write", "s/t", "--key", "late", controller=server.controller, stdin=b"after the restore\n"))
         self.assertEqual(server.terminate(), 0)
 

@@ -21,6 +21,7 @@ class BookiesTest(SystemTest):
         def kill_and_start(name):
             ensemble.bookies[name].stop()
             ensemble.start_bookie(name)
+
         commands = {
             "kill_and_start": kill_and_start,
             "make_read_only": lambda name: ensemble.set_read_only(name, True),
@@ -28,10 +29,19 @@ class BookiesTest(SystemTest):
         }
         answers_in, answers_out = os.pipe()
         commands_in, commands_out = os.pipe()
-        environment = {**os.environ, "BOOKIES_ZOOKEEPER": ensemble.zookeeper_at, "BOOKIES_CONTROL": f"{answers_in},{commands_out}"}
+        environment = {
+            **os.environ,
+            "BOOKIES_ZOOKEEPER": ensemble.zookeeper_at,
+            "BOOKIES_CONTROL": f"{answers_in},{commands_out}",
+        }
         with open(self.path("suite.log"), "w+") as log:
-            with subprocess.Popen([REAL_BOOKIES, "--gtest_brief=1"], stdout=log, stderr=log, env=environment,
-                                  pass_fds=(answers_in, commands_out)) as suite:
+            with subprocess.Popen(
+                [REAL_BOOKIES, "--gtest_brief=1"],
+                stdout=log,
+                stderr=log,
+                env=environment,
+                pass_fds=(answers_in, commands_out),
+            ) as suite:
                 os.close(answers_in)
                 os.close(commands_out)
                 with os.fdopen(commands_in) as lines:

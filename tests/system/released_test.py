@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What released versions offered still works, and what they stored still opens: tests/released/ has a directory for each release."""
+"""The interfaces of released versions still work, and their data still opens. See tests/released/README.md."""
 
 import glob
 import hashlib
@@ -45,8 +45,11 @@ class Command:
         for name, description in rows_of(section):
             name, _, value = name.partition(" ")
             default = re.search(r" \(([^()]*)\)$", description) if value or not name.startswith("--") else None
-            self.options[name] = {"choices": set(re.findall(r"\b[a-z]+\b", value)), "takes_value": bool(value),
-                                  "default": default.group(1) if default else None}
+            self.options[name] = {
+                "choices": set(re.findall(r"\b[a-z]+\b", value)),
+                "takes_value": bool(value),
+                "default": default.group(1) if default else None,
+            }
 
 
 def commands_of(page):
@@ -56,12 +59,14 @@ def commands_of(page):
 def settings_of(page):
     """By heading, 'server' or 'client': name -> (default, values)."""
     parts = re.split(r"^## (\w+)$", page, flags=re.MULTILINE)[1:]
-    return {heading.lower(): {name: (default.strip("`"), values) for name, default, values, _ in rows_of(body)}
-            for heading, body in zip(parts[::2], parts[1::2])}
+    return {
+        heading.lower(): {name: (default.strip("`"), values) for name, default, values, _ in rows_of(body)}
+        for heading, body in zip(parts[::2], parts[1::2], strict=True)
+    }
 
 
 def edges_of(values):
-    """The least and the greatest value that a cell such as 'bytes, 1MiB to 64GiB' allows, or each word of 'table, json'."""
+    """Returns the limits in a cell such as 'bytes, 1MiB to 64GiB', or each word of 'table, json'."""
     bounds = re.search(r"(?:, (\S+) to|, at most) (\S+)$", values)
     if bounds:
         return [bounds.group(1) or "0", bounds.group(2)]
@@ -71,8 +76,10 @@ def edges_of(values):
 class InterfaceTest(SystemTest):
     def test_commands_options_and_settings(self):
         commands = commands_of(self.done(run("help", "--markdown")).out.decode())
-        settings = {part: {row["name"]: row["value"] for row in rows}
-                    for part, rows in json.loads(self.done(run("settings", "--output", "json")).out).items()}
+        settings = {
+            part: {row["name"]: row["value"] for row in rows}
+            for part, rows in json.loads(self.done(run("settings", "--output", "json")).out).items()
+        }
         settings["client"]["output"] = "table"  # as this call has just changed it
         for release in RELEASES:
             changed = {}  # defaults
@@ -86,8 +93,12 @@ class InterfaceTest(SystemTest):
             for name, released in released_commands.items():
                 self.assertIn(name, commands)
                 now = commands[name]
-                still_required = [word for word in released.required if word in now.required or not word.startswith("--")]
-                self.assertEqual(now.required, still_required, f"{name}: a call of the release has all that is required")
+                still_required = [
+                    word for word in released.required if word in now.required or not word.startswith("--")
+                ]
+                self.assertEqual(
+                    now.required, still_required, f"{name}: a call of the release has all that is required"
+                )
                 self.assertTrue(now.takes_server_settings or not released.takes_server_settings, name)
                 self.assertLessEqual(released.settings, now.settings, name)
                 for option, was in released.options.items():
@@ -108,14 +119,20 @@ class InterfaceTest(SystemTest):
             self.assertEqual(changed, corrected, "defaults changed; a correction needs a reason in corrected.json")
 
     def test_every_value_that_a_setting_took(self):
-        """By flag, variable and file; the least and the greatest."""
+        """Each setting still accepts its released minimum and maximum, as a flag, as a variable and in a file."""
         for release in RELEASES:
-            for part, command in (("server", ["standalone", "--print-settings", "--data-dir", "/d"]), ("client", ["settings"])):
+            for part, command in (
+                ("server", ["standalone", "--print-settings", "--data-dir", "/d"]),
+                ("client", ["settings"]),
+            ):
                 released = settings_of(text_of(release, "settings.md"))[part]
                 for edge in (0, -1):
                     # No two ports may be the same.
-                    chosen = {name: edges[edge] for name, (_, values) in released.items()
-                              if (edges := edges_of(values)) and not name.endswith("-port")}
+                    chosen = {
+                        name: edges[edge]
+                        for name, (_, values) in released.items()
+                        if (edges := edges_of(values)) and not name.endswith("-port")
+                    }
                     self.assertTrue(chosen)
                     variables = {"MILLRACE_" + name.upper().replace("-", "_"): value for name, value in chosen.items()}
                     self.done(run(*command, environment=variables))
@@ -123,10 +140,15 @@ class InterfaceTest(SystemTest):
                         file.writelines(f"{name} = {value}\n" for name, value in chosen.items())
                     self.done(run(*command, "--config", self.path("settings.conf")))
                     if part == "server":
-                        self.done(run(*command, *(word for name, value in chosen.items() for word in ("--" + name, value))))
+                        self.done(
+                            run(*command, *(word for name, value in chosen.items() for word in ("--" + name, value)))
+                        )
 
     def test_metrics(self):
-        now = {name: (kind, labels) for name, kind, labels, _ in rows_of(self.done(run("metrics", "--markdown")).out.decode())}
+        now = {
+            name: (kind, labels)
+            for name, kind, labels, _ in rows_of(self.done(run("metrics", "--markdown")).out.decode())
+        }
         for release in RELEASES:
             released = list(rows_of(text_of(release, "metrics.md")))
             self.assertGreater(len(released), 50)
@@ -136,11 +158,18 @@ class InterfaceTest(SystemTest):
     def test_ready_lines_routes_and_exit_codes(self):
         """As release 06a9192 had them; the harness's own expressions may change."""
         ports = ["--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0"]
-        for command, line in ((["standalone"], r"ready controller=127\.0\.0\.1:\d+ segmentstore=127\.0\.0\.1:\d+ http=(127\.0\.0\.1:\d+)\n"),
-                              (["segmentstore", "--standalone"], r"ready segmentstore=127\.0\.0\.1:\d+ http=(127\.0\.0\.1:\d+)\n")):
+        for command, line in (
+            (
+                ["standalone"],
+                r"ready controller=127\.0\.0\.1:\d+ segmentstore=127\.0\.0\.1:\d+ http=(127\.0\.0\.1:\d+)\n",
+            ),
+            (["segmentstore", "--standalone"], r"ready segmentstore=127\.0\.0\.1:\d+ http=(127\.0\.0\.1:\d+)\n"),
+        ):
             data = self.path(command[0])
             with open(self.path("log"), "ab") as log:
-                process = subprocess.Popen([MILLRACE, *command, "--data-dir", data, *ports], stdout=subprocess.PIPE, stderr=log, text=True)
+                process = subprocess.Popen(
+                    [MILLRACE, *command, "--data-dir", data, *ports], stdout=subprocess.PIPE, stderr=log, text=True
+                )
             self.addCleanup(process.stdout.close)
             self.addCleanup(process.wait)
             self.addCleanup(process.kill)
@@ -173,7 +202,9 @@ def answer_of(address, path):
 def is_part_of(expected, value):
     """Whether all that is expected is there; today's version may say more."""
     if isinstance(expected, dict):
-        return isinstance(value, dict) and all(key in value and is_part_of(part, value[key]) for key, part in expected.items())
+        return isinstance(value, dict) and all(
+            key in value and is_part_of(part, value[key]) for key, part in expected.items()
+        )
     if isinstance(expected, list):
         return isinstance(value, list) and len(expected) == len(value) and all(map(is_part_of, expected, value))
     return expected == value
@@ -189,8 +220,8 @@ class DataTest(SystemTest):
         events = []
         while read:
             (length,) = struct.unpack_from(">i", read)
-            events.append(read[4:4 + length])
-            read = read[4 + length:]
+            events.append(read[4 : 4 + length])
+            read = read[4 + length :]
         return events
 
     def assert_holds(self, expected, events, what):
@@ -198,7 +229,9 @@ class DataTest(SystemTest):
         self.assertEqual((len(events), digest), (expected["events"], expected["sha256_of_sorted"]), what)
 
     def description_of(self, stream):
-        return json.loads(self.done(run("stream", "describe", stream, "--output", "json", controller=self.server_.controller)).out)
+        return json.loads(
+            self.done(run("stream", "describe", stream, "--output", "json", controller=self.server_.controller)).out
+        )
 
     def assert_clean(self, directory):
         report = json.loads(self.done(run("admin", "verify", directory, "--output", "json")).out)
@@ -224,17 +257,32 @@ class DataTest(SystemTest):
                 self.server_.start()
                 for stream, content in expected["streams"].items():
                     # A change that was under way when the released server died is carried out now.
-                    wait_for(lambda: is_part_of(content["description"], self.description_of(stream)), f"{stream} is as described")
+                    wait_for(
+                        lambda: is_part_of(content["description"], self.description_of(stream)),
+                        f"{stream} is as described",
+                    )
                     self.assert_holds(content, self.events_of(stream), stream)
                     # The release kept no time index, and a seek must not skip its events.
                     self.assert_holds(content, self.events_of(stream, "--from", "2020-01-01T00:00:00Z"), stream)
                 for position in expected["positions"]:
-                    self.assert_holds(position, self.events_of(position["stream"], "--from", position["text"]), position["text"])
+                    self.assert_holds(
+                        position, self.events_of(position["stream"], "--from", position["text"]), position["text"]
+                    )
 
                 active = [stream for stream in expected["streams"] if self.description_of(stream)["state"] == "active"]
                 for stream in active:
-                    self.done(run("write", stream, "--key", "new", "--framing", "length", controller=self.server_.controller,
-                                  stdin=with_lengths(NEW_EVENTS)))
+                    self.done(
+                        run(
+                            "write",
+                            stream,
+                            "--key",
+                            "new",
+                            "--framing",
+                            "length",
+                            controller=self.server_.controller,
+                            stdin=with_lengths(NEW_EVENTS),
+                        )
+                    )
                 self.server_.kill()
                 self.server_.start()
                 for stream, content in expected["streams"].items():
@@ -254,6 +302,7 @@ class DataTest(SystemTest):
 
         def cli(*arguments, stdin=b""):
             return self.done(run(*arguments, controller=self.server_.controller, stdin=stdin)).out
+
         before = self.events_of("more/bytes")
         cli("write", "more/bytes", "--atomic", "--framing", "length", stdin=with_lengths(NEW_EVENTS))
         cli("table", "create", "more/table")
@@ -277,18 +326,32 @@ class DataTest(SystemTest):
         def splits_under_load():
             self.done(run("write", "more/bytes", "--key-field", "1", controller=self.server_.controller, stdin=lines))
             return len(self.description_of("more/bytes")["segments"]) > 1
+
         wait_for(splits_under_load, "a split")
 
     def test_retention_goes_on_with_recorded_places(self):
-        """The stream keeps 20 KB; the released server recorded the place where the first 7,200 bytes of its 21,800 end."""
+        """The stream keeps 20 KB and has 21,800 bytes. The released server recorded a cut after the first 7,200."""
         data = self.unpack(RELEASES[0] + "changes.tar.xz")
         self.server_ = Server(data, "--retention-period-seconds", "1s")
         self.addCleanup(self.server_.close)
         self.server_.start()
         self.assertEqual(self.description_of("more/by-size")["segments"][0]["start_offset"], 64690)
-        self.done(run("write", "more/by-size", "--key", "k", "--framing", "length", controller=self.server_.controller,
-                      stdin=with_lengths([b"x" * 99] * 100)))
-        wait_for(lambda: self.description_of("more/by-size")["segments"][0]["start_offset"] == 71890, "the stream is truncated there")
+        self.done(
+            run(
+                "write",
+                "more/by-size",
+                "--key",
+                "k",
+                "--framing",
+                "length",
+                controller=self.server_.controller,
+                stdin=with_lengths([b"x" * 99] * 100),
+            )
+        )
+        wait_for(
+            lambda: self.description_of("more/by-size")["segments"][0]["start_offset"] == 71890,
+            "the stream is truncated there",
+        )
 
 
 if __name__ == "__main__":

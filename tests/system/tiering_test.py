@@ -12,8 +12,16 @@ from harness import PATIENCE_S, SystemTest, bytes_below, run, spawn, wait_for
 
 MIB = 1024 * 1024
 JOURNAL_BYTES = 64 * MIB
-OPTIONS = ("--journal-file-bytes", "8MiB", "--journal-total-bytes-max", "64MiB", "--cache-bytes", "8MiB",
-           "--admitted-bytes-max", "32MiB")
+OPTIONS = (
+    "--journal-file-bytes",
+    "8MiB",
+    "--journal-total-bytes-max",
+    "64MiB",
+    "--cache-bytes",
+    "8MiB",
+    "--admitted-bytes-max",
+    "32MiB",
+)
 
 
 class TieringTest(SystemTest):
@@ -60,7 +68,9 @@ class TieringTest(SystemTest):
         server.process.send_signal(signal.SIGCONT)
         with self.assertRaises(AssertionError) as refused:
             self.server("--storage-dir", storage, *OPTIONS, name="copy")
-        self.assertIn(f"the server on '{server.directory}' uses the long-term storage '{storage}'", str(refused.exception))
+        self.assertIn(
+            f"the server on '{server.directory}' uses the long-term storage '{storage}'", str(refused.exception)
+        )
         # With a copy of the storage, both serve.
         shutil.copytree(storage, storage + ".copy", symlinks=True)
         self.server("--storage-dir", storage + ".copy", *OPTIONS, name="copy").kill()
@@ -86,16 +96,21 @@ class TieringTest(SystemTest):
                 out.write(b"%d %s\n" % (number, b"x" * 1000))
         writer = spawn("write", "s/t", file, "--key", "k", controller=at)
         try:
+
             def health():
                 return json.loads(server.get("/health")[1])
 
-            wait_for(lambda: re.search("long-term storage: .*" + storage, "; ".join(health().get("reasons", []))),
-                     "health says that the storage is gone")
+            wait_for(
+                lambda: re.search("long-term storage: .*" + storage, "; ".join(health().get("reasons", []))),
+                "health says that the storage is gone",
+            )
             wait_for(lambda: "journal file not made" in server.log_tail(), "the journal is used up")
             self.assertLessEqual(bytes_below(os.path.join(server.directory, "journal")), 16 * MIB)
             self.assertIsNone(writer.poll())
             # What is there can be read meanwhile.
-            self.assertEqual(self.done(run("read", "s/t", "--count", "2", controller=at)).out.splitlines()[0], b"before")
+            self.assertEqual(
+                self.done(run("read", "s/t", "--count", "2", controller=at)).out.splitlines()[0], b"before"
+            )
             os.remove(storage)
             shutil.move(storage + ".gone", storage)
             self.assertEqual(writer.wait(timeout=PATIENCE_S), 0)

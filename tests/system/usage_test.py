@@ -36,8 +36,15 @@ class UsageTest(SystemTest):
     def test_unknown_scope_and_stream(self):
         self.refused(self.cli("stream", "list", "nowhere"), 1, "nowhere")
         self.refused(self.cli("stream", "create", "nowhere/x"), 1, "nowhere")
-        for command in (["stream", "describe"], ["stream", "seal"], ["stream", "delete"], ["read"], ["write"],
-                        ["bench", "latency"], ["bench", "read"]):
+        for command in (
+            ["stream", "describe"],
+            ["stream", "seal"],
+            ["stream", "delete"],
+            ["read"],
+            ["write"],
+            ["bench", "latency"],
+            ["bench", "read"],
+        ):
             self.refused(self.cli(*command, "s/nothing"), 1, "s/nothing")
         self.refused(self.cli("stream", "scale", "s/nothing", "--seal", "0", "--ranges", "0-1"), 1, "s/nothing")
         self.refused(self.cli("scope", "list", "nowhere"), 1, "nowhere")
@@ -64,11 +71,15 @@ class UsageTest(SystemTest):
         described = json.loads(self.done(self.cli("stream", "describe", "s/t", "--output", "json")).out)
         self.assertEqual(described["state"], "active")
         self.assertEqual(described["epoch"], 0)
-        self.assertEqual([(s["id"], s["min_key"], s["max_key"], s["length"]) for s in described["segments"]],
-                         [(0, 0.0, 0.25, 0), (1, 0.25, 0.5, 0), (2, 0.5, 0.75, 0), (3, 0.75, 1.0, 0)])
+        self.assertEqual(
+            [(s["id"], s["min_key"], s["max_key"], s["length"]) for s in described["segments"]],
+            [(0, 0.0, 0.25, 0), (1, 0.25, 0.5, 0), (2, 0.5, 0.75, 0), (3, 0.75, 1.0, 0)],
+        )
         self.assertEqual(json.loads(self.done(self.cli("scope", "list", "--output", "json")).out), {"scopes": ["s"]})
-        self.assertEqual(json.loads(self.done(self.cli("stream", "list", "s", "--output", "json")).out),
-                         {"scope": "s", "streams": ["t"]})
+        self.assertEqual(
+            json.loads(self.done(self.cli("stream", "list", "s", "--output", "json")).out),
+            {"scope": "s", "streams": ["t"]},
+        )
         self.assertEqual(self.done(self.cli("scope", "list")).out, b"s\n")
         self.assertEqual(self.done(self.cli("stream", "list", "s")).out, b"t\n")
 
@@ -125,7 +136,9 @@ class UsageTest(SystemTest):
         # It has done what it was asked to, and nobody wants to hear of it.
         self.done(run("scope", "create", "closed", controller=at, redirections=">&-"))
         self.done(run("stream", "create", "closed/s", controller=at, redirections="<&- >&- 2>&-"))
-        self.refused(run("write", "closed/s", controller=at, redirections="<&-"), 1, "cannot read the input: it is closed")
+        self.refused(
+            run("write", "closed/s", controller=at, redirections="<&-"), 1, "cannot read the input: it is closed"
+        )
         self.done(run("write", "closed/s", "--key", "k", controller=at, stdin=b"one\ntwo\n", redirections=">&- 2>&-"))
         self.assertEqual(self.done(run("read", "closed/s", controller=at, redirections="<&-")).out, b"one\ntwo\n")
         position = self.path("position")
@@ -140,8 +153,13 @@ class UsageTest(SystemTest):
         self.done(self.cli("write", "s/t", "--key", "k", stdin=b"x" * 99 + b"\n" + b"line\n" * 200_000))
         read, write = os.pipe()
         os.close(read)
-        done = subprocess.run([MILLRACE, "read", "s/t"], stdout=write, stderr=subprocess.PIPE, timeout=60,
-                              env=dict(os.environ, MILLRACE_CONTROLLER=self.at))
+        done = subprocess.run(
+            [MILLRACE, "read", "s/t"],
+            stdout=write,
+            stderr=subprocess.PIPE,
+            timeout=60,
+            env=dict(os.environ, MILLRACE_CONTROLLER=self.at),
+        )
         os.close(write)
         self.assertEqual(done.stderr, b"")
         self.assertEqual(done.returncode, 1)
@@ -158,8 +176,11 @@ class NoServerTest(SystemTest):
             # The option wins over the environment.
             server = self.server()
             self.done(run("scope", "list", "--controller", server.controller, controller=address))
-            self.refused(run("scope", "list", "--controller", address, "--timeout", "1", controller=server.controller), 1,
-                         address)
+            self.refused(
+                run("scope", "list", "--controller", address, "--timeout", "1", controller=server.controller),
+                1,
+                address,
+            )
 
     def test_controller_that_is_no_address(self):
         self.refused(run("scope", "list", "--controller", "nonsense"), 2, "nonsense")
@@ -169,8 +190,18 @@ class NoServerTest(SystemTest):
     def test_bench_limits(self):
         result = self.done(run("bench", "limits", "--dir", self.directory, "--output", "json"))
         limits = json.loads(result.out)
-        self.assertEqual(set(limits), {"fdatasync_4k_p50_us", "fdatasync_4k_p99_us", "fdatasync_64k_p50_us",
-                                       "direct_write_mb_s", "direct_read_mb_s", "ping_pong_p50_us", "loopback_mb_s"})
+        self.assertEqual(
+            set(limits),
+            {
+                "fdatasync_4k_p50_us",
+                "fdatasync_4k_p99_us",
+                "fdatasync_64k_p50_us",
+                "direct_write_mb_s",
+                "direct_read_mb_s",
+                "ping_pong_p50_us",
+                "loopback_mb_s",
+            },
+        )
         self.assertTrue(all(value > 0 for value in limits.values()), limits)
         self.assertEqual(os.listdir(self.directory), [])
         self.refused(run("bench", "limits", "--dir", "/nowhere"), 1, "/nowhere")
