@@ -146,6 +146,7 @@ class Node(Server):
     """A node of a cluster."""
 
     COMMAND = ("node",)
+    READY = re.compile(r"^ready controller=(\S+) segmentstore=(\S+) http=(\S+)(?: bookie=\S+)?\n$")
 
     def health(self):
         return json.loads(self.get_page(f"http://{self.http}/health"))
@@ -169,7 +170,7 @@ class ControllerNode(Node):
 
 class StoreNode(Node):
     COMMAND = ("segmentstore",)
-    READY = SegmentStore.READY
+    READY = re.compile(r"^ready ()segmentstore=(\S+) http=(\S+)(?: bookie=\S+)?\n$")
 
 
 class Result:
