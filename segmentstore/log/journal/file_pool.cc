@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/telemetry/log.h"
+#include "segmentstore/log/journal/journal_variant.h"
 
 namespace millrace::log {
 
@@ -22,9 +23,10 @@ constexpr std::chrono::seconds kFullDiskLook{1};
 
 }  // namespace
 
-FilePool::FilePool(Runtime runtime, const JournalOptions& options, Events events)
+FilePool::FilePool(Runtime runtime, const JournalOptions& options, std::uint32_t format_version, Events events)
     : runtime_{runtime},
       options_{options},
+      format_version_{format_version},
       events_{std::move(events)},
       reserve_{runtime_.disk, options_.directory, "reserve", options_.reserve_bytes} {}
 
@@ -50,7 +52,8 @@ FileHeader FilePool::new_header(std::uint64_t file_bytes, std::uint64_t previous
 }
 
 Task<Result<std::unique_ptr<File>>> FilePool::make(FileHeader header, FillPace& pace) {
-    return make_journal_file(runtime_, options_.directory, header, pace, !options_.mutations.skip_directory_sync);
+    return make_journal_file(runtime_, options_.directory, header, format_version_, pace,
+                             !options_.mutations.skip_directory_sync);
 }
 
 Task<Result<FilePool::NewFile>> FilePool::make_first(std::uint64_t least_bytes, std::uint64_t previous_seq,
@@ -85,7 +88,7 @@ Task<Result<FilePool::NewFile>> FilePool::make_first(std::uint64_t least_bytes, 
     co_return std::move(next);
 }
 
-Task<Result<FilePool::NewFile>> FilePool::take(std::uint64_t first_batch_bytes) {
+Task<Result<FilePool::NewFile>> FilePool::take(std::uint64_t first_batch_bytes, bool may_use_reserve) {
     while (ready_.empty() && preparing_) {
         pace_.urgent = true;
         pace_.changed.notify_all();
@@ -95,7 +98,8 @@ Task<Result<FilePool::NewFile>> FilePool::take(std::uint64_t first_batch_bytes) 
         pace_.urgent = true;
         preparing_ = true;
         Result<void> made = co_await prepare_file();
-        if (!made && made.error().is(ErrorCode::kNoSpace) && co_await prepare_from_reserve(first_batch_bytes))
+        if (!made && made.error().is(ErrorCode::kNoSpace) && may_use_reserve &&
+            co_await prepare_from_reserve(first_batch_bytes))
             made = ok();
         preparing_ = false;
         changed_.notify_all();
@@ -304,7 +308,7 @@ Task<Result<void>> FilePool::recycle(std::string& name, NewFile& next) {
     MR_CO_TRY_VOID(co_await runtime_.disk.sync_directory(options_.directory));
     MR_CO_TRY(next.file, co_await runtime_.disk.open(unfinished, {.mode = OpenMode::kReadWrite, .direct = true}));
     AlignedBuffer block{kBlockBytes};
-    encode_file_header(next.header, block.mutable_view());
+    encode_file_header(next.header, format_version_, block.mutable_view());
     MR_CO_TRY_VOID(co_await next.file->write_and_sync(0, block.view()));
     MR_CO_TRY_VOID(co_await runtime_.disk.rename(unfinished, path));
     name = new_name;

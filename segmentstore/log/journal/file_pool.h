@@ -43,7 +43,7 @@ public:
     };
 
     // `options` outlive the pool.
-    FilePool(Runtime runtime, const JournalOptions& options, Events events);
+    FilePool(Runtime runtime, const JournalOptions& options, std::uint32_t format_version, Events events);
 
     // Call these at startup, in this order. The first file holds at least `least_bytes`; on a full disk it is small and
     // comes from the reserve. `unused` names files that the pool may remove to free space.
@@ -54,7 +54,7 @@ public:
 
     // Returns the next file, creating it if none is ready. It must be able to hold `first_batch_bytes`. Errors:
     // kNoSpace.
-    Task<Result<NewFile>> take(std::uint64_t first_batch_bytes);
+    Task<Result<NewFile>> take(std::uint64_t first_batch_bytes, bool may_use_reserve);
     // Records which file the journal is writing.
     void set_active(std::uint64_t seq) { active_seq_ = seq; }
     // Makes the next file if it is due.
@@ -100,6 +100,7 @@ private:
 
     Runtime runtime_;
     const JournalOptions& options_;
+    const std::uint32_t format_version_;
     const Events events_;
     StoreUuid store_{};
     std::uint64_t keep_free_bytes_ = 0;

@@ -3,6 +3,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "segmentstore/log/journal/journal_variant.h"
 
 namespace millrace::log {
 
@@ -36,13 +37,31 @@ std::uint32_t file_header_crc(ByteView block) {
     return crc32c(block.subspan(kFileCrcAt + 4), crc32c(kZeros, before));
 }
 
+Error other_version(std::uint32_t found, std::uint32_t wanted) {
+    const std::string has = "the file has format version " + std::to_string(found);
+    if (found == kBookieFormatVersion) {
+        return {ErrorCode::kUnsupported, has + ": a node of a cluster wrote it, and only `millrace node` can use it"};
+    }
+    if (found == kFormatVersion) {
+        return {ErrorCode::kUnsupported,
+                has + ": `millrace standalone` wrote it, and a node of a cluster needs a directory of its own"};
+    }
+    return {ErrorCode::kUnsupported, has + ", this program reads version " + std::to_string(wanted)};
+}
+
 }  // namespace
 
 void encode_file_header(const FileHeader& header, MutableByteView block) {
+    encode_file_header(header, kFormatVersion, block);
+}
+
+Result<FileHeader> decode_file_header(ByteView block) { return decode_file_header(block, kFormatVersion); }
+
+void encode_file_header(const FileHeader& header, std::uint32_t version, MutableByteView block) {
     MR_CHECK(block.size() == kBlockBytes);
     std::memset(block.data(), 0, block.size());
     put(block, 0, kFileMagic);
-    put(block, 8, kFormatVersion);
+    put(block, 8, version);
     std::memcpy(block.data() + 16, header.store.data(), header.store.size());
     put(block, 32, header.file_seq);
     put(block, 40, header.salt);
@@ -51,17 +70,14 @@ void encode_file_header(const FileHeader& header, MutableByteView block) {
     put(block, kFileCrcAt, file_header_crc(block));
 }
 
-Result<FileHeader> decode_file_header(ByteView block) {
+Result<FileHeader> decode_file_header(ByteView block, std::uint32_t version) {
     if (block.size() != kBlockBytes) return corrupt("the file is shorter than its header");
     LittleEndianReader reader{block};
     if (reader.u64() != kFileMagic) return corrupt("this is not a journal file (wrong magic number)");
-    const std::uint32_t version = reader.u32();
+    const std::uint32_t found = reader.u32();
     if (reader.u32() != file_header_crc(block)) return corrupt("the file header fails its checksum");
     // Check the version after the checksum, so that a flipped bit is not mistaken for a newer version.
-    if (version != kFormatVersion) {
-        return Error{ErrorCode::kUnsupported, "the file has format version " + std::to_string(version) +
-                                                  ", this program reads version " + std::to_string(kFormatVersion)};
-    }
+    if (found != version) return other_version(found, version);
     FileHeader header;
     const ByteView store = reader.bytes(header.store.size());
     std::memcpy(header.store.data(), store.data(), store.size());

@@ -38,7 +38,6 @@ Result<void> check_options(const JournalOptions& options) {
 }  // namespace
 
 Task<Result<std::unique_ptr<Journal>>> Journal::open(Runtime runtime, JournalOptions options) {
-    MR_CO_TRY_VOID(check_options(options));
     auto journal = std::make_unique<JournalImpl>(runtime, std::move(options));
     MR_CO_TRY_VOID(co_await journal->recover_and_start());
     std::unique_ptr<Journal> opened = std::move(journal);
@@ -47,14 +46,16 @@ Task<Result<std::unique_ptr<Journal>>> Journal::open(Runtime runtime, JournalOpt
 
 // A batch and a file's initial records each get a quarter of a file. Both therefore always fit into a new file, so
 // recovery can rewrite an unproven batch.
-JournalImpl::JournalImpl(Runtime runtime, JournalOptions options)
+JournalImpl::JournalImpl(Runtime runtime, JournalOptions options, JournalVariant variant)
     : runtime_{runtime},
       options_{std::move(options)},
-      entry_bytes_max_{std::min<std::size_t>(DurableLog::kMaxEntryBytes, options_.file_bytes / 4)},
+      variant_{std::move(variant)},
+      entry_bytes_max_{std::min<std::size_t>(variant_.entry_bytes_max, options_.file_bytes / 4)},
       batch_bytes_max_{std::min<std::size_t>(options_.batch_bytes_max, options_.file_bytes / 4)},
       reader_{runtime_, options_.directory, !options_.mutations.skip_record_checksum},
       files_{runtime_,
              options_,
+             variant_.format_version,
              {[this] { return needs_next_file(); },
               [this] {
                   if (options_.on_space_freed) options_.on_space_freed();
@@ -62,8 +63,9 @@ JournalImpl::JournalImpl(Runtime runtime, JournalOptions options)
               [this] { ask_for_truncation(); }}} {}
 
 Task<Result<void>> JournalImpl::recover_and_start() {
+    MR_CO_TRY_VOID(check_options(options_));
     MR_CO_TRY_VOID(co_await runtime_.disk.create_directories(options_.directory));
-    MR_CO_TRY(Recovered recovered, co_await recover(runtime_, options_.directory, options_.mutations));
+    MR_CO_TRY(Recovered recovered, co_await recover(runtime_, options_.directory, options_.mutations, variant_));
     MR_CO_TRY_VOID(check_store(recovered, options_.store, options_.directory));
     if (recovered.next_file_seq > UINT32_MAX) co_return Error{ErrorCode::kInternal, "journal file numbers are used up"};
     if (recovered.store) {
@@ -72,13 +74,13 @@ Task<Result<void>> JournalImpl::recover_and_start() {
         runtime_.random.fill(store_);
     }
     for (auto& [id, log] : recovered.logs) {
-        auto slot = std::make_unique<LogSlot>();
-        slot->id = ContainerId{id};
-        slot->epoch = log.epoch;
-        slot->entries = std::move(log.entries);
-        slot->anchor = Bytes::copy_of(log.anchor);
-        slots_.emplace(slot->id, std::move(slot));
+        LogSlot& slot = slot_of(ContainerId{id});
+        slot.epoch = log.epoch;
+        slot.entries = std::move(log.entries);
+        slot.anchor = Bytes::copy_of(log.anchor);
     }
+    batches_before_open_ = recovered.next_batch_seq - 1;
+    salvaged_ = recovered.salvaged;
     if (!recovered.torn.empty()) MR_LOG_WARN("journal tail dropped", {"where", recovered.torn});
     MR_CO_TRY_VOID(co_await files_.open(store_, recovered.next_file_seq, recovered.total_bytes));
     MR_CO_TRY_VOID(co_await start_first_file(recovered));
@@ -97,12 +99,7 @@ Task<Result<void>> JournalImpl::recover_and_start() {
 Task<Result<std::unique_ptr<DurableLog>>> JournalImpl::take_over(ContainerId log) {
     MR_ASSERT_ON(runtime_.executor);
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-    std::unique_ptr<LogSlot>& place = slots_[log];
-    if (!place) {
-        place = std::make_unique<LogSlot>();
-        place->id = log;
-    }
-    LogSlot& slot = *place;  // slots are never removed
+    LogSlot& slot = slot_of(log);
     if (slot.owned) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "log " + to_string(log) + " has an owner in this process, which must close it first"};
@@ -117,6 +114,20 @@ Task<Result<std::unique_ptr<DurableLog>>> JournalImpl::take_over(ContainerId log
     }
     std::unique_ptr<DurableLog> owner = std::make_unique<SingleLog>(*this, slot);
     co_return std::move(owner);
+}
+
+LogSlot& JournalImpl::slot_of(ContainerId log) {
+    std::unique_ptr<LogSlot>& place = slots_[log];
+    if (!place) {
+        place = std::make_unique<LogSlot>();
+        place->id = log;
+    }
+    return *place;
+}
+
+Result<PendingPtr> JournalImpl::promise(LogSlot& slot) {
+    if (closing_) return Error{ErrorCode::kClosed, "the journal is closed"};
+    return submit(slot, RecordType::kPromise, {}, 0);
 }
 
 Task<void> JournalImpl::close() {
@@ -137,7 +148,7 @@ Journal::Stats JournalImpl::stats() const {
     return stats;
 }
 
-Result<PendingPtr> JournalImpl::append(LogSlot& slot, std::vector<Bytes> pieces) {
+Result<PendingPtr> JournalImpl::append(LogSlot& slot, std::vector<Bytes> pieces, bool may_use_reserve) {
     if (closing_) return Error{ErrorCode::kClosed, "the journal is closed"};
     std::size_t bytes = 0;
     for (const Bytes& piece : pieces) bytes += piece.size();
@@ -145,7 +156,9 @@ Result<PendingPtr> JournalImpl::append(LogSlot& slot, std::vector<Bytes> pieces)
         return Error{ErrorCode::kTooLarge, "an entry of " + std::to_string(bytes) + " bytes: it can have 1 to " +
                                                std::to_string(entry_bytes_max_)};
     }
-    return submit(slot, RecordType::kEntry, std::move(pieces), bytes);
+    MR_TRY(PendingPtr pending, submit(slot, RecordType::kEntry, std::move(pieces), bytes));
+    pending->may_use_reserve = may_use_reserve;
+    return pending;
 }
 
 Result<PendingPtr> JournalImpl::truncate(LogSlot& slot, Index first_needed, Bytes anchor) {
@@ -201,7 +214,9 @@ Result<PendingPtr> JournalImpl::submit(LogSlot& slot, RecordType type, std::vect
 Task<void> JournalImpl::commit_loop() {
     while (!failure_) {
         if (!queue_.empty()) {
+            if (variant_.on_commit) committing_since_ = runtime_.clock.now();
             co_await commit_some();
+            committing_since_.reset();
         } else if (closing_) {
             // Sync the witness, so that a clean shutdown leaves no unproven batch for the next start.
             if (witness_due_) {
@@ -222,7 +237,7 @@ Task<void> JournalImpl::commit_loop() {
 
 Task<void> JournalImpl::commit_some() {
     if (!head_fits()) {
-        const Result<void> rotated = co_await rotate();
+        const Result<void> rotated = co_await rotate(queue_.front()->may_use_reserve);
         if (!rotated && !rotated.error().is(ErrorCode::kNoSpace)) {
             fail(rotated.error());
             co_return;
@@ -271,7 +286,7 @@ Task<void> JournalImpl::commit_some() {
     const MonotonicTime began = runtime_.clock.now();
 
     const bool ahead = options_.mutations.acknowledge_before_sync;
-    const bool here = !ahead && worth_waiting_here(batch.size(), bytes.size());
+    const bool here = !ahead && variant_.may_sync_here && worth_waiting_here(batch.size(), bytes.size());
     const Result<void> durable = co_await write_batch(bytes, ahead  ? Sync::kNone
                                                              : here ? Sync::kHere
                                                                     : Sync::kOnDiskThread);
@@ -296,6 +311,7 @@ Task<void> JournalImpl::commit_some() {
         typical_here_ +=
             took > typical_here_ ? kHereStep : -std::min<std::chrono::nanoseconds>(kHereStep, typical_here_);
     metrics_.commit_seconds.observe(std::chrono::duration<double>{took}.count());
+    if (variant_.on_commit) variant_.on_commit(took);
     publish(batch, locations);
     files_.prepare_in_background();
 }
@@ -311,7 +327,7 @@ std::vector<PendingPtr> JournalImpl::take_batch() {
         const bool small_enough =
             bodies + bytes <= batch_bytes_max_ && records * RecordHeader::kBytes <= batch_bytes_max_ / kHeaderPart;
         const bool has_room = fits(batch_bytes(records, bodies + bytes), entries ? entry_reserve() : kBlockBytes);
-        if (!batch.empty() && (!small_enough || !has_room)) break;
+        if (!batch.empty() && (!small_enough || !has_room || !may_enter_active(*queue_.front()))) break;
         bodies += bytes;
         batch.push_back(std::move(queue_.front()));
         queue_.pop_front();
@@ -331,7 +347,8 @@ std::uint64_t JournalImpl::entry_reserve() const {
 
 bool JournalImpl::head_fits() const {
     const Pending& head = *queue_.front();
-    return fits(batch_bytes(1, head.bytes), head.type == RecordType::kEntry ? entry_reserve() : kBlockBytes);
+    return may_enter_active(head) &&
+           fits(batch_bytes(1, head.bytes), head.type == RecordType::kEntry ? entry_reserve() : kBlockBytes);
 }
 
 // Whether to write and sync on this thread. That pays for a lone writer that waits for each of its appends, if the disk
@@ -445,6 +462,7 @@ void JournalImpl::fail(const Error& error) {
     queue_.clear();
     queue_bytes_ = 0;
     files_.stop();
+    if (variant_.on_failure) variant_.on_failure(error);
 }
 
 }  // namespace millrace::log

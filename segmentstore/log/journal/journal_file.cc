@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <cstring>
 
+#include "segmentstore/log/journal/journal_variant.h"
+
 namespace millrace::log {
 
 namespace {
@@ -34,21 +36,22 @@ Task<Result<void>> fill_with_zeros(Runtime runtime, File& file, std::uint64_t le
     co_return ok();
 }
 
-Task<Result<void>> write_contents(Runtime runtime, std::string path, FileHeader header, FillPace& pace) {
+Task<Result<void>> write_contents(Runtime runtime, std::string path, FileHeader header, std::uint32_t version,
+                                  FillPace& pace) {
     MR_CO_TRY(auto file, co_await runtime.disk.open(path, OpenOptions{.mode = OpenMode::kCreate, .direct = true}));
     MR_CO_TRY_VOID(co_await fill_with_zeros(runtime, *file, header.file_bytes, pace));
     AlignedBuffer block{kBlockBytes};
-    encode_file_header(header, block.mutable_view());
+    encode_file_header(header, version, block.mutable_view());
     co_return co_await file->write_and_sync(0, block.view());
 }
 
 }  // namespace
 
 Task<Result<std::unique_ptr<File>>> make_journal_file(Runtime runtime, std::string directory, FileHeader header,
-                                                      FillPace& pace, bool sync_directory) {
+                                                      std::uint32_t version, FillPace& pace, bool sync_directory) {
     const std::string path = directory + "/" + file_name(header.file_seq);
     const std::string unfinished = path + std::string{kUnfinishedSuffix};
-    Result<void> written = co_await write_contents(runtime, unfinished, header, pace);
+    Result<void> written = co_await write_contents(runtime, unfinished, header, version, pace);
     if (!written) {
         // Free the file's space, which may be scarce. If this fails, the next start removes the file.
         (void)co_await runtime.disk.remove(unfinished);

@@ -33,7 +33,7 @@ struct FillPace {
 // `pace` must outlive the call. Errors: kNoSpace, kIo, kClosed (cancelled). After a failed write, it tries to remove
 // the unfinished file.
 Task<Result<std::unique_ptr<File>>> make_journal_file(Runtime runtime, std::string directory, FileHeader header,
-                                                      FillPace& pace, bool sync_directory);
+                                                      std::uint32_t version, FillPace& pace, bool sync_directory);
 
 // Reads a file through an aligned, sliding buffer.
 class FileWindow {

@@ -21,6 +21,7 @@
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/journal/journal_file.h"
 #include "segmentstore/log/journal/journal_metrics.h"
+#include "segmentstore/log/journal/journal_variant.h"
 #include "segmentstore/log/journal/recovery.h"
 #include "segmentstore/log/journal/sealed_file.h"
 
@@ -43,16 +44,17 @@ struct Pending {
     std::size_t bytes = 0;
     std::uint32_t crc = 0;        // of all pieces; computed when they are queued, while the disk is busy
     Index first_needed;           // truncations only
+    bool may_use_reserve = true;  // whether it may go into a file that was made from the reserve
     OneShot<Result<Index>> done;  // the index has a meaning for entries only
 };
 using PendingPtr = std::shared_ptr<Pending>;
 
 class JournalImpl final : public Journal {
 public:
-    JournalImpl(Runtime runtime, JournalOptions options);
+    JournalImpl(Runtime runtime, JournalOptions options, JournalVariant variant = {});
     ~JournalImpl() override = default;
 
-    // Journal::open() must call this before any other method.
+    // Call this before any other method. Errors: as Journal::open().
     Task<Result<void>> recover_and_start();
 
     Task<Result<std::unique_ptr<DurableLog>>> take_over(ContainerId log) override;
@@ -66,11 +68,30 @@ public:
     void ask_for_truncation() override;
     Stats stats() const override;
 
-    // For SingleLog. `slot` belongs to this journal.
+    // For SingleLog and the bookie. `slot` belongs to this journal.
     // Queues an entry. The record's `done` tells when it is durable.
-    Result<PendingPtr> append(LogSlot& slot, std::vector<Bytes> pieces);
+    Result<PendingPtr> append(LogSlot& slot, std::vector<Bytes> pieces, bool may_use_reserve = true);
     Result<PendingPtr> truncate(LogSlot& slot, Index first_needed, Bytes anchor);
     Task<Result<Bytes>> read(LogSlot& slot, Index index, std::size_t offset, std::size_t length);
+
+    // For the bookie, which keeps each ledger in a log.
+    // Creates the slot if it is new. Slots are never removed.
+    LogSlot& slot_of(ContainerId log);
+    const std::map<ContainerId, std::unique_ptr<LogSlot>>& slots() const { return slots_; }
+    // Queues a record that raises the log's epoch. A log's first record must be one.
+    Result<PendingPtr> promise(LogSlot& slot);
+    std::size_t entry_bytes_max() const { return entry_bytes_max_; }
+    const std::vector<SealedFile>& sealed_files() const { return sealed_; }
+    std::uint64_t used_bytes() const;
+    // Makes the next file if it is due, as after each commit. An idle journal thereby learns that the disk is full.
+    void prepare_next_file() { files_.prepare_in_background(); }
+    // The number of the newest durable batch: now, and when the journal was opened.
+    std::uint64_t durable_batches() const { return synced_through_; }
+    std::uint64_t batches_before_open() const { return batches_before_open_; }
+    // The last damage that salvage skipped; empty if there was none.
+    const std::string& salvaged() const { return salvaged_; }
+    // When the group commit that is under way began.
+    std::optional<MonotonicTime> committing_since() const { return committing_since_; }
 
 private:
     struct OpenFile {
@@ -91,6 +112,7 @@ private:
     bool fits(std::uint64_t batch, std::uint64_t kept_back = kBlockBytes) const;
     std::uint64_t entry_reserve() const;
     bool head_fits() const;
+    bool may_enter_active(const Pending& pending) const { return pending.may_use_reserve || !active_.of_reserve; }
     enum class Sync : std::uint8_t { kNone, kOnDiskThread, kHere };
     Task<Result<void>> write_batch(ByteView batch, Sync sync);
     bool worth_waiting_here(std::size_t entries, std::size_t bytes);
@@ -104,7 +126,7 @@ private:
     Task<Result<void>> start_first_file(Recovered& recovered);
     Task<Result<void>> begin_file(FilePool::NewFile file, std::vector<SealedFile> older, std::vector<TailRecord> tail);
     Task<void> tidy_up(Recovered& recovered);
-    Task<Result<void>> rotate();
+    Task<Result<void>> rotate(bool may_use_reserve);
     std::uint64_t bytes_in_files(bool of_reserve) const;
     std::uint64_t first_batch_most(std::size_t files) const;
     bool needs_next_file() const;
@@ -117,6 +139,9 @@ private:
     // Constant after recover_and_start().
     Runtime runtime_;
     JournalOptions options_;
+    JournalVariant variant_;
+    std::uint64_t batches_before_open_ = 0;
+    std::string salvaged_;
     StoreUuid store_{};
     std::size_t entry_bytes_max_;
     std::size_t batch_bytes_max_;
@@ -138,6 +163,7 @@ private:
     std::uint64_t next_batch_ = 1;
     std::uint64_t synced_through_ = 0;
     bool witness_due_ = false;
+    std::optional<MonotonicTime> committing_since_;
     static constexpr std::size_t kHereBytesMax = 64 * 1024;
     static constexpr std::size_t kLoneBatches = 8;
     static constexpr std::chrono::microseconds kHereCommitMax{400};

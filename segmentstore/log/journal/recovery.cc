@@ -5,10 +5,14 @@
 #include <deque>
 #include <optional>
 #include <set>
+#include <utility>
 
 #include "common/base/binary.h"
+#include "common/base/crc32c.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/log/journal/batch_reader.h"
 #include "segmentstore/log/journal/journal_file.h"
+#include "segmentstore/log/journal/salvage.h"
 
 namespace millrace::log {
 
@@ -40,12 +44,13 @@ bool is_about_bytes(const Error& error) { return error.is(ErrorCode::kCorrupt); 
 
 class Recovery {
 public:
-    Recovery(Runtime runtime, std::string directory, JournalMutations mutations)
-        : runtime_{runtime}, directory_{std::move(directory)}, mutations_{mutations} {}
+    Recovery(Runtime runtime, std::string directory, JournalMutations mutations, JournalVariant variant)
+        : runtime_{runtime}, directory_{std::move(directory)}, mutations_{mutations}, variant_{std::move(variant)} {}
 
     Task<Result<Recovered>> run() {
         MR_CO_TRY_VOID(co_await find_files());
         MR_CO_TRY_VOID(co_await find_newest());
+        MR_CO_TRY_VOID(skip_unreadable_files());
         if (!files_.empty()) out_.store = files_.begin()->second.header.store;
         if (newest_ == 0) {
             // Any files are empty: a process crashed before its first batch was durable. Keep their store id, because
@@ -67,7 +72,8 @@ public:
                                             [&](const SealedFile& file) { return file.item.file_seq == seq; });
             if (!counts) out_.useless.push_back(file_name(seq));
         }
-        out_.next_batch_seq = last_batch_ + 1;
+        out_.next_batch_seq = (variant_.numbers_only_rise ? std::max(last_batch_, last_read_) : last_batch_) + 1;
+        if (lost_in_newest_) record_loss(out_);
         co_return std::move(out_);
     }
 
@@ -88,6 +94,24 @@ private:
         co_return ok();
     }
 
+    // Returns the error, unless salvage may go on after it.
+    Result<void> tolerate(Result<void> result) {
+        if (result || !variant_.salvage || !is_about_bytes(result.error())) return result;
+        out_.salvaged = result.error().detail();
+        MR_LOG_WARN("journal damage skipped", {"damage", out_.salvaged});
+        return ok();
+    }
+
+    // A file without a valid header counts as missing, unless it may be the newest.
+    Result<void> skip_unreadable_files() {
+        for (const auto& [seq, error] : unreadable_) {
+            if (seq > newest_) return error;
+            MR_TRY_VOID(tolerate(error));
+            out_.useless.push_back(file_name(seq));
+        }
+        return ok();
+    }
+
     Task<Result<void>> open_file(std::uint64_t seq, std::string path) {
         FoundFile found;
         found.path = path;
@@ -96,8 +120,13 @@ private:
         MR_CO_TRY(found.size, co_await found.file->size());
         AlignedBuffer block{kBlockBytes};
         MR_CO_TRY(const std::size_t got, co_await found.file->read_at(0, block.mutable_view()));
-        Result<FileHeader> header = decode_file_header(block.view().first(got));
-        if (!header) co_return std::move(header).error().while_doing(path + " at offset 0");
+        Result<FileHeader> header = decode_file_header(block.view().first(got), variant_.format_version);
+        if (!header) {
+            Error error = std::move(header).error().while_doing(path + " at offset 0");
+            if (!variant_.salvage || !is_about_bytes(error)) co_return error;
+            unreadable_.emplace(seq, std::move(error));
+            co_return ok();
+        }
         found.header = *header;
         if (found.header.file_seq != seq) {
             co_return damaged(
@@ -206,13 +235,13 @@ private:
         std::erase_if(listed_, [&](const FileListItem& item) { return gone(item) && retired.contains(item.file_seq); });
         if (std::none_of(listed_.begin(), listed_.end(), gone)) co_return ok();
         // The kRetired record may be in the damaged batch.
-        co_return co_await judge_bad_batch(window, found, offset, expected.value_or(0), std::move(why));
+        co_return tolerate(co_await judge_bad_batch(window, found, offset, expected.value_or(0), std::move(why)));
     }
 
     // Drops truncated entries, and files that hold nothing else.
     Result<void> forget_garbage() {
         for (auto& [id, log] : out_.logs) {
-            if (log.first < log.entries.first()) {
+            if (log.first < log.entries.first() && !(variant_.salvage && mark_lost_front(log))) {
                 return Error{ErrorCode::kCorrupt, directory_ + ": entries " + to_string(log.first) + " to " +
                                                       std::to_string(log.entries.first().number() - 1) + " of log " +
                                                       std::to_string(id) + " are needed, but no file holds them"};
@@ -231,19 +260,23 @@ private:
     // Checks that every file in the newest file's list exists and matches its item.
     Result<void> check_list() {
         const std::string by = file_name(newest_) + " lists it";
-        for (const FileListItem& item : listed_) {
+        for (const FileListItem& item : std::exchange(listed_, {})) {
             const std::string path = directory_ + "/" + file_name(item.file_seq);
             const auto found = files_.find(item.file_seq);
-            if (found == files_.end()) return Error{ErrorCode::kCorrupt, path + " is missing, but " + by};
+            if (found == files_.end()) {
+                MR_TRY_VOID(tolerate(Error{ErrorCode::kCorrupt, path + " is missing, but " + by}));
+                continue;
+            }
             if (item.file_seq >= newest_) return damaged(files_.at(newest_).path, kBlockBytes, "it lists itself");
             if (found->second.header.salt != item.salt) {
                 return damaged(path, 0, "this is another file than the one meant where " + by);
             }
             if (found->second.size < item.end) {
-                return damaged(
+                MR_TRY_VOID(tolerate(damaged(
                     path, found->second.size,
-                    "the file ends here, but has batches up to offset " + std::to_string(item.end) + " where " + by);
+                    "the file ends here, but has batches up to offset " + std::to_string(item.end) + " where " + by)));
             }
+            listed_.push_back(item);
         }
         return ok();
     }
@@ -266,6 +299,17 @@ private:
             if (header->batch_seq > above && header->synced_through >= proves) co_return std::optional{offset};
         }
         co_return std::optional<std::uint64_t>{};
+    }
+
+    // For salvage: the place of the first batch after `offset` that has a valid header and a number above `above`.
+    Task<Result<std::optional<BatchPlace>>> find_next_batch(FileWindow& window, const FoundFile& found,
+                                                            std::uint64_t offset, std::uint64_t above) {
+        MR_CO_TRY(const std::optional<std::uint64_t> later,
+                  co_await find_later_batch(window, found, offset + kBlockBytes, above, 0));
+        if (!later) co_return std::optional<BatchPlace>{};
+        MR_CO_TRY(const ByteView block, co_await window.view(*later, kBlockBytes));
+        MR_CO_TRY(const BatchHeader header, decode_batch_header(block, found.header.salt));
+        co_return std::optional{BatchPlace{*later, header.batch_seq, header.previous_crc}};
     }
 
     // Checks the batch's kLogState and kFileList records, and adopts any state whose original file has been retired.
@@ -298,6 +342,12 @@ private:
             const bool same = log.epoch == state.epoch && log.first.number() == state.first &&
                               log.entries.next().number() == state.next && log.anchor == state.anchor;
             if (same) continue;
+            if (variant_.salvage) {
+                // An earlier start may have salvaged as well, so a gap proves nothing.
+                if (state.next < log.entries.next().number()) return false;
+                adopt_state(log, state);
+                continue;
+            }
             const bool later = state.epoch >= log.epoch && state.first >= log.first.number() &&
                                state.next >= log.entries.next().number();
             if (!gap || !later) return false;
@@ -371,6 +421,7 @@ private:
     Result<void> apply(const FoundFile& found, FileUse& use, const RecordHeader& record, ByteView body,
                        std::uint64_t body_offset) {
         if (!is_of_log(record)) return ok();
+        if (!out_.salvaged.empty()) bridge_gap(out_.logs[record.log], record);
         MR_TRY_VOID(check_follows(found, ends_of(record.log), record, body_offset));
         RecoveredLog& log = out_.logs[record.log];
         if (record.type == RecordType::kEntry) {
@@ -378,6 +429,7 @@ private:
                                                 static_cast<std::uint32_t>(body_offset), record.body_bytes,
                                                 record.body_crc});
             use.add(record.log, record.index);
+            report_entry(record, body);
         } else if (record.type == RecordType::kTruncate) {
             log.first = Index{record.index};
             log.anchor = as_text(body);
@@ -387,13 +439,24 @@ private:
         return ok();
     }
 
+    void report_entry(const RecordHeader& record, ByteView body) const {
+        if (variant_.on_entry && record.type == RecordType::kEntry && crc32c(body) == record.body_crc)
+            variant_.on_entry(record.log, Index{record.index}, body);
+    }
+
     // The tail becomes durable when it is rewritten, so it must pass the same sequence checks as durable records.
-    Result<void> check_tail(const FoundFile& found, const std::deque<HeldBatch>& held) const {
+    Result<void> check_tail(const FoundFile& found, const std::deque<HeldBatch>& held) {
         std::map<std::uint32_t, LogEnds> logs;
         for (const HeldBatch& batch : held) {
             for (const auto& [record, body_offset] : batch.records) {
                 const RecordHeader& header = record.header;
                 LogEnds& log = logs.try_emplace(header.log, ends_of(header.log)).first->second;
+                // Salvage skips batches only before the tail, so a gap lies before the log's first entry in it.
+                if (lost_in_newest_ && header.type != RecordType::kPromise && log.next == ends_of(header.log).next) {
+                    bridge_gap(out_.logs[header.log], header);
+                    log.epoch = std::max(log.epoch, header.epoch);
+                    log.next = ends_of(header.log).next;
+                }
                 MR_TRY_VOID(check_follows(found, log, header, body_offset));
                 if (header.type == RecordType::kEntry) ++log.next;
                 if (header.type == RecordType::kTruncate) log.first = header.index;
@@ -408,26 +471,28 @@ private:
         MR_CO_TRY(auto file, co_await reopen(found));
         FileWindow window{*file, found.size};
         SealedFile sealed{item, found.size, {}};
-        std::uint32_t previous_crc = 0;
-        for (std::uint64_t offset = kBlockBytes; offset < item.end;) {
-            // Retired files leave gaps in the batch numbers between files.
-            const auto expected = offset == kBlockBytes ? std::nullopt : std::optional{last_batch_ + 1};
-            Result<WholeBatch> batch = co_await read(window, found, {offset, expected, previous_crc});
+        // The first batch may have any number, because retired files leave gaps.
+        for (BatchPlace place; place.offset < item.end;) {
+            const std::uint64_t offset = place.offset;
+            Result<WholeBatch> batch = co_await read(window, found, place);
             if (batch && batch->header.batch_seq <= last_batch_)
                 batch = Error{ErrorCode::kCorrupt, "a batch out of sequence"};
             if (!batch) {
                 if (!is_about_bytes(batch.error())) co_return std::move(batch).error();
-                co_return damaged(found.path, offset,
-                                  batch.error().detail() + "; a newer file proves that it was durable");
+                MR_CO_TRY_VOID(tolerate(
+                    damaged(found.path, offset, batch.error().detail() + "; a newer file proves that it was durable")));
+                MR_CO_TRY(const auto next, co_await find_next_batch(window, found, offset, last_batch_));
+                place = next.value_or(BatchPlace{item.end, {}, 0});
+                if (place.offset >= item.end) last_batch_ = item.last_batch;
+                continue;
             }
             MR_CO_TRY_VOID(check_state(found, offset, *batch));
             for (const DecodedRecord& record : batch->records) {
                 MR_CO_TRY_VOID(apply(found, sealed.use, record.header, record.body, offset + record.body_at));
             }
             last_batch_ = batch->header.batch_seq;
-            previous_crc = batch->header.header_crc;
-            offset += batch->header.padded_bytes;
-            if (offset > item.end)
+            place = {offset + batch->header.padded_bytes, last_batch_ + 1, batch->header.header_crc};
+            if (place.offset > item.end)
                 co_return damaged(found.path, item.end, "the last batch goes on beyond its file's end");
         }
         if (last_batch_ != item.last_batch)
@@ -447,6 +512,16 @@ private:
         std::uint64_t proven_end = 0;
         std::uint64_t offset = kBlockBytes;
         std::uint32_t previous_crc = 0;
+        const auto apply_through = [&](std::uint64_t proven) -> Result<void> {
+            for (; !held.empty() && held.front().seq <= proven; held.pop_front()) {
+                for (const auto& [record, body_offset] : held.front().records) {
+                    MR_TRY_VOID(apply(found, use, record.header, record.body.view(), body_offset));
+                }
+                last_batch_ = held.front().seq;
+                proven_end = held.front().end;
+            }
+            return ok();
+        };
         for (;;) {
             const auto expected = seq ? std::optional{*seq + 1} : std::nullopt;
             Result<WholeBatch> batch = co_await read(window, found, {offset, expected, previous_crc});
@@ -463,9 +538,20 @@ private:
             }
             if (!batch) {
                 if (!is_about_bytes(batch.error())) co_return std::move(batch).error();
-                MR_CO_TRY_VOID(co_await judge_bad_batch(window, found, offset, seq.value_or(last_batch_) + 1,
-                                                        batch.error().detail()));
-                break;
+                const std::uint64_t before = seq.value_or(last_batch_);
+                const Result<void> torn =
+                    co_await judge_bad_batch(window, found, offset, before + 1, batch.error().detail());
+                if (torn) break;
+                MR_CO_TRY_VOID(tolerate(torn));
+                // The damaged batch was durable, and so were all before it.
+                MR_CO_TRY_VOID(apply_through(before));
+                lost_in_newest_ = true;
+                MR_CO_TRY(const auto next, co_await find_next_batch(window, found, offset, before));
+                if (!next) co_return torn;
+                offset = next->offset;
+                seq = *next->batch_seq - 1;
+                previous_crc = next->previous_crc;
+                continue;
             }
             if ((batch->header.flags & BatchHeader::kContinued) != 0) co_return not_continued(found, offset);
             // The first batch describes what came before it, and nothing of this file is applied
@@ -483,23 +569,19 @@ private:
                 hold.records.emplace_back(std::move(kept), static_cast<std::uint32_t>(offset + record.body_at));
             }
             held.push_back(std::move(hold));
-            const std::uint64_t proven = mutations_.trust_unproven_tail ? *seq : batch->header.synced_through;
-            while (!held.empty() && held.front().seq <= proven) {
-                for (const auto& [record, body_offset] : held.front().records) {
-                    MR_CO_TRY_VOID(apply(found, use, record.header, record.body.view(), body_offset));
-                }
-                last_batch_ = held.front().seq;
-                proven_end = held.front().end;
-                held.pop_front();
-            }
+            MR_CO_TRY_VOID(apply_through(mutations_.trust_unproven_tail ? *seq : batch->header.synced_through));
             previous_crc = batch->header.header_crc;
             offset += batch->header.padded_bytes;
         }
+        last_read_ = seq.value_or(0);
         MR_CO_TRY_VOID(check_tail(found, held));
         for (HeldBatch& batch : held) {
             // A later batch proves that this one was durable, but the batches in between are damaged too.
             if (batch.damaged_at) co_return damaged(found.path, *batch.damaged_at, kDamagedEntry);
-            for (auto& [record, body_offset] : batch.records) out_.tail.push_back(std::move(record));
+            for (auto& [record, body_offset] : batch.records) {
+                report_entry(record.header, record.body.view());
+                out_.tail.push_back(std::move(record));
+            }
         }
         if (proven_end > 0) {
             out_.files.push_back(SealedFile{{newest_, found.header.salt, proven_end, last_batch_}, found.size, use});
@@ -538,17 +620,22 @@ private:
     Runtime runtime_;
     std::string directory_;
     JournalMutations mutations_;
+    JournalVariant variant_;
     Recovered out_;
     std::map<std::uint64_t, FoundFile> files_;
     std::uint64_t newest_ = 0;
     std::vector<FileListItem> listed_;
-    std::uint64_t last_batch_ = 0;
+    std::uint64_t last_batch_ = 0;  // the newest batch that is proven durable
+    std::uint64_t last_read_ = 0;
+    std::map<std::uint64_t, Error> unreadable_;  // salvage: files whose header is damaged
+    bool lost_in_newest_ = false;
 };
 
 }  // namespace
 
-Task<Result<Recovered>> recover(Runtime runtime, std::string directory, JournalMutations mutations) {
-    Recovery recovery{runtime, std::move(directory), mutations};
+Task<Result<Recovered>> recover(Runtime runtime, std::string directory, JournalMutations mutations,
+                                JournalVariant variant) {
+    Recovery recovery{runtime, std::move(directory), mutations, std::move(variant)};
     co_return co_await recovery.run();
 }
 

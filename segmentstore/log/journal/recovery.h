@@ -11,6 +11,7 @@
 // - Batches that are not proven durable may exist only in a cache. Recovery returns them for the journal to rewrite.
 // - Retired files may be missing, even between others. A log with such a gap must be truncated to at least the gap's
 //   end.
+// - With JournalVariant::salvage, recovery skips damaged batches and missing older files instead of failing.
 // Thread rule: the journal's executor.
 #pragma once
 
@@ -24,6 +25,7 @@
 #include "segmentstore/log/journal/entry_index.h"
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/log/journal/journal.h"
+#include "segmentstore/log/journal/journal_variant.h"
 #include "segmentstore/log/journal/sealed_file.h"
 
 namespace millrace::log {
@@ -59,9 +61,12 @@ struct Recovered {
     std::vector<std::size_t> oversized;
     // For the log line; empty: the journal ended cleanly.
     std::string torn;
+    // The last damage that salvage skipped; empty: none.
+    std::string salvaged;
 };
 
-Task<Result<Recovered>> recover(Runtime runtime, std::string directory, JournalMutations mutations);
+Task<Result<Recovered>> recover(Runtime runtime, std::string directory, JournalMutations mutations,
+                                JournalVariant variant = {});
 
 // See JournalOptions::store.
 Result<void> check_store(const Recovered& recovered, const std::optional<StoreUuid>& expected,

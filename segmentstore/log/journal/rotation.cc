@@ -135,18 +135,14 @@ Task<Result<void>> JournalImpl::begin_file(FilePool::NewFile file, std::vector<S
     // Recovery has already checked the sequence of these records.
     for (std::size_t i = 0; i < tail.size(); ++i) {
         const RecordHeader& record = tail[i].header;
-        std::unique_ptr<LogSlot>& slot = slots_[ContainerId{record.log}];
-        if (!slot) {
-            slot = std::make_unique<LogSlot>();
-            slot->id = ContainerId{record.log};
-        }
+        LogSlot& slot = slot_of(ContainerId{record.log});
         if (record.type == RecordType::kPromise) {
-            slot->epoch = record.epoch;
+            slot.epoch = record.epoch;
         } else if (record.type == RecordType::kTruncate) {
-            slot->entries.drop_before(Index{record.index});
-            slot->anchor = Bytes::copy_of(tail[i].body.view());
+            slot.entries.drop_before(Index{record.index});
+            slot.anchor = Bytes::copy_of(tail[i].body.view());
         } else {
-            slot->entries.push_back(locations[i]);
+            slot.entries.push_back(locations[i]);
             active_.use.add(record.log, record.index);
         }
     }
@@ -175,8 +171,8 @@ Task<void> JournalImpl::tidy_up(Recovered& recovered) {
     }
 }
 
-Task<Result<void>> JournalImpl::rotate() {
-    MR_CO_TRY(FilePool::NewFile next, co_await files_.take(first_batch_most(sealed_.size() + 1)));
+Task<Result<void>> JournalImpl::rotate(bool may_use_reserve) {
+    MR_CO_TRY(FilePool::NewFile next, co_await files_.take(first_batch_most(sealed_.size() + 1), may_use_reserve));
     const std::shared_ptr<File> old_file = active_.file;
     // The new file records the old one's length. That includes any witness, so sync the witness first.
     if (active_.last_batch > synced_through_) {
@@ -212,6 +208,12 @@ std::uint64_t JournalImpl::room_in_hand() const { return bytes_in_files(false) +
 std::uint64_t JournalImpl::waste_in_hand() const { return std::min(kWasteMax, options_.file_bytes / 4); }
 
 std::uint64_t JournalImpl::reserve_in_hand() const { return files_.reserve_bytes() + bytes_in_files(true); }
+
+std::uint64_t JournalImpl::used_bytes() const {
+    std::uint64_t bytes = active_.end;
+    for (const SealedFile& file : sealed_) bytes += file.disk_bytes;
+    return bytes;
+}
 
 // The free space in existing files.
 std::uint64_t JournalImpl::bytes_in_files(bool of_reserve) const {

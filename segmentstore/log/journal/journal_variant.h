@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What differs between the journal of a standalone server, which the defaults describe, and that of a bookie
+// (docs/formats/bookie.md).
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+
+#include "segmentstore/log/durable_log.h"
+#include "segmentstore/log/journal/format.h"
+
+namespace millrace::log {
+
+inline constexpr std::uint32_t kBookieFormatVersion = 3;
+
+// As in format.h, for a journal of either version. kUnsupported says whose file it is instead.
+void encode_file_header(const FileHeader& header, std::uint32_t version, MutableByteView block);
+Result<FileHeader> decode_file_header(ByteView block, std::uint32_t version);
+
+// When salvage skips a batch of the newest file, nobody knows which logs had records in it. The epoch of this log then
+// rises, atomically with the start.
+inline constexpr std::uint32_t kLossLog = 0;
+
+struct JournalVariant {
+    std::uint32_t format_version = kFormatVersion;
+    std::size_t entry_bytes_max = DurableLog::kMaxEntryBytes;
+    // Start despite damaged batches and missing older files, because other servers have copies. Lost entries keep their
+    // index, and on_entry is not called for them.
+    bool salvage = false;
+    // Never give the number of a rewritten batch to another one, so that durable_batches() never falls.
+    bool numbers_only_rise = false;
+    // Whether a lone writer's sync may block the executor.
+    bool may_sync_here = true;
+    // Called during recovery for each intact entry, in order. The entry may turn out to be truncated.
+    std::function<void(std::uint32_t log, Index index, ByteView body)> on_entry = nullptr;
+    // Called with the duration of each group commit.
+    std::function<void(std::chrono::nanoseconds)> on_commit = nullptr;
+    // Called once, when a write or sync fails.
+    std::function<void(const Error&)> on_failure = nullptr;
+};
+
+}  // namespace millrace::log
