@@ -10,4 +10,5 @@ millrace_test(log_sim SOURCES journal/journal_sim_test.cc journal/testing/journa
 millrace_test(log_disk SOURCES journal/journal_disk_test.cc USES log runtime_asio LABELS conformance)
 add_subdirectory(bookkeeper)
 add_subdirectory(ledger)
+add_subdirectory(bookie)
 add_subdirectory(testing)

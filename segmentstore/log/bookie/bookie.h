@@ -35,14 +35,14 @@ struct BookieMutations {
     bool acknowledge_before_sync = false;
     bool fence_in_memory_only = false;
     bool fence_overtakes_adds = false;  // a fencing read does not wait for earlier adds
-    bool drop_before_moving = false;    // compaction releases entries before their copies are durable
-    bool damage_is_absence = false;     // a damaged entry is answered with "no such entry"
+    bool compaction_drops_fence = false;
+    bool damage_is_absence = false;  // a damaged entry is answered with "no such entry"
 };
 
 struct BookieOptions {
     // The journal's directory, created if missing. The caller holds its lock, or that of the directory above.
     std::string directory;
-    // The name in the members of ledgers.
+    // The name in the members of ledgers. The bookie refuses a header that is addressed to another.
     BookieId id;
     // The password of the cluster's ledgers. The bookie refuses adds and fences that come with another.
     std::string password;
@@ -85,6 +85,9 @@ struct HeldLedger {
     bool fenced = false;
     // Entries of this ledger are unreadable or may be lost. The bookie answers EIO for them.
     bool damaged = false;
+    // The ledger keeps one of the oldest files while the journal has more than half its quota (2 GiB without one), or
+    // any file while the disk is full. Its log should move to a new ledger and be truncated.
+    bool crowding = false;
 };
 
 struct BookieStatus {
@@ -125,7 +128,7 @@ public:
     virtual Task<Result<void>> remove(LedgerId ledger) = 0;
 
     virtual BookieStatus status() const = 0;
-    // While set, the bookie refuses ordinary adds as if it were full.
+    // While set, the bookie refuses all ordinary adds. A bookie that is merely full still takes the two header entries.
     virtual void set_read_only(bool read_only) = 0;
 
     virtual const InstanceId& instance() const = 0;
@@ -138,6 +141,8 @@ public:
     // count as damaged: their entries stay readable, but the bookie answers EIO to adds and instead of "no such entry".
     // New ledgers work as usual. Call it before listen() and connect(). Errors: kNoSpace, kIo, kClosed.
     virtual Task<Result<void>> distrust(std::string reason) = 0;
+    // Reverses distrust(), on an operator's word. Ledgers that are known to have lost entries stay damaged.
+    virtual Task<Result<void>> trust() = 0;
 
     // Ends the connections, writes what is queued, and closes the journal.
     virtual Task<void> close() = 0;

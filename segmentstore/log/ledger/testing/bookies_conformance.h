@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tests the guarantees and known weaknesses of bookies. The suite runs on fake bookies, in memory and over the
-// simulated network, and on Apache's. A test program includes this header once and instantiates the suite:
+// simulated network, on Apache's and on Millrace's own. A test program includes this header once and instantiates the
+// suite:
 //     INSTANTIATE_TEST_SUITE_P(Fake, BookiesConformance, testing::Values(factory), bookies_factory_name);
 #pragma once
 
@@ -41,6 +42,8 @@ public:
     virtual void kill_and_start(const BookieId& bookie) = 0;
     // Restarts the bookie in read-only mode. Returns false if the harness cannot do that.
     virtual bool make_read_only(const BookieId& bookie) = 0;
+    // True for Millrace's own bookie, which lacks the known weaknesses.
+    virtual bool is_strict() const { return false; }
 };
 
 struct BookiesFactory {
@@ -182,21 +185,25 @@ TEST_P(BookiesConformance, KeepsEntriesAndFenceThroughAKill) {
     EXPECT_NE(connection(), old);
 }
 
-// The next two tests show weaknesses of real bookies that clients must work around.
+// The next two tests show weaknesses of real bookies that clients must work around. A strict bookie must not have them.
 TEST_P(BookiesConformance, ForgetsTheFenceOfAnEmptyLedger) {
     EXPECT_EQ(text(kNoEntry, Fence::kYes), "not found");
     EXPECT_EQ(code(add(0, "late")), "fenced");
     harness_->kill_and_start(bookie_);
-    EXPECT_EQ(code(add(0, "late")), "ok");
+    EXPECT_EQ(code(add(0, "late")), harness_->is_strict() ? "fenced" : "ok");
 }
 
 TEST_P(BookiesConformance, AcceptsAnythingInAnyOrder) {
+    if (harness_->is_strict()) {
+        EXPECT_EQ(code(add(7, "seven")), "fenced");
+        ASSERT_EQ(code(add(0, "header")), "ok");
+    }
     EXPECT_EQ(code(add(7, "seven")), "ok");
     EXPECT_EQ(code(add(3, "three")), "ok");
-    EXPECT_EQ(code(add(3, "other")), "ok");
+    EXPECT_EQ(add(3, "other").ok(), !harness_->is_strict());
     EXPECT_EQ(text(kNoEntry), "seven");
     const std::string three = text(EntryId{3});
-    EXPECT_TRUE(three == "three" || three == "other") << three;
+    EXPECT_TRUE(three == "three" || (three == "other" && !harness_->is_strict())) << three;
 }
 
 TEST_P(BookiesConformance, RefusesAnotherPassword) {

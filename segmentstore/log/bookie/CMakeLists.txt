@@ -1,0 +1,7 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# bookie: Millrace's own bookie, which stores ledgers in a journal and serves them.
+millrace_library(bookie
+  SOURCES ledger_state.cc ledger_store.cc ledger_upkeep.cc bookie.cc bookie_port.cc local_connection.cc queries.cc
+  USES ledger ledger_bookies bookkeeper log model telemetry runtime base)
+millrace_test(bookie_conformance SOURCES bookie_conformance_test.cc USES bookie metadata_testing sim LABELS sim)

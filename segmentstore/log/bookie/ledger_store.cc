@@ -1,0 +1,487 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Opening, adds, fences, reads and removals. ledger_upkeep.cc has the background work.
+#include "segmentstore/log/bookie/ledger_store.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/binary.h"
+#include "common/base/crc32c.h"
+#include "common/telemetry/log.h"
+#include "segmentstore/log/journal/journal_impl.h"
+#include "segmentstore/log/ledger/ledger_header.h"
+
+namespace millrace::bookie {
+
+namespace {
+
+constexpr std::uint64_t kQuotaFilesLeast = 4;
+constexpr std::uint64_t kSmallFileBytes = 8 * 1024 * 1024;
+// Every new journal file repeats the state of all lanes.
+constexpr std::size_t kLedgersMax = 16 * 1024;
+constexpr std::size_t kRunsMax = 32 * 1024;
+
+std::uint64_t file_bytes_for(const BookieOptions& options) {
+    if (options.quota_bytes == 0) return options.file_bytes;
+    return std::min<std::uint64_t>(options.file_bytes,
+                                   std::max<std::uint64_t>(kSmallFileBytes, align_down(options.quota_bytes / 8)));
+}
+
+std::size_t total_bytes(const std::vector<Bytes>& pieces) {
+    std::size_t bytes = 0;
+    for (const Bytes& piece : pieces) bytes += piece.size();
+    return bytes;
+}
+
+std::optional<ledger::LedgerHeader> header_in(const std::vector<Bytes>& encoded) {
+    if (total_bytes(encoded) != bookkeeper::kEntryHeaderBytes + ledger::LedgerHeader::kBytes) return std::nullopt;
+    ByteBuffer whole;
+    for (const Bytes& piece : encoded) whole.append(piece);
+    auto header = ledger::decode_header(whole.view().subspan(bookkeeper::kEntryHeaderBytes));
+    if (!header) return std::nullopt;
+    return std::move(*header);
+}
+
+// The protocol has no room for a cause, so the log gets it.
+Status refuse(Status status, LedgerId id, const std::string& why) {
+    MR_LOG_WARN("bookie refused a request", {"ledger", id.number()}, {"status", to_string(status)}, {"reason", why});
+    return status;
+}
+
+Task<Result<void>> until_durable(Result<log::PendingPtr> queued) {
+    MR_CO_TRY(const log::PendingPtr pending, std::move(queued));
+    MR_CO_TRY_VOID(co_await pending->done.wait());
+    co_return ok();
+}
+
+}  // namespace
+
+LedgerStore::Place* LedgerStore::Ledger::place_of(EntryId entry) {
+    if (places.empty() || entry > places.back().id) return nullptr;
+    const auto found = std::ranges::lower_bound(places, entry, {}, &Place::id);
+    return found->id == entry ? &*found : nullptr;
+}
+
+LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runtime}, options_{std::move(options)} {
+    log::JournalOptions journal;
+    journal.directory = options_.directory;
+    journal.file_bytes = file_bytes_for(options_);
+    journal.total_bytes_max = options_.quota_bytes;
+    journal.keep_free_bytes = options_.keep_free_bytes;
+    journal.reserve_bytes = options_.reserve_bytes;
+    journal.on_over_limit = [this](ContainerId lane) { crowding_lanes_.insert(lane.number()); };
+    journal.mutations.acknowledge_before_sync = options_.mutations.acknowledge_before_sync;
+    ledgers_max_ = std::min<std::size_t>(
+        kLedgersMax, journal.file_bytes / 4 / (log::LogStateItem::kBytes + log::LogStateItem::kMaxAnchorBytes));
+
+    log::JournalVariant variant;
+    variant.format_version = log::kBookieFormatVersion;
+    variant.entry_bytes_max = kEntryBytesMax;
+    variant.salvage = true;
+    variant.numbers_only_rise = true;
+    // The same thread sends the entry to the other bookies, whose answers must not wait for this disk.
+    variant.may_sync_here = false;
+    variant.on_entry = [this](std::uint32_t lane, log::Index index, ByteView body) {
+        if (const auto name = name_of_entry(body)) replayed_[lane].push_back({index.number(), *name});
+    };
+    variant.on_commit = [this](std::chrono::nanoseconds took) { note_commit(took); };
+    variant.on_failure = [this](const Error& error) {
+        failure_ = error.detail();
+        if (options_.on_failure) options_.on_failure(error);
+    };
+    journal_ = std::make_unique<log::JournalImpl>(runtime_, std::move(journal), std::move(variant));
+}
+
+LedgerStore::~LedgerStore() = default;
+
+Task<Result<void>> LedgerStore::open() {
+    const std::uint64_t least = kQuotaFilesLeast * file_bytes_for(options_);
+    if (options_.quota_bytes != 0 && options_.quota_bytes < least) {
+        co_return Error{ErrorCode::kInvalidArgument, "a journal quota of " + std::to_string(options_.quota_bytes) +
+                                                         " bytes is too small: a bookie needs " +
+                                                         std::to_string(least)};
+    }
+    MR_CO_TRY_VOID(co_await journal_->recover_and_start());
+    MR_CO_TRY_VOID(co_await load_ledgers());
+    co_await look_at_disk();
+    if (!failure_.empty()) co_return Error{ErrorCode::kIo, failure_};
+    start_upkeep();
+    co_return ok();
+}
+
+Task<void> LedgerStore::close() {
+    stopping_ = true;
+    stop_.notify_all();
+    co_await upkeep_.close();
+    co_await journal_->close();
+}
+
+Task<Result<void>> LedgerStore::load_ledgers() {
+    for (const auto& [lane_id, lane] : journal_->slots()) {
+        if (lane_id.number() == log::kLossLog) continue;
+        next_lane_ = lane_id.number() + 1;
+        std::optional<LedgerState> state;
+        if (!lane->anchor.empty()) {
+            auto decoded = decode_state(lane->anchor);
+            if (!decoded) co_return std::move(decoded).error().while_doing(options_.directory);
+            state = std::move(*decoded);
+        }
+        if (!state || ledgers_.contains(state->id)) {
+            // Only damage leaves anything here: it took the record that created the ledger or removed its twin.
+            if (state || lane->entries.first() < lane->entries.next()) MR_CO_TRY_VOID(co_await clear(*lane));
+            free_lanes_.insert(lane_id.number());
+            continue;
+        }
+        const auto ledger = std::make_shared<Ledger>();
+        ledger->lane = lane.get();
+        ledger->state = *state;
+        ledger->stored = state;
+        ledger->first_needed = lane->entries.first().number();
+        load_entries(*ledger);
+        ledgers_.emplace(state->id, ledger);
+        by_lane_.emplace(lane_id.number(), ledger);
+    }
+    replayed_.clear();
+    if (!journal_->salvaged().empty()) damage_ = journal_->salvaged();
+    co_return ok();
+}
+
+void LedgerStore::load_entries(Ledger& ledger) {
+    const log::EntryIndex& lane = ledger.lane->entries;
+    std::uint64_t lost = lane.next().number() - lane.first().number();
+    for (const Replayed& one : replayed_[ledger.lane->id.number()]) {
+        if (!lane.contains(log::Index{one.index}) || one.name.ledger != ledger.state.id) continue;
+        put(ledger, {one.name.id, one.index});
+        ledger.last_confirmed = std::max(ledger.last_confirmed, one.name.last_confirmed);
+        --lost;
+    }
+    if (lost == 0 || options_.mutations.damage_is_absence) return;
+    ledger.state.lost_entries = true;
+    found_damage(options_.directory + " has lost " + std::to_string(lost) + (lost == 1 ? " entry" : " entries") +
+                 " of ledger " + to_string(ledger.state.id));
+}
+
+LedgerStore::LedgerPtr LedgerStore::find(LedgerId id) const {
+    const auto found = ledgers_.find(id);
+    return found == ledgers_.end() ? nullptr : found->second;
+}
+
+// A new ledger exists only in memory until store_state().
+Result<LedgerStore::LedgerPtr> LedgerStore::find_or_create(LedgerId id) {
+    if (LedgerPtr known = find(id)) return known;
+    if (ledgers_.size() >= ledgers_max_) {
+        return Error{ErrorCode::kNoSpace,
+                     "the bookie holds " + std::to_string(ledgers_.size()) + " ledgers, its limit"};
+    }
+    const std::uint32_t lane = free_lanes_.empty() ? next_lane_++ : free_lanes_.extract(free_lanes_.begin()).value();
+    auto ledger = std::make_shared<Ledger>();
+    ledger->lane = &journal_->slot_of(ContainerId{lane});
+    ledger->state = {.id = id, .loss_epoch = loss_epoch()};
+    ledger->first_needed = ledger->lane->entries.next().number();
+    ledgers_.emplace(id, ledger);
+    by_lane_.emplace(lane, ledger);
+    return ledger;
+}
+
+Task<Status> LedgerStore::add(LedgerId id, EntryId entry, std::vector<Bytes> encoded, Add kind) {
+    const std::size_t bytes = total_bytes(encoded);
+    const auto name = encoded.empty() ? std::nullopt : name_of_entry(encoded.front());
+    if (!name || name->ledger != id || name->id != entry || id.number() < 0 || entry.number() < 0)
+        co_return refuse(Status::kBadRequest, id, "the ids of the request are negative or not those of its entry");
+    if (bytes > journal_->entry_bytes_max()) {
+        co_return refuse(Status::kBadRequest, id,
+                         "an entry of " + std::to_string(bytes) + " bytes: the limit is " +
+                             std::to_string(journal_->entry_bytes_max()));
+    }
+    const auto header = entry == ledger::kHeaderEntry ? header_in(encoded) : std::nullopt;
+    // If two names lead to this bookie, its one copy must not count as two.
+    if (header && header->member != options_.id && kind == Add::kOrdinary)
+        co_return refuse(Status::kUnauthorized, id,
+                         "the header is for bookie " + header->member + ", not " + options_.id);
+    LedgerPtr ledger = find(id);
+    while (ledger && (ledger->removing || ledger->adding.contains(entry))) {
+        co_await ledger->changed.wait();
+        ledger = find(id);
+    }
+    if (const Status admitted = admit(ledger.get(), entry, kind); admitted != Status::kOk) co_return admitted;
+    if (ledger && !ledger->unreadable.contains(entry)) {
+        if (const Place* place = ledger->place_of(entry)) co_return compare(*ledger, *place, encoded, kind);
+    }
+    // An owner frees space by moving to a new ledger and removing the old one, so a full bookie still takes headers.
+    const bool urgent = kind == Add::kRecovery || (entry < ledger::kFirstEntry && bytes <= log::kBlockBytes);
+    if (!urgent && is_full()) {
+        metrics_.refused_adds.add();
+        co_return Status::kReadOnly;
+    }
+    const bool is_new = ledger == nullptr;
+    Result<LedgerPtr> found = find_or_create(id);
+    if (!found) co_return refuse(Status::kReadOnly, id, found.error().detail());
+    ledger = std::move(*found);
+    // This bookie did not see the ledger begin, so its writer has no business here.
+    if (is_new && kind == Add::kRecovery) ledger->state.fenced = true;
+    if (header && !ledger->state.owner) ledger->state.owner = {header->cluster, header->log, header->epoch};
+
+    const Writer writer{*ledger};
+    ledger->adding.emplace(entry, Adding{++last_ticket_, ledger->lane->entries.next().number()});
+    const Result<void> written =
+        co_await write_entry(ledger, *name, std::move(encoded), urgent && reserve_takes(bytes));
+    ledger->adding.erase(entry);
+    if (written) co_return Status::kOk;
+    if (!written.error().is(ErrorCode::kNoSpace)) co_return refuse(Status::kIo, id, written.error().detail());
+    metrics_.refused_adds.add();
+    co_return Status::kReadOnly;
+}
+
+Status LedgerStore::admit(Ledger* ledger, EntryId entry, Add kind) const {
+    if (!failure_.empty()) return Status::kIo;
+    if (kind == Add::kRecovery) return Status::kOk;
+    if (ledger != nullptr && ledger->state.fenced) return Status::kFenced;
+    if (ledger != nullptr && is_unsure(*ledger)) return Status::kIo;
+    if (read_only_) return Status::kReadOnly;
+    // Without the header, the ledger may have been fenced and removed, or the disk replaced.
+    const bool begun = ledger != nullptr && (ledger->place_of(ledger::kHeaderEntry) != nullptr ||
+                                             ledger->adding.contains(ledger::kHeaderEntry));
+    return begun || entry < ledger::kFirstEntry ? Status::kOk : Status::kFenced;
+}
+
+// Answers an add of an entry that is already durable. The first version stays.
+Status LedgerStore::compare(Ledger& ledger, const Place& place, const std::vector<Bytes>& encoded, Add kind) const {
+    // BookKeeper's recovery writes the same payload with another header.
+    if (kind == Add::kRecovery) return Status::kOk;
+    const log::EntryLocation& held = ledger.lane->entries.at(log::Index{place.index});
+    std::uint32_t crc = 0;
+    for (const Bytes& piece : encoded) crc = crc32c(piece, crc);
+    if (held.bytes == total_bytes(encoded) && held.crc == crc) return Status::kOk;
+    return refuse(Status::kBadRequest, ledger.state.id, "entry " + to_string(place.id) + " exists with other bytes");
+}
+
+Task<Result<void>> LedgerStore::write_entry(LedgerPtr ledger, EntryName name, std::vector<Bytes> encoded, bool urgent) {
+    if (ledger->stored != ledger->state) MR_CO_TRY_VOID(co_await store_state(ledger));
+    MR_CO_TRY(const log::PendingPtr pending, journal_->append(*ledger->lane, std::move(encoded), urgent));
+    MR_CO_TRY(const log::Index index, co_await pending->done.wait());
+    put(*ledger, {name.id, index.number()});
+    ledger->unreadable.erase(name.id);
+    ledger->last_confirmed = std::max(ledger->last_confirmed, name.last_confirmed);
+    co_return ok();
+}
+
+// A later copy of an entry replaces the earlier one.
+void LedgerStore::put(Ledger& ledger, Place place) {
+    const log::EntryIndex& lane = ledger.lane->entries;
+    ledger.bytes += lane.at(log::Index{place.index}).bytes;
+    if (ledger.places.empty() || ledger.places.back().id < place.id) {
+        ledger.places.push_back(place);
+    } else if (Place* known = ledger.place_of(place.id)) {
+        ledger.bytes -= lane.at(log::Index{known->index}).bytes;
+        known->index = place.index;
+    } else {
+        ledger.places.insert(std::ranges::lower_bound(ledger.places, place.id, {}, &Place::id), place);
+    }
+}
+
+// Makes the ledger's state and first_needed durable. The caller is a Writer.
+Task<Result<void>> LedgerStore::store_state(LedgerPtr ledger) {
+    log::LogSlot& lane = *ledger->lane;
+    while (ledger->stored != ledger->state || lane.entries.first().number() < ledger->first_needed) {
+        if (ledger->storing) {
+            co_await ledger->changed.wait();
+            continue;
+        }
+        // The journal refuses the promise only together with the record behind it, so one wait covers both.
+        if (lane.epoch == 0) MR_CO_TRY_VOID(journal_->promise(lane));
+        const LedgerState state = ledger->state;
+        ledger->storing = true;
+        const Result<void> stored =
+            co_await until_durable(journal_->truncate(lane, log::Index{ledger->first_needed}, encode_state(state)));
+        ledger->storing = false;
+        ledger->changed.notify_all();
+        MR_CO_TRY_VOID(stored);
+        ledger->stored = state;
+    }
+    co_return ok();
+}
+
+Task<Status> LedgerStore::fence(LedgerId id) {
+    if (id.number() < 0) co_return refuse(Status::kBadRequest, id, "the ledger's id is negative");
+    for (LedgerPtr old = find(id); old && old->removing; old = find(id)) co_await old->changed.wait();
+    const Result<LedgerPtr> found = find_or_create(id);
+    if (!found) co_return refuse(Status::kIo, id, found.error().detail());
+    const LedgerPtr& ledger = *found;
+    const Writer writer{*ledger};
+    if (!std::exchange(ledger->state.fenced, true)) metrics_.fences.add();
+    if (!options_.mutations.fence_in_memory_only) {
+        const Result<void> stored = co_await store_state(ledger);
+        if (!stored) co_return refuse(Status::kIo, id, "the fence was not stored: " + stored.error().detail());
+    }
+    if (!options_.mutations.fence_overtakes_adds) co_await wait_for_adds(ledger);
+    co_return Status::kOk;
+}
+
+Task<void> LedgerStore::wait_for_adds(LedgerPtr ledger) {
+    const auto is_earlier = [last = last_ticket_](const auto& one) { return one.second.ticket <= last; };
+    while (std::ranges::any_of(ledger->adding, is_earlier)) co_await ledger->changed.wait();
+}
+
+Task<Status> LedgerStore::settle(LedgerId id) {
+    if (LedgerPtr ledger = find(id)) co_await wait_for_adds(std::move(ledger));
+    co_return failure_.empty() ? Status::kOk : Status::kIo;
+}
+
+Task<LedgerStore::Found> LedgerStore::read(LedgerId id, EntryId entry, ledger::Fence fencing) {
+    if (fencing == ledger::Fence::kYes) {
+        if (const Status fenced = co_await fence(id); fenced != Status::kOk) co_return Found{fenced};
+    }
+    // After a failure, an add of unknown fate may appear at the next start.
+    if (!failure_.empty()) co_return Found{Status::kIo};
+    const LedgerPtr ledger = find(id);
+    if (!ledger) co_return Found{is_distrusted() ? Status::kIo : Status::kNoLedger};
+    if (entry == ledger::kNoEntry && !ledger->places.empty()) entry = ledger->places.back().id;
+    Result<Bytes> bytes = co_await read_entry(ledger, entry);
+    if (bytes) co_return Found{Status::kOk, std::move(*bytes)};
+    if (bytes.error().is(ErrorCode::kNotFound)) co_return Found{is_unsure(*ledger) ? Status::kIo : Status::kNoEntry};
+    if (options_.mutations.damage_is_absence) co_return Found{Status::kNoEntry};
+    co_return Found{refuse(Status::kIo, id, bytes.error().detail())};
+}
+
+// kNotFound only if the ledger has no place for the entry.
+Task<Result<Bytes>> LedgerStore::read_entry(LedgerPtr ledger, EntryId entry) {
+    for (const Place* place = ledger->place_of(entry); place != nullptr;) {
+        const std::uint64_t index = place->index;
+        Result<Bytes> bytes = co_await journal_->read(*ledger->lane, log::Index{index}, 0, kEntryBytesMax);
+        if (bytes) co_return bytes;
+        place = ledger->place_of(entry);
+        if (place == nullptr || place->index != index) continue;  // compaction moved or dropped it meanwhile
+        if (ledger->removing || bytes.error().is(ErrorCode::kNotFound))
+            co_return Error{ErrorCode::kUnavailable,
+                            "the ledger is being removed or its file is gone: " + bytes.error().detail()};
+        if (bytes.error().is(ErrorCode::kCorrupt) && ledger->unreadable.insert(entry).second) {
+            found_damage("entry " + to_string(entry) + " of ledger " + to_string(ledger->state.id) +
+                         " is unreadable: " + bytes.error().detail());
+        }
+        co_return bytes;
+    }
+    co_return Error{ErrorCode::kNotFound, "no such entry"};
+}
+
+std::size_t LedgerStore::bytes_at_most(LedgerId id, EntryId entry) const {
+    const LedgerPtr ledger = find(id);
+    const Place* place = ledger && !ledger->removing ? ledger->place_of(entry) : nullptr;
+    return place == nullptr ? kEntryBytesMax : ledger->lane->entries.at(log::Index{place->index}).bytes;
+}
+
+Status LedgerStore::list_entries(LedgerId id, std::vector<Run>& runs) const {
+    const LedgerPtr ledger = find(id);
+    if (!ledger) return is_distrusted() ? Status::kIo : Status::kNoLedger;
+    if (is_damaged(*ledger)) return Status::kIo;
+    for (const Place& place : ledger->places) {
+        if (runs.empty() || place.id.number() - runs.back().first.number() != runs.back().count) {
+            if (runs.size() == kRunsMax) return refuse(Status::kIo, id, "the ledger has too many gaps to list");
+            runs.push_back({place.id, 0});
+        }
+        ++runs.back().count;
+    }
+    return Status::kOk;
+}
+
+EntryId LedgerStore::last_confirmed(LedgerId id) const {
+    const LedgerPtr ledger = find(id);
+    return ledger ? ledger->last_confirmed : ledger::kNoEntry;
+}
+
+Bytes LedgerStore::announcement(LedgerId id) const {
+    const LedgerPtr ledger = find(id);
+    return ledger ? ledger->announcement : Bytes{};
+}
+
+Status LedgerStore::announce(LedgerId id, EntryId confirmed, Bytes announcement) {
+    const LedgerPtr ledger = find(id);
+    if (!ledger) return Status::kNoLedger;
+    if (confirmed >= ledger->last_confirmed) {
+        ledger->last_confirmed = confirmed;
+        ledger->announcement = std::move(announcement);
+    }
+    return Status::kOk;
+}
+
+Task<Result<void>> LedgerStore::remove(LedgerId id) {
+    LedgerPtr ledger = find(id);
+    while (ledger && ledger->removing) {
+        co_await ledger->changed.wait();
+        ledger = find(id);
+    }
+    if (!ledger) co_return ok();
+    ledger->removing = true;
+    while (ledger->writers > 0) co_await ledger->changed.wait();
+    Result<void> cleared = co_await clear(*ledger->lane);
+    ledger->changed.notify_all();
+    if (!cleared) {
+        ledger->removing = false;
+        co_return std::move(cleared).error().while_doing("remove ledger " + to_string(id));
+    }
+    const std::uint32_t lane = ledger->lane->id.number();
+    ledgers_.erase(id);
+    by_lane_.erase(lane);
+    crowding_lanes_.erase(lane);
+    free_lanes_.insert(lane);
+    co_return ok();
+}
+
+Task<Result<void>> LedgerStore::clear(log::LogSlot& lane) {
+    if (lane.epoch == 0) co_return ok();  // nothing was ever written to it
+    co_return co_await until_durable(journal_->truncate(lane, lane.entries.next(), {}));
+}
+
+std::vector<HeldLedger> LedgerStore::ledgers() const {
+    std::vector<HeldLedger> all;
+    all.reserve(ledgers_.size());
+    for (const auto& [id, ledger] : ledgers_) {
+        all.push_back({id, ledger->state.owner, ledger->places.size(), ledger->bytes, ledger->state.fenced,
+                       is_damaged(*ledger), crowding_lanes_.contains(ledger->lane->id.number())});
+    }
+    return all;
+}
+
+Task<Result<void>> LedgerStore::distrust(std::string reason) {
+    MR_CO_TRY_VOID(co_await until_durable(journal_->promise(journal_->slot_of(ContainerId{log::kLossLog}))));
+    found_damage(std::move(reason));
+    co_return ok();
+}
+
+// The anchor of kLossLog holds the loss epoch that an operator has accepted.
+Task<Result<void>> LedgerStore::trust() {
+    if (!is_distrusted()) co_return ok();
+    ByteBuffer accepted;
+    LittleEndianWriter{accepted}.u64(loss_epoch());
+    log::LogSlot& slot = journal_->slot_of(ContainerId{log::kLossLog});
+    co_return co_await until_durable(journal_->truncate(slot, slot.entries.first(), Bytes{std::move(accepted)}));
+}
+
+bool LedgerStore::is_distrusted() const {
+    if (loss_epoch() == 0) return false;
+    const Bytes& accepted = journal_->slots().at(ContainerId{log::kLossLog})->anchor;
+    return accepted.empty() || LittleEndianReader{accepted.view()}.u64() != loss_epoch();
+}
+
+std::uint64_t LedgerStore::loss_epoch() const {
+    const auto found = journal_->slots().find(ContainerId{log::kLossLog});
+    return found == journal_->slots().end() ? 0 : found->second->epoch;
+}
+
+bool LedgerStore::is_unsure(const Ledger& ledger) const {
+    if (options_.mutations.damage_is_absence) return false;
+    return ledger.state.lost_entries || (ledger.state.loss_epoch != loss_epoch() && is_distrusted());
+}
+
+void LedgerStore::found_damage(std::string what) {
+    damage_ = std::move(what);
+    MR_LOG_WARN("bookie found damage", {"damage", damage_});
+}
+
+const InstanceId& LedgerStore::instance() const { return journal_->store(); }
+
+std::uint64_t LedgerStore::written() const { return journal_->durable_batches(); }
+
+std::uint64_t LedgerStore::written_before_open() const { return journal_->batches_before_open(); }
+
+}  // namespace millrace::bookie

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/log/bookie/local_connection.h"
+
+#include <utility>
+
+#include "segmentstore/log/ledger/bookie_connection.h"
+#include "segmentstore/log/ledger/bookie_errors.h"
+
+namespace millrace::bookie {
+
+namespace {
+
+class LocalConnection final : public ledger::BookieConnection, public std::enable_shared_from_this<LocalConnection> {
+public:
+    LocalConnection(Runtime runtime, BookieId bookie, LedgerStore& store, Gate& gate)
+        : runtime_{runtime}, bookie_{std::move(bookie)}, store_{store}, gate_{gate} {}
+
+    const BookieId& bookie() const override { return bookie_; }
+    bool is_open() const override { return !over_; }
+    void close() override { end("it was closed"); }
+
+    Task<Result<void>> add(LedgerId id, EntryId entry, std::vector<Bytes> encoded) override {
+        const auto self = shared_from_this();
+        Work work = [id, entry, encoded = std::move(encoded)](LedgerStore& store) mutable -> Task<Found> {
+            co_return Found{co_await store.add(id, entry, std::move(encoded), LedgerStore::Add::kOrdinary)};
+        };
+        const std::optional<Found> found = co_await call(std::move(work));
+        if (!found) co_return over().with_unknown_fate();
+        if (found->status == Status::kOk) co_return ok();
+        co_return ledger::refusal(bookie_, {bookkeeper::Operation::kAddEntry, 0, found->status, id, entry, {}});
+    }
+
+    Task<Result<ledger::Entry>> read(LedgerId id, EntryId entry, ledger::Fence fence) override {
+        const auto self = shared_from_this();
+        Work work = [id, entry, fence](LedgerStore& store) { return store.read(id, entry, fence); };
+        const std::optional<Found> found = co_await call(std::move(work));
+        if (!found) co_return over();
+        if (found->status == Status::kOk) co_return bookkeeper::decode_entry(found->entry);
+        co_return ledger::refusal(bookie_, {bookkeeper::Operation::kReadEntry, 0, found->status, id, entry, {}});
+    }
+
+private:
+    using Found = LedgerStore::Found;
+    using Work = UniqueFunction<Task<Found>(LedgerStore&)>;
+    struct Call {
+        MonotonicTime began;
+        OneShot<std::optional<Found>> answer;  // empty: the connection is over
+    };
+
+    // The work runs in the bookie's gate, because it may outlast this call.
+    Task<std::optional<Found>> call(Work work) {
+        if (over_) co_return std::nullopt;
+        const std::uint64_t number = ++last_call_;
+        Call call{runtime_.clock.now(), {}};
+        calls_.emplace(number, &call);
+        if (!watch_) watch_until(call.began + ledger::kAnswerLimit, 0);
+        gate_.spawn(runtime_.executor,
+                    [self = shared_from_this(), number, work = std::move(work)]() mutable -> Task<void> {
+                        if (self->over_) co_return;
+                        Found found = co_await work(self->store_);
+                        if (auto waiting = self->calls_.extract(number)) waiting.mapped()->answer.set(std::move(found));
+                    });
+        co_return co_await call.answer.wait();
+    }
+
+    // One timer watches the oldest call. An overdue call gets a second look, since the whole process may have been
+    // paused while the disk finished.
+    void watch_until(MonotonicTime when, std::uint64_t overdue) {
+        watch_ = runtime_.clock.schedule(when, runtime_.executor, [weak = weak_from_this(), overdue] {
+            if (const auto self = weak.lock(); self && !self->over_) self->look_at_calls(overdue);
+        });
+    }
+
+    void look_at_calls(std::uint64_t overdue) {
+        constexpr std::chrono::milliseconds kSecondLook{200};
+        watch_.reset();
+        if (calls_.empty()) return;
+        const auto [number, oldest] = *calls_.begin();
+        const MonotonicTime now = runtime_.clock.now(), limit = oldest->began + ledger::kAnswerLimit;
+        if (number == overdue) {
+            end("its disk has not answered for " + std::to_string(ledger::kAnswerLimit.count()) + " s");
+        } else if (now >= limit) {
+            watch_until(now + kSecondLook, number);
+        } else {
+            watch_until(limit, 0);
+        }
+    }
+
+    void end(std::string reason) {
+        if (over_) return;
+        over_ = std::move(reason);
+        if (watch_) runtime_.clock.cancel(*watch_);
+        for (const auto& [number, call] : std::exchange(calls_, {})) call->answer.set(std::nullopt);
+    }
+
+    Error over() const {
+        return {ErrorCode::kUnavailable, "the connection to bookie " + bookie_ + " in this process is over: " + *over_};
+    }
+
+    Runtime runtime_;
+    const BookieId bookie_;
+    LedgerStore& store_;  // this and the gate may dangle once the connection is over
+    Gate& gate_;
+    std::optional<std::string> over_;  // why the connection ended
+    std::uint64_t last_call_ = 0;
+    std::map<std::uint64_t, Call*> calls_;  // oldest first; each lives in its coroutine
+    std::optional<Clock::TimerId> watch_;
+};
+
+}  // namespace
+
+std::shared_ptr<ledger::BookieConnection> make_local_connection(Runtime runtime, BookieId bookie, LedgerStore& store,
+                                                                Gate& gate) {
+    return std::make_shared<LocalConnection>(runtime, std::move(bookie), store, gate);
+}
+
+}  // namespace millrace::bookie
