@@ -8,5 +8,5 @@ millrace_library(segmentstore
   USES tables container storage_open storage log transport wire telemetry model runtime base)
 millrace_test(segmentstore
   SOURCES session_access_test.cc session_appends_test.cc session_throttle_test.cc session_containers_test.cc session_test.cc
-    store_test.cc takeover_test.cc
+    store_test.cc takeover_test.cc deleted_names_test.cc
   USES segmentstore log_testing storage_testing runtime_asio sim)

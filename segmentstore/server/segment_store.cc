@@ -169,6 +169,7 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
     logs_ = std::move(logs);
     storage_ = std::move(storage);
     make_host();
+    shared_.deleted.emplace();
     shared_.is_elsewhere = [this](ContainerId id) {
         // A new Rust writer panics at WrongHost, so the store says that only when it is sure.
         if (!options_.knows_its_containers()) return false;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/model/store_attributes.h"
+#include "common/runtime/rare.h"
 #include "segmentstore/server/answers.h"
 #include "segmentstore/server/session.h"
 
@@ -44,7 +45,15 @@ Session::Next Session::on(wire::CreateSegment message) {
     const container::ScalePolicy policy{message.target_rate, message.scale_type,
                                         std::max<std::int64_t>(0, message.rollover_size_bytes)};
     container::Outcome outcome{container::Status::kFull, {}};
-    if (shared_.throttle.may_free()) outcome = container->create(message.segment, policy);
+    if (shared_.deleted && shared_.deleted->contains(message.segment)) {
+        MR_PROBE("store.late_creation");
+        // The segment still exists if the deletion has failed.
+        const container::InfoOutcome found = container->info(message.segment);
+        const bool exists = found.status == container::Status::kOk;
+        outcome = {exists ? container::Status::kAlreadyExists : found.status, found.depends_on};
+    } else if (shared_.throttle.may_free()) {
+        outcome = container->create(message.segment, policy);
+    }
     return answer(container, outcome, reply_to<wire::SegmentCreated>(message), {message.request_id, message.segment});
 }
 
@@ -61,6 +70,7 @@ Session::Next Session::on(wire::DeleteSegment message) {
     const ContainerHandle& container = container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) outcome = container->remove(message.segment);
+    if (shared_.deleted) shared_.deleted->add(message.segment);
     return answer(container, outcome, reply_to<wire::SegmentDeleted>(message), {message.request_id, message.segment});
 }
 

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "common/base/result.h"
@@ -14,6 +15,7 @@
 #include "common/transport/connection_options.h"
 #include "segmentstore/container/admission.h"
 #include "segmentstore/server/container_directory.h"
+#include "segmentstore/server/deleted_names.h"
 #include "segmentstore/server/principal.h"
 #include "segmentstore/server/segment_store.h"
 #include "segmentstore/server/server_metrics.h"
@@ -48,6 +50,8 @@ struct SessionShared {
 
     // The store-wide limit on waiting reads; see SegmentReads::kWaitingAlways. Each read takes about 200 bytes.
     std::size_t waiting_reads_max = 500'000;
+    // Empty outside a cluster, where only one controller creates and deletes.
+    std::optional<DeletedNames> deleted{};
     // When the last delayed answer is due.
     MonotonicTime late_until{};
     std::size_t held_bytes = 0;  // the size of the held requests of all connections
