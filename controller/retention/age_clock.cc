@@ -5,6 +5,7 @@
 #include <cmath>
 #include <cstdlib>
 #include <string>
+#include <utility>
 
 #include "common/base/check.h"
 #include "common/telemetry/log.h"
@@ -26,7 +27,7 @@ constexpr int kOffTimesMax = 64;
 }  // namespace
 
 Task<Result<void>> AgeClock::look() {
-    if (!begun_) MR_CO_TRY_VOID(co_await begin());
+    if (source_ != Source::kOwn) MR_CO_TRY_VOID(co_await begin());
     const std::int64_t uptime = uptime_ms();
     const std::int64_t wall = wall_ms();
     const std::int64_t passed = uptime - now_.uptime_ms();
@@ -57,8 +58,23 @@ Task<Result<void>> AgeClock::look() {
     co_return ok();
 }
 
+void AgeClock::follow(records::AgeClockRecord sample, std::chrono::milliseconds delay) {
+    now_ = std::move(sample);
+    now_.set_uptime_ms(uptime_ms());
+    lag_ms_ = delay.count();
+    source_ = Source::kLeader;
+}
+
+std::optional<records::AgeClockRecord> AgeClock::sample() const {
+    if (source_ != Source::kOwn) return std::nullopt;
+    records::AgeClockRecord sample = now_;
+    sample.set_time_ms(running_ms());
+    return sample;
+}
+
 void AgeClock::stamp(records::RetentionCutRecord& cut) const {
-    cut.set_time_ms(running_ms());
+    // A stamp that is too early would make the cut look older than it is.
+    cut.set_time_ms(running_ms() + lag_ms_);
     cut.set_run(now_.run());
 }
 
@@ -71,11 +87,13 @@ bool AgeClock::from_future(const records::RetentionCutRecord& cut) const {
 std::int64_t AgeClock::now_ms() const { return running_ms() + off_ms_until(now_.run()); }
 
 std::int64_t AgeClock::time_ms(const records::RetentionCutRecord& cut) const {
+    // A later leader stamped the cut, and its clock may be behind the one that this controller still follows.
+    if (source_ == Source::kLeader && cut.run() > now_.run()) return now_ms();
     return cut.time_ms() + off_ms_until(cut.run());
 }
 
 std::int64_t AgeClock::running_ms() const {
-    MR_CHECK(begun_);
+    MR_CHECK(is_set());
     return now_.time_ms() + uptime_ms() - now_.uptime_ms();
 }
 
@@ -91,6 +109,10 @@ Task<Result<void>> AgeClock::begin() {
     Result<records::AgeClockRecord> stored = co_await store_.age_clock();
     if (!stored && !stored.error().is(ErrorCode::kCorrupt)) co_return std::move(stored).error();
     if (!stored) MR_LOG_WARN("the ages of events are estimated anew", {"reason", stored.error().to_string()});
+    // The record is up to ten minutes old. A follower that now leads knows how far the last leader's clock has come.
+    const bool followed = source_ == Source::kLeader && stored && stored->run() == now_.run();
+    const std::int64_t unrecorded_ms = followed ? std::max<std::int64_t>(running_ms() - stored->time_ms(), 0) : 0;
+    source_ = Source::kNone;
     now_ = stored ? std::move(*stored) : records::AgeClockRecord{};
     const std::int64_t uptime = uptime_ms();
     const std::int64_t wall = wall_ms();
@@ -108,6 +130,8 @@ Task<Result<void>> AgeClock::begin() {
             now_.set_wall_ms(latest.time_ms());
         }
         now_.set_run(now_.run() + 1);
+        now_.set_time_ms(now_.time_ms() + unrecorded_ms);
+        now_.set_wall_ms(now_.wall_ms() + unrecorded_ms);
         if (now_.time_ms() == 0) {  // no cuts exist yet, so the downtime does not matter
             now_.set_time_ms(wall);
             now_.set_wall_ms(wall);
@@ -122,7 +146,8 @@ Task<Result<void>> AgeClock::begin() {
         seen_wall_ms_ = wall;
     }
     even_since_ms_ = uptime;
-    begun_ = true;
+    source_ = Source::kOwn;
+    lag_ms_ = 0;
     co_return ok();
 }
 

@@ -13,11 +13,16 @@
 //
 // Events may therefore outlive their policy by the machine's downtime, but retention never stops. They are deleted
 // early only if the wall clock was behind during all earlier runs, or stays ahead for more than an hour after a start.
+//
+// In a cluster the leader keeps this clock, and the other controllers follow it: uptimes of different machines cannot
+// be compared.
 // Thread rule: one executor. Lifetime: store and runtime outlive it and its calls.
 #pragma once
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
+#include <optional>
 
 #include "common/runtime/runtime.h"
 #include "controller/store/stream_store.h"
@@ -29,8 +34,15 @@ public:
     AgeClock(Runtime runtime, store::StreamStore& store) : clock_{runtime.clock}, store_{store} {}
 
     // Samples the machine's clocks, and persists a sample every ten minutes. Call it at least that often, one call at a
-    // time, and before any other method.
+    // time.
     Task<Result<void>> look();
+    // Replaces look() on a controller that does not lead. The leader took `sample` at most `delay` ago.
+    void follow(records::AgeClockRecord sample, std::chrono::milliseconds delay);
+    // The clock's present value, for followers; empty unless this controller keeps the clock.
+    std::optional<records::AgeClockRecord> sample() const;
+    // Whether look() or follow() has succeeded, so that the methods below may be called.
+    bool is_set() const { return source_ != Source::kNone; }
+
     // Stamps the cut with the current time.
     void stamp(records::RetentionCutRecord& cut) const;
     // Whether an older version stamped the cut with a time in the future.
@@ -40,6 +52,8 @@ public:
     std::int64_t time_ms(const records::RetentionCutRecord& cut) const;
 
 private:
+    enum class Source : std::uint8_t { kNone, kOwn, kLeader };
+
     Task<Result<void>> begin();
     // Measures the machine's downtime, once the wall clock can be trusted.
     void measure(std::int64_t wall_ms);
@@ -53,7 +67,8 @@ private:
 
     Clock& clock_;
     store::StreamStore& store_;
-    bool begun_ = false;
+    Source source_ = Source::kNone;
+    std::int64_t lag_ms_ = 0;         // how far a follower's clock may be behind the leader's
     records::AgeClockRecord now_;     // as of the last look
     std::int64_t seen_wall_ms_ = 0;   // at the last look
     std::int64_t even_since_ms_ = 0;  // the uptime at the wall clock's last jump, or at the first sample

@@ -18,18 +18,26 @@ constexpr std::size_t kNamesAtOnce = 4096;
 constexpr std::chrono::minutes kBetweenWarnings{1};
 // The longest interval between samples of the age clock.
 constexpr std::chrono::minutes kBetweenLooks{5};
+// A controller that has just started asks the leader for the age clock this often.
+constexpr std::chrono::seconds kBetweenFirstLooks{1};
+constexpr int kFirstLooks = 10;
 
 }  // namespace
 
 void Retention::start(std::chrono::nanoseconds period) {
     gate_.spawn(runtime_.executor, [this, period]() -> Task<void> {
+        // The leader may be starting as well. That should neither cost a whole period nor cause a warning.
+        for (int look = 0; look < kFirstLooks && !stopped_ && !share_.leads(); ++look) {
+            if (!share_.is_empty() && co_await set_clock()) break;
+            if (!stopped_) co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kBetweenFirstLooks);
+        }
         while (!stopped_) {
             const MonotonicTime next = runtime_.clock.now() + period;
             co_await round();
             while (!stopped_ && runtime_.clock.now() < next) {
                 co_await stopping_.wait_until(runtime_.clock, std::min(next, runtime_.clock.now() + kBetweenLooks));
                 // Ignore a failure; the next sample makes up for it.
-                if (!stopped_) (void)co_await age_clock_.look();
+                if (!stopped_) (void)co_await set_clock();
             }
         }
     });
@@ -46,8 +54,19 @@ Task<void> Retention::round() {
     tell(*tally, listed);
 }
 
+Task<Result<void>> Retention::set_clock() {
+    if (share_.leads()) co_return co_await age_clock_.look();
+    const std::chrono::milliseconds asked = runtime_.clock.uptime();
+    Result<records::AgeClockRecord> sample = co_await share_.leaders_age_clock();
+    if (sample) age_clock_.follow(std::move(*sample), runtime_.clock.uptime() - asked);
+    // An earlier sample stays valid, because this machine's uptime carries it forward.
+    if (age_clock_.is_set()) co_return ok();
+    co_return std::move(sample).error().while_doing("asking the leader for the age clock");
+}
+
 Task<Result<void>> Retention::keep_all(std::shared_ptr<Tally> tally) {
-    MR_CO_TRY_VOID(co_await age_clock_.look());
+    if (share_.is_empty()) co_return ok();
+    MR_CO_TRY_VOID(co_await set_clock());
     MR_CO_TRY(const auto subscribers, co_await store_.subscribers());
     std::erase_if(told_kept_, [&subscribers](const StreamName& stream) { return subscribers->of(stream).empty(); });
     MR_CO_TRY(const std::vector<std::string> parts, co_await store_.retention_parts());
@@ -75,8 +94,8 @@ Task<void> Retention::keep_some(std::vector<StreamName> streams, std::shared_ptr
         by_text->emplace(texts.back(), std::move(stream));
     }
     (void)co_await workflow::for_all(std::move(texts), [this, by_text, tally](std::string text) -> Task<Result<void>> {
-        if (stopped_) co_return ok();
         const StreamName& stream = by_text->at(text);
+        if (stopped_ || !share_.holds(stream)) co_return ok();
         const Result<Keeper::KeptFor> kept = co_await keeper_.keep(stream);
         ++tally->streams;
         if (kept && *kept) {

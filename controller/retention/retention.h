@@ -14,21 +14,25 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "controller/retention/keeper.h"
+#include "controller/workflow/share.h"
 
 namespace millrace::controller::retention {
 
 class Retention {
 public:
-    Retention(Runtime runtime, store::StreamStore& store, segments::Segments& segments, workflow::Engine& engine)
+    Retention(Runtime runtime, store::StreamStore& store, segments::Segments& segments, workflow::Engine& engine,
+              workflow::Share& share = workflow::Share::everything())
         : runtime_{runtime},
+          share_{share},
           store_{store},
           age_clock_{runtime, store},
           keeper_{runtime, store, segments, engine, age_clock_} {}
 
     // Starts a round now and one every `period`. A slow round delays the next.
     void start(std::chrono::nanoseconds period);
-    // Checks every stream once.
+    // Checks every stream of this controller's share once.
     Task<void> round();
+    const AgeClock& age_clock() const { return age_clock_; }
 
     // Ends the round after the streams in progress. Does not wait.
     void stop();
@@ -44,6 +48,7 @@ private:
         std::optional<Error> error;
     };
 
+    Task<Result<void>> set_clock();
     Task<Result<void>> keep_all(std::shared_ptr<Tally> tally);
     Task<void> keep_some(std::vector<StreamName> streams, std::shared_ptr<Tally> tally);
     void tell(const Tally& tally, const Result<void>& listed);
@@ -51,6 +56,7 @@ private:
     void tell_kept(const StreamName& stream, const stream::ReaderGroupName& group);
 
     Runtime runtime_;
+    workflow::Share& share_;
     store::StreamStore& store_;
     AgeClock age_clock_;
     Keeper keeper_;

@@ -9,6 +9,7 @@
 #include "controller/retention/retention.h"
 #include "controller/scaling/scaler.h"
 #include "controller/segments/wire_segments.h"
+#include "controller/server/cluster_share.h"
 #include "controller/service/handlers.h"
 #include "controller/tables/table_service.h"
 #include "controller/time/watermarks.h"
@@ -36,6 +37,12 @@ Stores reach_stores(Runtime runtime, const ControllerOptions& options, metadata:
             std::make_unique<service::SingleServer>(options.advertise, options.segment_store, options.containers)};
 }
 
+std::unique_ptr<workflow::Share> share_of(Runtime runtime, rpc::Rpc& rpc, metadata::MetadataStore& session,
+                                          const ControllerOptions& options) {
+    if (!options.cluster) return std::make_unique<workflow::Share>();
+    return std::make_unique<ClusterShare>(runtime.clock, rpc, *options.cluster->view, session, options.cluster->node);
+}
+
 class Server final : public Controller {
 public:
     Server(Runtime runtime, rpc::Rpc& rpc, metadata::MetadataStore& metadata, ControllerOptions options)
@@ -45,10 +52,11 @@ public:
           store_{metadata, runtime.clock},
           stores_{reach_stores(runtime, options_, metadata.session())},
           engine_{runtime, store_, *stores_.segments},
-          retention_{runtime, store_, *stores_.segments, engine_},
+          share_{share_of(runtime, rpc, metadata, options_)},
+          retention_{runtime, store_, *stores_.segments, engine_, *share_},
           scaler_{runtime, store_, engine_, options_.scaling, options_.containers},
           watermarks_{runtime, store_,
-                      [this] { return reach_stores(runtime_, options_, metadata_.session()).segments; }},
+                      [this] { return reach_stores(runtime_, options_, metadata_.session()).segments; }, *share_},
           service_{runtime, store_, *stores_.segments, engine_, *stores_.topology},
           transactions_{runtime,
                         store_,
@@ -66,6 +74,7 @@ public:
         const auto lease_max = std::chrono::floor<std::chrono::milliseconds>(options_.transaction_lease_max);
         handlers.merge(transactions::handlers(transactions_, lease_max));
         handlers.emplace(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
+        handlers.emplace(kAgeClockMethod, [this](rpc::Request) { return answer_with(retention_.age_clock()); });
         handlers.emplace(cluster::kReportLoadMethod,
                          [this](rpc::Request call) { return take_report(std::move(call.body)); });
         handlers.emplace(cluster::kHeatmapMethod,
@@ -124,16 +133,13 @@ private:
         co_return co_await tables_.resume();
     }
 
-    // Starts the background work that one controller does for the whole cluster.
     void start_duties() {
-        const auto start_rounds = [this] {
-            retention_.start(options_.retention_period);
-            watermarks_.start(options_.watermark_period);
-        };
-        if (!options_.cluster) return start_rounds();
+        retention_.start(options_.retention_period);
+        watermarks_.start(options_.watermark_period);
+        if (!options_.cluster) return;
         const ClusterRole& role = *options_.cluster;
         leader_.emplace(runtime_, *role.view, metadata_, role.node, role.times,
-                        Leader::Duties{.elected = start_rounds, .adopt_workflows = [this] { return resume(); }});
+                        Leader::Duties{.elected = [] {}, .adopt_workflows = [this] { return resume(); }});
     }
 
     Task<Result<std::string>> status() {
@@ -172,6 +178,7 @@ private:
     store::StreamStore store_;
     const Stores stores_;
     workflow::Engine engine_;
+    const std::unique_ptr<workflow::Share> share_;
     retention::Retention retention_;
     scaling::Scaler scaler_;
     time::Watermarks watermarks_;

@@ -43,6 +43,7 @@ Task<Result<void>> Watermarks::round() {
     // Writers cannot note their time while the metadata store is away, so their timeouts start again.
     if (!listed) progress_.clear();
     MR_CO_TRY(std::vector<StreamName> streams, std::move(listed));
+    std::erase_if(streams, [this](const StreamName& name) { return !share_.holds(name); });
     Result<void> result = ok();
     while (!streams.empty() && !gate_.closed()) {
         const auto some = streams.end() - static_cast<std::ptrdiff_t>(std::min(streams.size(), kStreamsPerConnection));

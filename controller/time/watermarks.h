@@ -16,6 +16,7 @@
 #include "controller/store/cuts.h"
 #include "controller/time/watermark.h"
 #include "controller/time/watermark_metrics.h"
+#include "controller/workflow/share.h"
 
 namespace millrace::controller::time {
 
@@ -25,8 +26,9 @@ public:
     // truncation.
     using Connect = std::function<std::unique_ptr<segments::Segments>()>;
 
-    Watermarks(Runtime runtime, store::StreamStore& store, Connect connect)
-        : runtime_{runtime}, store_{store}, connect_{std::move(connect)} {}
+    Watermarks(Runtime runtime, store::StreamStore& store, Connect connect,
+               const workflow::Share& share = workflow::Share::everything())
+        : runtime_{runtime}, store_{store}, share_{share}, connect_{std::move(connect)} {}
 
     void start(std::chrono::nanoseconds period);
     Task<void> close();
@@ -48,6 +50,7 @@ private:
 
     const Runtime runtime_;
     store::StreamStore& store_;
+    const workflow::Share& share_;
     const Connect connect_;
     std::shared_ptr<segments::Segments> segments_;  // during a round
     WatermarkMetrics metrics_;

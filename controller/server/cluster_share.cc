@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/server/cluster_share.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+
+#include "common/cluster/load_report.h"
+#include "controller/store/values.h"
+
+namespace millrace::controller {
+
+namespace {
+
+constexpr std::chrono::seconds kLeaderPatience{2};
+
+}  // namespace
+
+Task<Result<std::string>> answer_with(const retention::AgeClock& clock) {
+    std::optional<records::AgeClockRecord> sample = clock.sample();
+    if (!sample) co_return Error{ErrorCode::kUnavailable, "this controller does not keep the age clock yet"};
+    co_return store::stored(std::move(*sample));
+}
+
+bool ClusterShare::is_registered() const {
+    return view_.session().get() == &session_ && view_.is_registered_here(node_);
+}
+
+// Controllers of level 1 know no shares: their leader does all the work, and the others do none.
+bool ClusterShare::is_divided() const {
+    return std::ranges::all_of(view_.state().members, [](const auto& one) {
+        return !one.second.controller || one.second.report.level >= cluster::kSecondLevel;
+    });
+}
+
+bool ClusterShare::leads() const { return is_registered() && view_.state().leader() == node_; }
+
+bool ClusterShare::is_empty() const { return is_divided() ? !is_registered() : !leads(); }
+
+bool ClusterShare::holds(const StreamName& stream) const {
+    if (is_empty()) return false;
+    if (!is_divided()) return true;
+    const cluster::Member* const holder = cluster::holder_of(view_.state(), cluster::name_group_of(stream));
+    return holder != nullptr && holder->id == node_;
+}
+
+Task<Result<records::AgeClockRecord>> ClusterShare::leaders_age_clock() {
+    const cluster::Member* const leader = view_.state().member(view_.state().leader());
+    if (leader == nullptr) co_return Error{ErrorCode::kUnavailable, "the cluster has no leader"};
+    const std::unique_ptr<rpc::Channel> channel = rpc_.channel(cluster::controller_inside(*leader));
+    const Result<std::string> reply =
+        co_await channel->call(std::string{kAgeClockMethod}, "", Deadline::after(clock_, kLeaderPatience));
+    co_await channel->close();
+    if (!reply) co_return reply.error();
+    co_return store::parsed<records::AgeClockRecord>(std::string{kAgeClockMethod}, *reply);
+}
+
+}  // namespace millrace::controller

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A controller's share of a cluster's streams: the same groups of names for which it gets load reports and coordinates
+// transactions (docs/internals/decisions/controllers.md).
+// Thread rule: one executor. Lifetime: the arguments outlive it, and it outlives its calls.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "common/cluster/view.h"
+#include "common/rpc/rpc.h"
+#include "controller/retention/age_clock.h"
+#include "controller/workflow/share.h"
+
+namespace millrace::controller {
+
+// Millrace's own call on the leader's port. The request is empty, and the reply is an AgeClockRecord.
+inline constexpr std::string_view kAgeClockMethod = "/millrace.Cluster/getAgeClock";
+// kUnavailable: this controller does not keep the clock.
+Task<Result<std::string>> answer_with(const retention::AgeClock& clock);
+
+class ClusterShare final : public workflow::Share {
+public:
+    ClusterShare(Clock& clock, rpc::Rpc& rpc, const cluster::View& view, const metadata::MetadataStore& session,
+                 cluster::NodeId node)
+        : clock_{clock}, rpc_{rpc}, view_{view}, session_{session}, node_{node} {}
+
+    bool holds(const StreamName& stream) const override;
+    bool is_empty() const override;
+    bool leads() const override;
+    Task<Result<records::AgeClockRecord>> leaders_age_clock() override;
+
+private:
+    bool is_registered() const;
+    bool is_divided() const;
+
+    Clock& clock_;
+    rpc::Rpc& rpc_;
+    const cluster::View& view_;
+    const metadata::MetadataStore& session_;
+    const cluster::NodeId node_;
+};
+
+}  // namespace millrace::controller
