@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "common/cluster/change.h"
 #include "common/cluster/status.h"
 #include "common/runtime/random.h"
 
@@ -100,6 +101,7 @@ TEST(ClusterStateTest, DecodersSurviveMutatedRecords) {
     fuzz<Registration>(state.members.at(1), decode_registration);
     fuzz(state.map, [](const std::string& bytes) { return decode_map(bytes, 3); });
     fuzz(status_of(state), decode_status);
+    fuzz(Change{Change::Kind::kMove, 2, ContainerId{1}, LogKind::kBoth}, decode_change);
     EXPECT_TRUE(decode_map(encode(state.map), 4).error().is(ErrorCode::kCorrupt));
 }
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 #include <tuple>
+#include <utility>
 
 namespace millrace::controller {
 namespace {
@@ -23,6 +24,7 @@ public:
 
     cluster::ContainerMap decide() && {
         for (std::uint32_t number = 0; number < state_.containers(); ++number) fail_over(ContainerId{number});
+        for (const auto& [container, node] : state_.map.pinned) return_to_pin(container, node);
         std::size_t moving = 0;
         for (std::uint32_t number = 0; number < state_.containers(); ++number)
             moving += !is_at_rest(ContainerId{number});
@@ -51,30 +53,56 @@ private:
         };
         const bool is_orphan =
             member != nullptr ? !member->takes_containers() : node == cluster::kNoNode || verdicts_.gone.contains(node);
-        if (stores_.empty() || !(is_orphan || (member != nullptr && cannot_serve(member)))) return;
+        // A drained store is the last resort: availability counts more than the operator's wish.
+        const auto unfitness = [&](const Member* one) {
+            return std::pair{cannot_serve(one), !state_.may_have_containers(*one)};
+        };
+        const bool is_misplaced = member != nullptr && unfitness(member) != std::pair{false, false};
+        if (stores_.empty() || !(is_orphan || is_misplaced)) return;
         const Member* const best = std::ranges::min(stores_, {}, [&](const Member* one) {
             const cluster::ContainerReport& has = one->containers;
-            return std::tuple{cannot_serve(one), !has.serving.contains(container), !has.unservable.empty(),
+            return std::tuple{unfitness(one), !has.serving.contains(container), !has.unservable.empty(),
                               load_[one->id]};
         });
         // When no store can serve the container, the cause lies elsewhere and a move does not help.
-        if (is_orphan || !cannot_serve(best)) assign(container, best->id);
+        if (is_orphan || unfitness(best) < unfitness(member)) assign(container, best->id);
+    }
+
+    bool takes_more(const Member& store) const {
+        return state_.may_have_containers(store) && verdicts_.stable.contains(store.id) &&
+               store.containers.unservable.empty();
+    }
+
+    void return_to_pin(ContainerId container, NodeId node) {
+        const Member* const member = state_.member(node);
+        if (member != nullptr && takes_more(*member) && is_at_rest(container)) assign(container, node);
+    }
+
+    bool is_pinned_to(ContainerId container, NodeId node) const {
+        const auto pin = map_.pinned.find(container);
+        return pin != map_.pinned.end() && pin->second == node;
     }
 
     // Moves a container from the fullest store to the emptiest one, if they differ by more than one.
     bool rebalance_one() {
         std::vector<const Member*> takers = stores_;
-        std::erase_if(takers, [this](const Member* one) {
-            return !verdicts_.stable.contains(one->id) || !one->containers.unservable.empty();
+        std::erase_if(takers, [this](const Member* one) { return !takes_more(*one); });
+        // A store may be full of pinned containers, which cannot move.
+        std::vector<const Member*> givers = stores_;
+        std::erase_if(givers, [this](const Member* one) {
+            return std::ranges::count_if(map_.pinned, [&](const auto& pin) {
+                       return pin.second == one->id && map_.assigned[pin.first.number()] == one->id;
+                   }) == static_cast<std::ptrdiff_t>(load_[one->id]);
         });
-        if (takers.empty()) return false;
+        if (takers.empty() || givers.empty()) return false;
         const auto load = [this](const Member* one) { return load_[one->id]; };
-        const NodeId from = std::ranges::max(stores_, {}, load)->id;
+        const NodeId from = std::ranges::max(givers, {}, load)->id;
         const NodeId to = std::ranges::min(takers, {}, load)->id;
         if (load_[from] <= load_[to] + 1) return false;
         for (std::uint32_t number = 0; number < state_.containers(); ++number) {
-            if (map_.assigned[number] != from || !is_at_rest(ContainerId{number})) continue;
-            assign(ContainerId{number}, to);
+            const ContainerId container{number};
+            if (map_.assigned[number] != from || !is_at_rest(container) || is_pinned_to(container, from)) continue;
+            assign(container, to);
             return true;
         }
         return false;
@@ -88,7 +116,8 @@ private:
                 state_.members, [&](const auto& one) { return one.second.address() == node->second; });
             const bool are_too_many = map_.known.size() > state_.members.size() + kGoneNodesMax;
             const bool forget = state_.member(node->first) == nullptr && (is_replaced || are_too_many);
-            node = forget ? map_.known.erase(node) : std::next(node);
+            const NodeId id = (node++)->first;
+            if (forget) map_.forget(id);
         }
     }
 

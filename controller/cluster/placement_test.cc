@@ -84,6 +84,63 @@ TEST(ContainerPlacement, BalancesWithTheFewestMoves) {
     }
 }
 
+TEST(ContainerPlacement, ADrainedOrOutdatedStoreIsTheLastResort) {
+    for (const bool drained : {true, false}) {
+        cluster::ClusterState state = cluster_of({1, 2}, {1, 2, 2});
+        state.settings.level = cluster::kSecondLevel;
+        if (drained) state.map.drained = {1};
+        if (!drained) state.members[1].report.level = cluster::kFirstLevel;
+        EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1, 2}}).assigned, ElementsAre(2, 2, 2));
+        state.members[2].containers.unservable.emplace(0);
+        EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1, 2}}).assigned, ElementsAre(1, 2, 2));
+        state.members.erase(2);
+        EXPECT_THAT(place_containers(state, {.gone = {2}, .stable = {1}}).assigned, ElementsAre(1, 1, 1));
+    }
+}
+
+TEST(ContainerPlacement, APinnedContainerReturnsWhenItsNodeIsStable) {
+    cluster::ClusterState state = cluster_of({1, 2}, {1, 1});
+    state.map.pinned = {{ContainerId{1}, 2}};
+    EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1}}).assigned, ElementsAre(1, 1));
+    EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1, 2}}).assigned, ElementsAre(1, 2));
+}
+
+TEST(ContainerPlacement, ComesToRestWithAnyPinsAndDrains) {
+    for (std::uint64_t seed = 1; seed <= 500; ++seed) {
+        SCOPED_TRACE(seed);
+        SeededRandom random{seed};
+        const std::set<NodeId> nodes{1, 2, 3, 4, 5};
+        const auto any_node = [&] { return static_cast<NodeId>(random.between(1, 6)); };
+        cluster::ContainerMap map;
+        for (std::uint32_t number = 0; number < 20; ++number) {
+            map.assigned.push_back(any_node());
+            if (random.one_in(seed % 5 + 1)) map.pinned[ContainerId{number}] = std::min(any_node(), any_node());
+        }
+        for (std::uint64_t count = random.between(0, 4); count > 0; --count) map.drained.insert(any_node());
+        bool is_at_rest = false;
+        for (int round = 0; round < 20 && !is_at_rest; ++round) {
+            cluster::ClusterState state = cluster_of(nodes, map.assigned);
+            state.map = map;
+            map = place_containers(state, {.gone = {}, .stable = nodes});
+            is_at_rest = map == state.map;
+        }
+        ASSERT_TRUE(is_at_rest);
+        for (std::uint32_t number = 0; number < 20; ++number) {
+            const NodeId node = map.assigned[number];
+            EXPECT_FALSE(map.drained.contains(node));
+            const auto pin = map.pinned.find(ContainerId{number});
+            if (pin != map.pinned.end() && !map.drained.contains(pin->second)) {
+                EXPECT_EQ(node, pin->second);
+                continue;
+            }
+            for (const NodeId other : nodes) {
+                if (map.drained.contains(other)) continue;
+                EXPECT_LE(std::ranges::count(map.assigned, node), std::ranges::count(map.assigned, other) + 1);
+            }
+        }
+    }
+}
+
 TEST(ContainerPlacement, RemembersABoundedNumberOfNodesUntilTheyAreReplaced) {
     cluster::ClusterState state = cluster_of({1}, {1});
     state.map.known = {{2, {"host1", 12345}}, {3, {"host3", 12345}}};

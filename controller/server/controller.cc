@@ -4,6 +4,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "common/telemetry/log.h"
+#include "controller/cluster/changes.h"
 #include "controller/cluster/cluster_topology.h"
 #include "controller/cluster/leader.h"
 #include "controller/retention/retention.h"
@@ -75,6 +76,9 @@ public:
         handlers.merge(transactions::handlers(transactions_, lease_max));
         handlers.emplace(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
         handlers.emplace(kAgeClockMethod, [this](rpc::Request) { return answer_with(retention_.age_clock()); });
+        handlers.emplace(cluster::kChangeMethod, [this](rpc::Request call) {
+            return change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, std::move(call.body));
+        });
         handlers.emplace(cluster::kReportLoadMethod,
                          [this](rpc::Request call) { return take_report(std::move(call.body)); });
         handlers.emplace(cluster::kHeatmapMethod,

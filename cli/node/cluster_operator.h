@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The client side of `millrace cluster ...`: it asks controllers for changes, and waits for their effect.
+// Thread rule: one executor. Lifetime: no call may be running at destruction.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "common/cluster/change.h"
+#include "common/cluster/waits.h"
+#include "common/runtime/clock.h"
+#include "common/runtime/task.h"
+
+namespace millrace::cli {
+
+class ClusterOperator {
+public:
+    static constexpr std::chrono::milliseconds kPoll{200};
+    // A log notices a lost bookie within a second, so a shorter look at a healthy cluster proves little.
+    static constexpr std::chrono::milliseconds kSteady{1500};
+
+    using Call = std::function<Task<Result<std::string>>(std::string method, std::string request)>;
+    using Condition = std::function<cluster::Obstacles(const cluster::Status&)>;
+
+    // `call` reaches any controller. `waiting` gets the reasons for a wait, each time they change.
+    ClusterOperator(Clock& clock, Call call, std::function<void(const std::string&)> waiting)
+        : clock_{clock}, call_{std::move(call)}, waiting_{std::move(waiting)} {}
+
+    Task<Result<cluster::Status>> change(cluster::Change change);
+    // Both outlast restarts of controllers and of ZooKeeper. kTimedOut names what is missing.
+    Task<Result<cluster::Status>> wait_until(Condition condition, Deadline deadline);
+    // Does not trust the registration of a node that has just crashed: each node must answer a roll call.
+    Task<Result<cluster::Status>> wait_healthy(Deadline deadline);
+
+private:
+    Task<Result<cluster::Status>> ask(std::string_view method, std::string request);
+
+    Clock& clock_;
+    const Call call_;
+    const std::function<void(const std::string&)> waiting_;
+    std::string told_;  // the last reasons given to `waiting_`
+};
+
+}  // namespace millrace::cli

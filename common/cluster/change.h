@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What an operator can change in a running cluster, and the rules for it. Pure; any thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "common/cluster/state.h"
+
+namespace millrace::cluster {
+
+// Millrace's own call on the controller's port. Its reply is the Status after the change.
+inline constexpr std::string_view kChangeMethod = "/millrace.Cluster/change";
+
+struct Change {
+    // The numbers are those of records::ClusterChange::Kind, which also describes them.
+    enum class Kind : std::uint8_t { kMove = 1, kDrain, kUndrain, kRemove, kSetLog, kFinishUpgrade, kRollCall };
+
+    Kind kind = Kind::kRollCall;
+    NodeId node = kNoNode;
+    ContainerId container{};
+    LogKind log = LogKind::kBookKeeper;
+    bool operator==(const Change&) const = default;
+};
+
+// Returns the state after the change; its map or its settings differ, never both.
+// `apache_bookies`: how many are registered and writable.
+// kInvalidArgument, kNotFound: the cluster does not allow the change.
+Result<ClusterState> apply_change(ClusterState state, const Change& change, std::size_t apache_bookies);
+
+// What the change has done, such as "node 3 is drained".
+std::string describe(const Change& change);
+
+std::string encode(const Change& change);
+// kCorrupt, kUnsupported.
+Result<Change> decode_change(const std::string& bytes);
+
+}  // namespace millrace::cluster

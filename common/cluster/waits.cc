@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/cluster/waits.h"
+
+#include <algorithm>
+
+namespace millrace::cluster {
+namespace {
+
+std::string count_of(std::uint64_t count, const std::string& thing) {
+    return std::to_string(count) + " " + thing + (count == 1 ? "" : "s");
+}
+
+void add_node_obstacles(const Status& status, const Status::Node& node, Obstacles& all) {
+    const std::string name = "node " + std::to_string(node.id);
+    // The operator has taken a drained node out of service, and may stop it.
+    if (node.state != NodeState::kServing && !(node.drained && node.state == NodeState::kGone)) {
+        all.push_back(name + " is " + std::string{to_string(node.state)});
+    }
+    if (node.state == NodeState::kGone) return;
+    const NodeReport& report = node.report;
+    if (report.level < status.level) all.push_back(name + " runs too old a version for the cluster");
+    for (const Trouble& trouble : report.troubles) all.push_back(name + ": " + trouble.sentence);
+    const bool uses_built_in = status.log != LogKind::kBookKeeper;
+    if (uses_built_in && report.bookie && !node.drained && report.bookie->state != BookieState::kWritable) {
+        all.push_back("the bookie of " + name + " is " + std::string{to_string(report.bookie->state)});
+    }
+    if (!node.drained) return;
+    const Obstacles draining = drain_obstacles(status, node.id);
+    all.insert(all.end(), draining.begin(), draining.end());
+}
+
+}  // namespace
+
+Obstacles health_obstacles(const Status& status) {
+    Obstacles all;
+    std::uint64_t on_old_kind = 0;
+    for (const Status::Node& node : status.nodes) {
+        add_node_obstacles(status, node, all);
+        if (status.log == LogKind::kBuiltIn) on_old_kind += node.report.logs_on_bookkeeper;
+        if (status.log == LogKind::kBookKeeper) on_old_kind += node.report.logs_on_built_in;
+    }
+    if (status.leader == kNoNode) all.emplace_back("no controller leads");
+    if (status.unserved() > 0) all.push_back("no node serves " + count_of(status.unserved(), "container"));
+    const auto moving = std::ranges::count_if(status.places, [](const Status::Place& place) {
+        return place.server != kNoNode && place.server != place.assigned;
+    });
+    if (moving > 0)
+        all.push_back("other nodes must take over " + count_of(static_cast<std::uint64_t>(moving), "container"));
+    if (status.under_replicated > 0) {
+        all.push_back("too few bookies hold the newest events of " + count_of(status.under_replicated, "container"));
+    }
+    if (on_old_kind > 0) all.push_back("bookies of the previous kind still hold " + count_of(on_old_kind, "log"));
+    return all;
+}
+
+Obstacles roll_call_obstacles(const Status& status, std::uint64_t roll_call) {
+    Obstacles all;
+    for (const Status::Node& node : status.nodes) {
+        if (node.state == NodeState::kGone || node.report.level < kSecondLevel) continue;
+        if (node.report.roll_call < roll_call) all.push_back("node " + std::to_string(node.id) + " has not answered");
+    }
+    return all;
+}
+
+Obstacles move_obstacles(const Status& status, ContainerId container, NodeId node) {
+    if (container.number() < status.places.size()) {
+        const Status::Place& place = status.places[container.number()];
+        if (place.server == node && place.assigned == node) return {};
+    }
+    return {"node " + std::to_string(node) + " does not serve container " + to_string(container) + " yet"};
+}
+
+Obstacles drain_obstacles(const Status& status, NodeId node) {
+    const std::string name = "node " + std::to_string(node);
+    const auto found = std::ranges::find(status.nodes, node, &Status::Node::id);
+    if (found == status.nodes.end()) return {};
+    const auto assigned = std::ranges::count(status.places, node, &Status::Place::assigned);
+    const std::uint64_t containers = std::max<std::uint64_t>(found->containers, static_cast<std::uint64_t>(assigned));
+    Obstacles all;
+    if (containers > 0) all.push_back(name + " still has " + count_of(containers, "container"));
+    const std::optional<BookieReport>& bookie = found->report.bookie;
+    if (bookie && bookie->state == BookieState::kRetiring && bookie->ledgers > 0) {
+        all.push_back("the bookie of " + name + " still holds ledgers");
+    }
+    return all;
+}
+
+}  // namespace millrace::cluster
