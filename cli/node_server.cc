@@ -6,6 +6,7 @@
 #include "cli/machine.h"
 #include "cli/rpc_metrics.h"
 #include "cli/server_process.h"
+#include "cli/version.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/telemetry/log.h"
@@ -121,7 +122,9 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
                       .advertise = settings_.advertised(),
                       .advertise_inside = inside.empty() ? settings_.advertised() : inside,
                       .times = {.session_timeout = *settings_.session, .rebalance_after = *settings_.rebalance_after},
-                      .stop_grace = *settings_.stop_grace});
+                      .stop_grace = *settings_.stop_grace,
+                      .leave_time = *settings_.leave,
+                      .software = kVersion});
     if (settings_.is_store) {
         const Result<void> started =
             co_await node_->start_store(store_options(runtime_, settings_, std::move(joined), id));

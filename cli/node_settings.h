@@ -56,6 +56,11 @@ struct NodeSettings : ServerSettings {
         60 * kSecond,
         "How long a node that returns must stay up before it gets containers again; 0: only when another node is lost",
         {.max = 86'400 * kSecond}};
+    Time leave{*this,
+               "leave-seconds",
+               60 * kSecond,
+               "How long a node that is asked to stop may take to hand its containers over",
+               {.max = 3600 * kSecond}};
     Number copies{*this,
                   "copies",
                   3,

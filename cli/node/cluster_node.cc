@@ -19,6 +19,7 @@ ClusterNode::ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc:
       view_{runtime, sessions, options_.containers} {
     registration_.id = options_.id;
     registration_.place = options_.place;
+    registration_.report.software = options_.software;
 }
 
 Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions options) {
@@ -79,6 +80,11 @@ Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
     gate_.spawn(runtime_.executor, [this, ready] { return follow_cluster(ready); });
     Result<void> result = ok();
     while (!ending_ && result) {
+        // This node may have been cut off while the others finished an upgrade.
+        if (const std::uint32_t level = view_.state().settings.level; level > cluster::kNewestLevel) {
+            result = cluster::check_level(level, "the cluster");
+            break;
+        }
         // Restart the controller with each new session, so that it keeps no stale state. A store only registers again.
         if (controller_ && view_.is_current() && view_.session() != controller_session_) {
             co_await close_controller();
@@ -88,10 +94,19 @@ Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
         }
     }
     end();
-    const Deadline deadline = Deadline::after(runtime_.clock, kLeavePatience);
+    co_await leave();
+    co_return result;
+}
+
+Task<void> ClusterNode::leave() {
+    const Deadline deadline = Deadline::after(runtime_.clock, options_.leave_time);
+    hurry_from_ = Deadline::after(runtime_.clock, options_.leave_time / 2);
     const std::set<ContainerId> served = registration_.containers.serving;
     while (awaits_successors(served) && !deadline.passed(runtime_.clock)) co_await view_.wait();
-    co_return result;
+    const bool has_moved = std::ranges::any_of(served, [this](ContainerId container) {
+        return view_.state().map.assigned[container.number()] != options_.id;
+    });
+    if (has_moved && !deadline.passed(runtime_.clock)) co_await sleep_for(runtime_.clock, kLinger);
 }
 
 void ClusterNode::end() {
@@ -102,7 +117,8 @@ void ClusterNode::end() {
 Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
     const Deadline patience = Deadline::after(runtime_.clock, kOpeningPatience);
     while (!gate_.closed()) {
-        if (store_) registration_.containers = store_->follow_map(ending_);
+        if (store_) registration_.containers = store_->follow_map(ending_, hurry_from_.passed(runtime_.clock));
+        registration_.report.roll_call = view_.state().settings.roll_call;
         if (ending_) {
             registration_.state = NodeState::kLeaving;
         } else if (view_.is_registered_here(options_.id) && (has_its_containers() || patience.passed(runtime_.clock))) {

@@ -29,14 +29,18 @@ struct ClusterNodeOptions {
     std::string advertise_inside;  // the host for other nodes
     controller::FailoverTimes times;
     std::chrono::nanoseconds stop_grace = std::chrono::seconds{5};  // for running controller calls
+    // A node that ends waits this long for others to take its containers.
+    std::chrono::nanoseconds leave_time = std::chrono::seconds{60};
+    std::string software{};  // the version of Millrace
 };
 
 class ClusterNode {
 public:
     // Opening a log can be slow while its bookies are down. After this time the node counts as serving anyway.
     static constexpr std::chrono::seconds kOpeningPatience{10};
-    // A node that ends waits this long for others to take its containers.
-    static constexpr std::chrono::seconds kLeavePatience{15};
+    // A node stays this long after its last hand-over. A client that loses its connection before it has read WrongHost
+    // keeps the old address.
+    static constexpr std::chrono::milliseconds kLinger{500};
 
     // `sessions` has a session, and the cluster exists.
     ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, ClusterNodeOptions options);
@@ -47,7 +51,8 @@ public:
     // Waits while ZooKeeper is unreachable.
     Task<Result<void>> start_controller(controller::ControllerOptions options);
 
-    // Serves until end(), then passes the containers on. Calls `ready` once. An error: the controller cannot restart.
+    // Serves until end(), then passes the containers on. Calls `ready` once. Fails if the controller cannot restart, or
+    // if the cluster has a feature level that this version does not know.
     Task<Result<void>> run(std::function<void()> ready);
     void end();
     // Also closes the sessions. REQUIRES: the calls above have completed.
@@ -63,6 +68,7 @@ private:
     Task<Result<void>> open_controller();
     Task<void> close_controller();
     Task<void> follow_cluster(std::function<void()> ready);
+    Task<void> leave();
     bool has_its_containers() const;
     bool awaits_successors(const std::set<ContainerId>& served) const;
     void update_metrics();
@@ -82,6 +88,7 @@ private:
     std::shared_ptr<metadata::MetadataStore> controller_session_;
     std::unique_ptr<controller::Controller> controller_;
     bool ending_ = false;
+    Deadline hurry_from_ = Deadline::never();  // half of the time to leave is over
     Gate gate_;
 };
 

@@ -18,7 +18,7 @@ class ClusterTopology final : public service::Topology {
 public:
     static constexpr std::chrono::seconds kHoldMax{20};
     // During a move, a call waits this long for the new owner before it accepts the old one.
-    static constexpr std::chrono::seconds kMoveTime{1};
+    static constexpr std::chrono::milliseconds kMoveTime{500};
     // Held calls must leave room for others below rpc::kMaxRunningCalls. Clients repeat the calls that we refuse.
     static constexpr std::size_t kHeldCallsMax = 1000;
     static constexpr std::chrono::seconds kStatusTime{2};

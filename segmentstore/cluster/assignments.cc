@@ -32,6 +32,7 @@ cluster::ContainerReport Assignments::follow(const Conditions& conditions) {
     for (std::uint32_t number = 0; number < history_.size(); ++number) {
         const ContainerId container{number};
         const ContainerStatus status = store_.status(container);
+        if (conditions.awaited.contains(container)) history_[number].awaited_until = clock_.now();
         if (view_.is_current()) open_or_close(container, status, conditions.leaving);
         if (status.serving) report.serving.insert(container);
         const bool needs_storage = status.serving ? conditions.lost_storage : conditions.lacks_storage;
@@ -58,7 +59,8 @@ void Assignments::open_or_close(ContainerId container, const ContainerStatus& st
 bool Assignments::declines(ContainerId container, const ContainerStatus& status) {
     History& history = history_[container.number()];
     const MonotonicTime now = clock_.now();
-    const bool is_stuck = status.waiting_since && now - std::max(*status.waiting_since, excused_until_) >= kStuckAfter;
+    const bool is_stuck = status.waiting_since &&
+                          now - std::max({*status.waiting_since, excused_until_, history.awaited_until}) >= kStuckAfter;
     const bool fails = is_stuck || status.failing;
     if (is_assigned_here(container)) {
         if (status.serving && !fails) history = {};

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <chrono>
+#include <set>
 #include <vector>
 
 #include "common/cluster/view.h"
@@ -28,8 +29,9 @@ public:
         bool leaving = false;
         // False while too few bookies are registered: then no other node would do better.
         bool cluster_has_bookies = true;
-        bool lacks_storage = false;  // the store takes no further containers
-        bool lost_storage = false;   // storage has been missing so long that the store gives up its containers
+        bool lacks_storage = false;       // the store takes no further containers
+        bool lost_storage = false;        // storage has been missing so long that the store gives up its containers
+        std::set<ContainerId> awaited{};  // these do not open yet because their owner hands them over
     };
 
     Assignments(Clock& clock, SegmentStore& store, const cluster::View& view, cluster::NodeId node);
@@ -47,6 +49,7 @@ private:
     struct History {
         Backoff declined;
         Backoff halted;
+        MonotonicTime awaited_until = MonotonicTime::min();
     };
 
     void open_or_close(ContainerId container, const ContainerStatus& status, bool leaving);

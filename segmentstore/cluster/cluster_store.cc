@@ -15,6 +15,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     bookies_ = ledger::make_bookies(runtime_, sessions_, options.records.password);
     records_ = ledger::make_log_records(runtime_, sessions_, std::move(options.records));
     options.logs.may_claim = [this](ContainerId log) { return may_claim(log); };
+    options.logs.await_release = [this](ContainerId log) { return await_release(log); };
     options.logs.wants_truncation = [this](ContainerId log) { store_->shorten_log(log); };
     std::unique_ptr<ledger::LedgerLogs> logs =
         ledger::make_ledger_logs(runtime_, *records_, *bookies_, std::move(options.logs));
@@ -24,12 +25,14 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), std::move(logs),
                                                    std::move(options.storage)));
     assignments_.emplace(runtime_.clock, *store_, view_, node_);
+    hand_overs_.emplace(runtime_, *store_, view_, node_);
     gate_.spawn(runtime_.executor, [this] { return watch_storage(); });
     gate_.spawn(runtime_.executor, [this] { return watch_isolation(); });
     co_return ok();
 }
 
-cluster::ContainerReport ClusterStore::follow_map(bool leaving) {
+cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool in_a_hurry) {
+    hand_overs_->follow(in_a_hurry);
     knows_its_containers_ = knows_its_containers_ || view_.is_registered_here(node_);
     const MonotonicTime now = runtime_.clock.now();
     const auto storage_missing_for = now - storage_missing_since_.value_or(now);
@@ -37,7 +40,10 @@ cluster::ContainerReport ClusterStore::follow_map(bool leaving) {
         assignments_->follow({.leaving = leaving,
                               .cluster_has_bookies = bookies_->writable().size() >= ack_quorum_,
                               .lacks_storage = storage_missing_for >= kCheckEvery,
-                              .lost_storage = storage_missing_for >= kStoragePatience});
+                              .lost_storage = storage_missing_for >= kStoragePatience,
+                              .awaited = hand_overs_->awaited()});
+    report.released = hand_overs_->released();
+    report.awaited = hand_overs_->awaited();
     report.under_replicated = logs_->under_replicated();
     return report;
 }
@@ -47,6 +53,17 @@ Task<Result<void>> ClusterStore::may_claim(ContainerId container) {
     if (const Result<void> mounted = co_await check_storage(); !mounted) {
         co_return Error{ErrorCode::kFailedPrecondition, mounted.error().detail()};
     }
+    co_return co_await confirm_assignment(container);
+}
+
+Task<Result<void>> ClusterStore::await_release(ContainerId container) {
+    const bool waited = co_await hand_overs_->await_release(container);
+    if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the node stops"};
+    if (!waited) co_return ok();
+    co_return co_await confirm_assignment(container);
+}
+
+Task<Result<void>> ClusterStore::confirm_assignment(ContainerId container) {
     MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, std::chrono::seconds{1})));
     if (assignments_->is_assigned_here(container)) co_return ok();
     store_->serve(container, false);
@@ -98,6 +115,7 @@ Task<bool> ClusterStore::is_isolated() {
 Task<void> ClusterStore::close() {
     gate_.shut();
     closing_.notify_all();
+    if (hand_overs_) co_await hand_overs_->close();
     if (store_) co_await store_->close();
     co_await gate_.close();
     if (bookies_) co_await bookies_->close();

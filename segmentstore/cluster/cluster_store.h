@@ -13,6 +13,7 @@
 
 #include "common/cluster/view.h"
 #include "segmentstore/cluster/assignments.h"
+#include "segmentstore/cluster/hand_overs.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/log_records.h"
 #include "segmentstore/server/segment_store.h"
@@ -39,8 +40,8 @@ public:
 
     // Opens the data port, with no container yet. Errors as Network::listen.
     Task<Result<void>> start(ClusterStoreOptions options);
-    // See Assignments::follow(). A container that opens or closes wakes the view's waiters.
-    cluster::ContainerReport follow_map(bool leaving);
+    // See Assignments::follow() and HandOvers::follow(). A container that opens or closes wakes the view's waiters.
+    cluster::ContainerReport follow_map(bool leaving, bool in_a_hurry);
     SegmentStore& store() { return *store_; }
     const SegmentStore& store() const { return *store_; }
     std::string storage_trouble() const { return storage_error_.empty() ? store_->storage_trouble() : storage_error_; }
@@ -49,6 +50,8 @@ public:
 
 private:
     Task<Result<void>> may_claim(ContainerId container);
+    Task<Result<void>> await_release(ContainerId container);
+    Task<Result<void>> confirm_assignment(ContainerId container);
     Task<Result<void>> check_storage();
     Task<void> watch_storage();
     Task<void> watch_isolation();
@@ -67,6 +70,7 @@ private:
     ledger::LedgerLogs* logs_ = nullptr;  // the store owns them
     std::unique_ptr<SegmentStore> store_;
     std::optional<Assignments> assignments_;
+    std::optional<HandOvers> hand_overs_;
     std::optional<MonotonicTime> storage_missing_since_;
     std::string storage_error_;
     bool knows_its_containers_ = false;

@@ -26,7 +26,7 @@ using ContainerHandle = std::shared_ptr<container::Container>;
 class ContainerDirectory {
 public:
     // `containers` is the total number of containers across all stores.
-    explicit ContainerDirectory(std::uint32_t containers) : places_(containers) {}
+    explicit ContainerDirectory(std::uint32_t containers) : places_(containers), moves_(containers) {}
 
     std::uint32_t size() const { return static_cast<std::uint32_t>(places_.size()); }
     // The container that a segment of this name belongs to, wherever it serves.
@@ -42,8 +42,22 @@ public:
     void set_serving(ContainerId id, ContainerHandle container, tables::Tables* its_tables = nullptr) {
         set(id, {std::move(container), false, its_tables});
     }
-    void set_opening(ContainerId id) { set(id, {nullptr, true}); }
+    void set_opening(ContainerId id) {
+        moves_[id.number()].moved = false;
+        set(id, {nullptr, true});
+    }
     void set_away(ContainerId id) { set(id, {}); }
+
+    // While a container is paused, sessions hold its new requests, whether it is still open or not.
+    bool is_paused(ContainerId id) const { return moves_[id.number()].paused; }
+    void set_paused(ContainerId id, bool paused) {
+        moves_[id.number()].paused = paused;
+        changed_.notify_all();
+    }
+    // Whether another store serves the container or is about to, so that clients should ask for its address at once.
+    bool moves_away(ContainerId id) const { return is_paused(id) || moves_[id.number()].moved; }
+    // Lasts until the container opens here again.
+    void set_moved(ContainerId id) { moves_[id.number()].moved = true; }
 
     // Notified after each change of the above.
     Signal& changed() { return changed_; }
@@ -62,12 +76,18 @@ private:
         tables::Tables* tables = nullptr;
     };
 
+    struct Move {
+        bool paused = false;
+        bool moved = false;
+    };
+
     void set(ContainerId id, Place place) {
         places_[id.number()] = std::move(place);
         changed_.notify_all();
     }
 
     std::vector<Place> places_;
+    std::vector<Move> moves_;
     Signal changed_;
 };
 

@@ -7,7 +7,7 @@
 namespace millrace::segmentstore {
 
 bool HeldRequests::has_to_wait(wire::FrameType type, ContainerId place) const {
-    if (shared_.containers.is_opening(place)) return true;
+    if (shared_.containers.is_opening(place) || shared_.containers.is_paused(place)) return true;
     // A set-up must not overtake appends of the same writer.
     const bool keeps_order = adds_to_log(type) || type == wire::FrameType::kSetupAppend;
     if (keeps_order && !requests_.empty() && requests_.contains(place)) return true;
@@ -48,7 +48,7 @@ Task<bool> HeldRequests::wait_for_turn(ContainerId place, const Request& request
     MonotonicTime next_passes = clock.now() + kThrottledRequestEvery;
     bool throttled = false;
     while (!stopped_) {
-        if (shared_.containers.is_opening(place)) {
+        if (shared_.containers.is_opening(place) || shared_.containers.is_paused(place)) {
             const MonotonicTime limit = request.since + kOpeningLimit;
             if (clock.now() >= limit) co_return false;
             co_await shared_.containers.changed().wait_until(clock, limit);

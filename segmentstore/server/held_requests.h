@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Holds a connection's requests while their container opens or its log has no room. Each container has its own FIFO
-// queue, so it never delays another.
+// Holds a connection's requests while their container opens, is paused for a move, or has no room in its log. Each
+// container has its own FIFO queue, so it never delays another.
 // Thread rule: the shard's executor. Lifetime: the gate must have closed before destruction.
 #pragma once
 

@@ -24,6 +24,7 @@ class ReplyQueue;
 // One set-up of a writer on a connection.
 struct SessionWriter {
     std::shared_ptr<const wire::AppendWriter> set_up;
+    wire::RequestId request = 0;  // of the set-up
     ContainerId place;            // the segment's container, which may run on another store
     ContainerHandle container;    // empty until the set-up was handled, and once the container has closed
     ReplyQueue* queue = nullptr;  // that container's reply queue

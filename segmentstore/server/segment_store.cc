@@ -296,6 +296,12 @@ void SegmentStoreImpl::shorten_log(ContainerId container) {
 
 ContainerStatus SegmentStoreImpl::status(ContainerId container) const { return host_->status(container); }
 
+void SegmentStoreImpl::redirect(ContainerId container) {
+    host_->serve(container, false);
+    containers_.set_moved(container);
+    for (const auto& session : sessions_) session->redirect_writers(container);
+}
+
 void SegmentStoreImpl::disconnect_clients() {
     for (const auto& session : sessions_) session->end_after_drain();
 }

@@ -26,6 +26,8 @@ class Engine;
 
 namespace millrace::segmentstore {
 
+class ContainerDirectory;
+
 struct SegmentStoreOptions {
     std::string data_directory;     // exists and is locked by the caller; the journal lies in <dir>/journal
     Endpoint listen;                // port 0: any free one
@@ -102,6 +104,10 @@ public:
     virtual void shorten_log(ContainerId container) = 0;
     // A container closes, and is no longer wanted, when another process takes its log over.
     virtual ContainerStatus status(ContainerId container) const = 0;
+    // The containers that serve here.
+    virtual ContainerDirectory& directory() = 0;
+    // Closes a container that another store serves now, and tells its clients to ask for the new address.
+    virtual void redirect(ContainerId container) = 0;
     // Ends every connection, so that clients ask a controller for the address again.
     virtual void disconnect_clients() = 0;
     // Visits the segments that have changed since the last call; with `roll_call`, also the idle ones that can scale.

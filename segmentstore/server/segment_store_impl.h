@@ -50,6 +50,8 @@ public:
     void serve(ContainerId container, bool here) override;
     void shorten_log(ContainerId container) override;
     ContainerStatus status(ContainerId container) const override;
+    ContainerDirectory& directory() override { return containers_; }
+    void redirect(ContainerId container) override;
     void disconnect_clients() override;
     std::vector<ContainerId> take_load(bool roll_call, const container::LoadVisitor& visit) override;
     Health health() const override;

@@ -62,6 +62,8 @@ public:
     void end_after_drain();
     // Drops the handles of a container that has closed.
     void forget(const container::Container& closed);
+    // Sends WrongHost to the writers of a container that has moved, also to idle ones.
+    void redirect_writers(ContainerId place);
 
 private:
     using Next = Result<void>;  // an error ends the connection

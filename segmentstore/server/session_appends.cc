@@ -41,6 +41,7 @@ Session::Next Session::on(wire::SetupAppend message) {
     if (writers_.size() == wire::AppendAssembler::kMaxWriters) forget_finished_writers();
     auto writer = std::make_shared<SessionWriter>();
     MR_TRY(writer->set_up, assembler_.setup_append(message));
+    writer->request = message.request_id;
     writer->place = shared_.containers.container_of(message.segment);
     // What the writer sends from now on belongs to the new set-up, even while that is held.
     const std::shared_ptr<SessionWriter> previous = std::exchange(writers_[message.writer_id], writer);

@@ -35,6 +35,17 @@ void Session::turn_away(SessionWriter& writer, wire::RequestId request, const ch
     late_.add(answer, true);
 }
 
+// An idle Java writer would otherwise keep this address, and try it for half a minute after the process has ended. The
+// writers stay set up, because other clients ignore a reply that they do not wait for. Their next append gets another.
+void Session::redirect_writers(ContainerId place) {
+    if (draining_) return;
+    for (const auto& [id, writer] : writers_) {
+        const bool is_set_up = writer->queue != nullptr && !writer->failed;
+        if (writer->place == place && is_set_up)
+            send_wrong_host(writer->set_up->segment, writer->request, "the container has moved");
+    }
+}
+
 void Session::refuse_set_up(SessionWriter& writer, wire::RequestId request, const char* why) {
     writer.failed = true;
     if (in_use() || shared_.is_elsewhere(writer.place))

@@ -81,6 +81,9 @@ void Session::flush(ReplyQueue& queue) {
 
 void Session::refuse_stopped(const Asked& asked) {
     if (draining_) return end_after_drain();
+    if (shared_.containers.moves_away(shared_.containers.container_of(asked.segment))) {
+        return send_wrong_host(asked.segment, asked.request, kStoppedMessage);
+    }
     late_.add([this, segment = asked.segment, request = asked.request] {
         send_wrong_host(segment, request, kStoppedMessage);
     });

@@ -88,6 +88,11 @@ private:
             std::vector<BookieId> members = co_await watch_.choose_reachable(options_.copies, options_.ack_quorum);
             Result<void> allowed = ok();
             if (options_.may_claim && !gate_.closed()) allowed = co_await options_.may_claim(id);
+            if (options_.await_release && allowed && members.size() >= options_.ack_quorum) {
+                allowed = co_await options_.await_release(id);
+                // Bookies may have come or gone meanwhile.
+                if (allowed) members = co_await watch_.choose_reachable(options_.copies, options_.ack_quorum);
+            }
             if (gate_.closed()) break;
             if (!allowed && !allowed.error().is(ErrorCode::kUnavailable)) co_return allowed.error();
             const bool enough = members.size() >= options_.ack_quorum;

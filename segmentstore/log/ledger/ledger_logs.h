@@ -31,6 +31,8 @@ struct LedgerLogsOptions {
     std::function<void(ContainerId log)> wants_truncation = nullptr;
     // Asked before each attempt to claim a log. After kUnavailable the takeover tries again; any other error ends it.
     std::function<Task<Result<void>>(ContainerId log)> may_claim = nullptr;
+    // Called after may_claim, once enough bookies answer. It may wait for the present owner. Errors as may_claim.
+    std::function<Task<Result<void>>(ContainerId log)> await_release = nullptr;
     LedgerMutations mutations = {};
 };
 

@@ -10,3 +10,4 @@ millrace_test(sim_nodes SOURCES failover_test.cc scaling_test.cc sim_nodes_test.
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc
   USES sim_cluster sim telemetry LABELS sim RUNS release)
 millrace_test(sim_controllers SOURCES controllers_test.cc USES sim_cluster sim telemetry LABELS sim RUNS release)
+millrace_test(sim_moves SOURCES moves_test.cc USES sim_cluster sim telemetry LABELS sim RUNS release)

@@ -32,6 +32,7 @@ public final class Main {
             Map.entry("large_events", new LargeEvents()),
             Map.entry("recursive_deletion", new RecursiveDeletion()),
             Map.entry("survivors", new Survivors()),
+            Map.entry("moves", new Moves()),
             Map.entry("inherits", new Heirs.Inherits()),
             Map.entry("dies", new Heirs.Dies()),
             Map.entry("writes_for_others", new Others.Writes()),

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/cluster/hand_overs.h"
+
+#include <algorithm>
+#include <limits>
+#include <optional>
+#include <utility>
+
+#include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
+
+namespace millrace::segmentstore {
+namespace {
+
+// A container has no signal for the progress of its tiering, and its signal for commits has no time limit.
+constexpr std::chrono::milliseconds kLookAtTiering{20};
+constexpr std::chrono::milliseconds kLookAtCommits{2};
+
+}  // namespace
+
+void HandOvers::follow(bool in_a_hurry) {
+    in_a_hurry_ = in_a_hurry;
+    if (!view_.is_current()) return;
+    for (std::uint32_t number = 0; number < view_.state().containers(); ++number) {
+        const Move move{ContainerId{number}, view_.state().map.assigned[number]};
+        if (move.successor == node_ || move.successor == cluster::kNoNode) continue;
+        if (!store_.directory().find(move.container) || !store_.status(move.container).wanted) continue;
+        if (leaving_.insert(move.container).second)
+            gate_.spawn(runtime_.executor, [this, move] { return hand_over(move); });
+    }
+}
+
+bool HandOvers::is_under_way(const Move& move) const {
+    return !gate_.closed() && view_.state().map.assigned[move.container.number()] == move.successor &&
+           !view_.state().is_in_place(move.container);
+}
+
+// A successor awaits a container only when it has reached the storage and enough bookies.
+bool HandOvers::successor_is_ready(const Move& move) const {
+    const cluster::Member* const successor = view_.state().member(move.successor);
+    return view_.is_registered_here(node_) && successor != nullptr &&
+           successor->containers.awaited.contains(move.container);
+}
+
+Task<void> HandOvers::hand_over(Move move) {
+    Clock& clock = runtime_.clock;
+    ContainerHandle container = store_.directory().find(move.container);
+    std::optional<Deadline> tier_until;
+    MonotonicTime tier_again = clock.now();
+    bool redirected = false;
+    while (container && is_under_way(move)) {
+        if (successor_is_ready(move) && clock.now() >= tier_again) {
+            if (!tier_until) tier_until = Deadline::after(clock, kTieringMax);
+            co_await tier_ahead(move, container, *tier_until);
+            // The log grows again if the container must wait for its turn.
+            tier_again = clock.now() + kPauseMax;
+        } else if (successor_is_ready(move) && paused_ < kPausedMax) {
+            redirected = co_await pause_and_release(move, std::exchange(container, nullptr));
+        } else {
+            co_await view_.wait();
+        }
+    }
+    while (!redirected && is_under_way(move)) co_await view_.wait();
+    if (!redirected) (void)co_await redirect_if_moved(move.container);
+    released_.erase(move.container);
+    leaving_.erase(move.container);
+    view_.wake();
+}
+
+// Writers go on meanwhile, so each round moves what they have added during the one before.
+Task<void> HandOvers::tier_ahead(Move move, ContainerHandle container, Deadline deadline) {
+    std::uint64_t left = std::numeric_limits<std::uint64_t>::max();
+    while (left >= kReplayBytes) {
+        const std::uint64_t before = container->counts().appended_bytes;
+        if (!co_await tier_once(move, container, deadline)) co_return;
+        const std::uint64_t added = container->counts().appended_bytes - before;
+        // Writers are faster than the storage, so another round would leave more.
+        if (added >= std::exchange(left, added)) co_return;
+    }
+}
+
+Task<bool> HandOvers::tier_once(Move move, ContainerHandle container, Deadline deadline) {
+    const container::Lsn end = container->committed();
+    std::optional<std::uint64_t> snapshots;  // how many there were when the data had moved
+    while (is_under_way(move) && !in_a_hurry_ && !deadline.passed(runtime_.clock)) {
+        if (container->stopped() || !container->tiering_trouble().empty()) break;
+        if (container->cursor().lsn < end) {
+            container->tier_now();
+        } else {
+            // The log becomes shorter only with the next snapshot.
+            if (!snapshots) snapshots = container->counts().snapshots;
+            const bool is_idle = container->tiering_step() == container::TieringStep::kIdle;
+            if (is_idle || container->counts().snapshots > *snapshots) co_return true;
+        }
+        co_await sleep_for(runtime_.clock, kLookAtTiering);
+    }
+    co_return false;
+}
+
+Task<bool> HandOvers::pause_and_release(Move move, ContainerHandle container) {
+    Clock& clock = runtime_.clock;
+    ++paused_;
+    store_.directory().set_paused(move.container, true);
+    const Deadline deadline = Deadline::after(clock, kPauseMax);
+    // Answer what was admitted, so that no client has to guess whether its request took effect.
+    while (is_under_way(move) && !deadline.passed(clock) && !container->stopped() &&
+           !container->committed(container->admitted())) {
+        co_await sleep_for(clock, kLookAtCommits);
+    }
+    MR_PROBE("cluster.container_released");
+    released_.insert(move.container);
+    view_.wake();
+    while (is_under_way(move) && !deadline.passed(clock)) co_await view_.wait();
+    if (is_under_way(move)) {
+        MR_LOG_WARN("the next owner of a container is late", {"container", move.container.number()},
+                    {"to_node", move.successor});
+    }
+    const bool redirected = co_await redirect_if_moved(move.container);
+    store_.directory().set_paused(move.container, false);
+    --paused_;
+    view_.wake();
+    co_return redirected;
+}
+
+Task<bool> HandOvers::redirect_if_moved(ContainerId container) {
+    const cluster::ClusterState& state = view_.state();
+    if (gate_.closed() || !state.is_in_place(container) || state.assignee(container)->id == node_) co_return false;
+    store_.redirect(container);
+    // Held requests must not reach the container in the moment before it closes.
+    while (store_.directory().find(container) && !store_.status(container).wanted) {
+        co_await store_.directory().changed().wait_until(runtime_.clock, runtime_.clock.now() + kLookAtTiering);
+    }
+    co_return true;
+}
+
+bool HandOvers::has_owner_to_wait_for(ContainerId container) const {
+    return std::ranges::any_of(view_.state().members, [&](const auto& one) {
+        const cluster::ContainerReport& has = one.second.containers;
+        // A node of level 1 releases nothing, and one that declines the container cannot commit.
+        return one.first != node_ && one.second.report.level >= cluster::kSecondLevel &&
+               has.serving.contains(container) && !has.released.contains(container) &&
+               !has.unservable.contains(container);
+    });
+}
+
+Task<bool> HandOvers::await_release(ContainerId container) {
+    if (!has_owner_to_wait_for(container)) co_return false;
+    awaited_.insert(container);
+    view_.wake();
+    const Deadline deadline = Deadline::after(runtime_.clock, kReleasePatience);
+    while (!gate_.closed() && view_.is_registered_here(node_) &&
+           view_.state().map.assigned[container.number()] == node_ && has_owner_to_wait_for(container) &&
+           !deadline.passed(runtime_.clock)) {
+        co_await view_.wait();
+    }
+    awaited_.erase(container);
+    co_return true;
+}
+
+Task<void> HandOvers::close() {
+    gate_.shut();
+    view_.wake();
+    co_await gate_.close();
+}
+
+}  // namespace millrace::segmentstore

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Both sides of a planned move (docs/internals/decisions/failover.md). The owner shortens the container's log, holds
+// new requests, and releases the container. The successor waits for that before it fences the owner. All of this only
+// shortens the pause for clients: a successor may fence at any moment.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction; store and view outlive it.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <set>
+
+#include "common/cluster/view.h"
+#include "segmentstore/server/container_directory.h"
+#include "segmentstore/server/segment_store.h"
+
+namespace millrace::segmentstore {
+
+class HandOvers {
+public:
+    // The owner moves data to long-term storage until the successor has less than this to replay, or for this long.
+    static constexpr std::uint64_t kReplayBytes = 4 * 1024 * 1024;
+    static constexpr std::chrono::seconds kTieringMax{20};
+    // The owner serves again if its successor has not taken over within this time.
+    static constexpr std::chrono::seconds kPauseMax{2};
+    // Takeovers slow each other down, so the owner releases only a few containers at a time.
+    static constexpr std::size_t kPausedMax = 8;
+    // The successor fences an owner that has not released the container within this time.
+    static constexpr std::chrono::seconds kReleasePatience{30};
+
+    HandOvers(Runtime runtime, SegmentStore& store, cluster::View& view, cluster::NodeId node)
+        : runtime_{runtime}, store_{store}, view_{view}, node_{node} {}
+
+    // Begins to hand over each container that serves here although the map assigns it elsewhere. Call this after every
+    // change of the view. `in_a_hurry`: the node ends soon, so it skips the tiering.
+    void follow(bool in_a_hurry);
+    // For the successor: waits until it should fence the owner, or until the container is no longer assigned here.
+    // Returns false if there was nobody to wait for.
+    Task<bool> await_release(ContainerId container);
+
+    const std::set<ContainerId>& released() const { return released_; }
+    const std::set<ContainerId>& awaited() const { return awaited_; }
+
+    Task<void> close();
+
+private:
+    struct Move {
+        ContainerId container;
+        cluster::NodeId successor = cluster::kNoNode;
+    };
+
+    Task<void> hand_over(Move move);
+    Task<void> tier_ahead(Move move, ContainerHandle container, Deadline deadline);
+    // Moves all that is committed now to long-term storage. Returns false if it gave up.
+    Task<bool> tier_once(Move move, ContainerHandle container, Deadline deadline);
+    // Returns true if it has redirected the clients.
+    Task<bool> pause_and_release(Move move, ContainerHandle container);
+    // Closes the container here if another node serves it now, and sends its clients there.
+    Task<bool> redirect_if_moved(ContainerId container);
+    bool is_under_way(const Move& move) const;
+    bool successor_is_ready(const Move& move) const;
+    bool has_owner_to_wait_for(ContainerId container) const;
+
+    const Runtime runtime_;
+    SegmentStore& store_;
+    cluster::View& view_;
+    const cluster::NodeId node_;
+    bool in_a_hurry_ = false;
+    std::set<ContainerId> leaving_;  // each has a hand_over() running
+    std::set<ContainerId> released_;
+    std::set<ContainerId> awaited_;
+    std::size_t paused_ = 0;
+    Gate gate_;
+};
+
+}  // namespace millrace::segmentstore
