@@ -13,6 +13,7 @@ packages=(
     'libboost1.83-dev|libboost1.81-dev'
     libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev protobuf-compiler
     librocksdb-dev libzookeeper-mt-dev
+    libcurl4-openssl-dev libssl-dev libpugixml-dev
     libspdlog-dev libcli11-dev nlohmann-json3-dev libre2-dev
     libgtest-dev libgmock-dev
     # The system tests and the tour of the README, where a project of the reader's own is built as CMake does by default.

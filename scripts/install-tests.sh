@@ -2,14 +2,15 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Installs what testing Millrace needs beyond building it: Java and Maven, Pravega's Python client, ZooKeeper (the
-# package starts no server), rsync for commands of the pages, the shells that complete commands, and the linters.
+# package starts no server), rsync for commands of the pages, the shells that complete commands, the linters, and two S3
+# servers: moto, and Swift's library, which starts no server either.
 # Runs as root or with sudo; does nothing when everything is there.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 "$root/scripts/install-build.sh"
 install_packages "test packages" install-tests.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven zookeeper \
-    procps rsync zsh fish git clang-format-19 clang-tidy-19 mypy shellcheck python3-venv
+    procps rsync zsh fish git clang-format-19 clang-tidy-19 mypy shellcheck python3-venv python3-swift openssl
 
 # Debian has no ruff. The version is fixed, because a new one brings new rules.
 ruff_version=0.12.12
@@ -17,6 +18,14 @@ if [[ $("$root/build/lint/bin/ruff" --version 2>/dev/null) != "ruff $ruff_versio
     say "ruff: installing $ruff_version into build/lint"
     /usr/bin/python3 -m venv "$root/build/lint"
     "$root/build/lint/bin/pip" install --quiet "ruff==$ruff_version"
+fi
+
+moto=moto==5.2.7
+if [[ $("$root/build/moto/bin/pip" freeze 2>/dev/null) != *"$moto"* ]]; then
+    say "$moto: installing into build/moto"
+    /usr/bin/python3 -m venv "$root/build/moto"
+    # moto[server] would add the libraries of a hundred other services.
+    "$root/build/moto/bin/pip" install --quiet "${moto/==/[s3]==}" 'flask==3.*' 'flask-cors==6.*'
 fi
 
 # Pravega's Python client has no wheel for newer Pythons or for ARM. python_test.py skips itself there.

@@ -2,6 +2,7 @@
 #include "segmentstore/storage/open_storage.h"
 
 #include "segmentstore/storage/file/file_storage.h"
+#include "segmentstore/storage/s3/s3_storage.h"
 
 namespace millrace::storage {
 
@@ -13,14 +14,25 @@ constexpr std::string_view kFileScheme = "file:";
 
 Result<void> check_place(std::string_view place) {
     if (place.starts_with(kFileScheme) && place.size() > kFileScheme.size()) return ok();
-    return Error{ErrorCode::kInvalidArgument, "it should be file:DIR"};
+    if (!place.starts_with(s3::Place::kScheme)) {
+        return Error{ErrorCode::kInvalidArgument, "it should be file:DIR or s3://BUCKET/PREFIX"};
+    }
+    MR_TRY_VOID(s3::Place::parse(place));
+    return ok();
 }
 
 std::string directory_of_place(std::string_view place) {
+    if (place.starts_with(s3::Place::kScheme)) return {};
     return std::string{place.starts_with(kFileScheme) ? place.substr(kFileScheme.size()) : place};
 }
 
 Task<Result<std::unique_ptr<LongTermStorage>>> open_storage(Runtime runtime, std::string place, IfMissing if_missing) {
+    if (place.starts_with(s3::Place::kScheme)) {
+        MR_CO_TRY(s3::Place parsed, s3::Place::parse(place));
+        MR_CO_TRY(auto storage,
+                  co_await s3::S3Storage::open(runtime, std::move(parsed), if_missing == IfMissing::kFormat));
+        co_return std::unique_ptr<LongTermStorage>{std::move(storage)};
+    }
     const std::string root = directory_of_place(place);
     auto storage = co_await FileStorage::open(runtime, root);
     if (!storage && storage.error().is(ErrorCode::kNotFound) && if_missing == IfMissing::kFormat) {

@@ -33,14 +33,17 @@ OUTSIDE = [
     (r"<(grpc|grpcpp)/", ("common/rpc/grpc/",)),
     (r"<spdlog/", ("common/telemetry/",)),
     (r"<CLI/", ("cli/",)),
-    (r"<nlohmann/", ("cli/", "common/telemetry/")),
+    (r"<(curl/|openssl/|pugixml)", ("segmentstore/storage/s3/",)),
+    (r"<nlohmann/", ("cli/", "common/telemetry/", "segmentstore/storage/s3/")),
     (r"<boost/beast/", ("common/telemetry/",)),
     # Buffers are values; everything else of Asio is a seam's business.
     (r"<boost/asio/(?!awaitable|any_io_executor|buffer\b)", ("common/runtime/", "tests/sim/")),
     (r"<(sys/(?!types)|netinet/|arpa/|netdb|fcntl|unistd|poll|liburing|thread\b|pthread)",
      ("common/runtime/asio/", "common/rpc/grpc/", "client/bridge/", "cli/",
       # A process id; a file that several processes append to.
-      "common/keyvalue/rocksdb/directory.cc", "tests/sim/probes.cc")),
+      "common/keyvalue/rocksdb/directory.cc", "tests/sim/probes.cc",
+      # The host's name, and the identity of a data directory.
+      "segmentstore/storage/s3/server_claim.cc")),
     (r"<(fstream|filesystem|random)>", ("common/runtime/asio/", "common/keyvalue/rocksdb/", "cli/", "tests/sim/")),
 ]
 # Calls: time, threads, chance.
@@ -52,8 +55,8 @@ CALLS = [
     (r"\bstd::j?thread\b(?!::id)|\bstd::async\b|\bpthread_create\b",
      ("common/runtime/asio/", "common/rpc/grpc/poller", "cli/bench_limits.cc")),
     (r"\bstd::(random_device|mt19937|default_random_engine)|\bs?rand\(", ("common/runtime/asio/",)),
-    (r"\b(std::getenv|secure_getenv)\b", ("cli/", "common/config/", "tests/sim/")),
-    (r"\bf(re)?open\(|\bstd::[io]?fstream\b", ("common/runtime/asio/", "cli/")),
+    (r"\b(std::getenv|secure_getenv)\b", ("cli/", "common/config/", "tests/sim/", "segmentstore/storage/s3/aws_settings.cc")),
+    (r"\bf(re)?open\(|\bstd::[io]?fstream\b", ("common/runtime/asio/", "cli/", "segmentstore/storage/s3/aws_settings.cc")),
 ]
 # Projects of their own, which know an installed Millrace only.
 OTHER_PROJECTS = ("client/examples/", "tests/released/")

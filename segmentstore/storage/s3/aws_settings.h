@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Reads the environment variables and the two files that configure AWS's tools (docs/operate/s3.md), and finds a
+// bucket's address from them. Functions that read files block. Any thread.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "segmentstore/storage/s3/http.h"
+
+namespace millrace::storage::s3 {
+
+// Returns a variable's value; empty if it is not set.
+using Environment = std::function<std::string(const std::string& name)>;
+std::string process_variable(const std::string& name);
+
+// Without white space at its end. kNotFound, kPermissionDenied, kInvalidArgument (not a small file).
+Result<std::string> read_text_file(const std::string& path);
+
+// The sections of an AWS file. An indented `name = value` below `s3 =` has the key "s3.name".
+// kInvalidArgument names the line but does not quote it, because it may hold a secret.
+Result<std::map<std::string, Fields>> parse_aws_file(std::string_view text);
+
+// The variables, and the chosen profile of both files as they are at one moment.
+class AwsSettings {
+public:
+    // kInvalidArgument: a file is malformed, or neither has the profile that AWS_PROFILE names.
+    static Result<AwsSettings> read(Environment environment);
+
+    std::string variable(const std::string& name) const { return environment_(name); }
+    // Empty if the profile lacks the key.
+    std::string in_profile(const std::string& key) const;
+    // The variable if it is set, otherwise the profile's key.
+    std::string either(const std::string& name, const std::string& key) const;
+    const std::string& profile_name() const { return profile_name_; }
+
+    // kInvalidArgument for all three.
+    Result<std::string> region() const;
+    // The address of "s3" or "sts".
+    Result<Url> endpoint(const std::string& service) const;
+    // The bucket's name is part of the host or of the path.
+    Result<Url> bucket_url(const std::string& bucket) const;
+
+private:
+    std::string configured_endpoint(const std::string& service) const;
+
+    Environment environment_;
+    std::string profile_name_;
+    Fields profile_;
+    Fields services_;  // the section that the profile's key `services` names
+};
+
+}  // namespace millrace::storage::s3

@@ -1,0 +1,254 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/storage/s3/credential_source.h"
+
+#include <strings.h>
+
+#include <algorithm>
+#include <ctime>
+
+#include <nlohmann/json.hpp>
+
+#include "common/telemetry/log.h"
+#include "segmentstore/storage/s3/xml.h"
+
+namespace millrace::storage::s3 {
+
+namespace {
+
+// How often the source reads files again, and how soon it repeats a renewal that left it with nothing.
+constexpr std::chrono::seconds kRereadEvery{1};
+// The services hand out new credentials at least this long before the old ones expire.
+constexpr std::chrono::minutes kRenewBefore{4};
+constexpr std::chrono::seconds kAskAtMostEvery{10};
+// The services of containers and instances are on this machine, or absent.
+constexpr std::chrono::seconds kLocalSilenceMax{2};
+
+Error no_credentials(std::string why) { return {ErrorCode::kUnauthenticated, std::move(why)}; }
+
+// 2024-05-24T12:00:00Z. The services use UTC only, some with a fraction of a second.
+std::optional<WallTime> parse_expiration(const std::string& text) {
+    std::tm parts{};
+    if (::strptime(text.c_str(), "%Y-%m-%dT%H:%M:%S", &parts) == nullptr) return std::nullopt;
+    return WallTime{std::chrono::seconds{::timegm(&parts)}};
+}
+
+// A line break in a header would begin another header.
+bool fits_header(std::string_view text) {
+    return std::ranges::all_of(text, [](char letter) { return letter >= ' ' && letter <= '~'; });
+}
+
+// Plain HTTP is safe only on this machine, and to the agents of ECS and EKS.
+bool is_local_service(const std::string& host) {
+    const bool loopback = host.starts_with("127.") && host.find_first_not_of("0123456789.") == host.npos;
+    return loopback || host == "localhost" || host == "[::1]" || host == "169.254.170.2" || host == "169.254.170.23" ||
+           host == "[fd00:ec2::23]";
+}
+
+}  // namespace
+
+bool CredentialSource::has_valid() const {
+    return found_ && (!found_->expires || http_.clock().wall_now() < *found_->expires);
+}
+
+Result<Credentials> CredentialSource::get() {
+    Clock& clock = http_.clock();
+    std::unique_lock renewing{renewing_, std::try_to_lock};
+    if (!renewing) {
+        if (const std::lock_guard lock{mutex_}; has_valid()) return found_->credentials;
+        renewing.lock();
+    }
+    std::unique_lock lock{mutex_};
+    if (clock.now() >= renew_at_) {
+        lock.unlock();
+        Result<Found> found = find();
+        lock.lock();
+        if (found) {
+            found_ = std::move(*found);
+            failure_.reset();
+        } else {
+            if (!failure_ && has_valid() && !found.error().is(ErrorCode::kClosed)) {
+                MR_LOG_WARN("cannot renew the credentials for S3; using the previous ones", {"reason", found.error()});
+            }
+            failure_ = found.error();
+        }
+        std::chrono::milliseconds keep = kRereadEvery;
+        if (has_valid() && found_->expires) {
+            keep = std::clamp<std::chrono::milliseconds>(*found_->expires - clock.wall_now() - kRenewBefore,
+                                                         kAskAtMostEvery, std::chrono::hours{1});
+        }
+        renew_at_ = clock.now() + keep;
+    }
+    // Fresh credentials that seem expired only show that this machine's clock is wrong.
+    if (failure_ && !has_valid()) return *failure_;
+    return found_->credentials;
+}
+
+void CredentialSource::distrust() {
+    const std::lock_guard lock{mutex_};
+    renew_at_ = MonotonicTime::min();
+}
+
+Result<CredentialSource::Kind> CredentialSource::choose(const AwsSettings& settings) {
+    if (!settings.variable("AWS_ACCESS_KEY_ID").empty() || !settings.variable("AWS_SECRET_ACCESS_KEY").empty()) {
+        return Kind::kVariables;
+    }
+    if (!settings.either("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file").empty()) return Kind::kWebIdentity;
+    const bool has_keys = !settings.in_profile("aws_access_key_id").empty();
+    for (const std::string key : {"role_arn", "sso_session", "sso_start_url", "credential_process"}) {
+        if (settings.in_profile(key).empty() || (has_keys && key == "credential_process")) continue;
+        return Error{ErrorCode::kUnsupported, "the AWS profile '" + settings.profile_name() + "' uses " + key +
+                                                  ", which Millrace does not support. Give it keys, or a web identity"};
+    }
+    if (has_keys) return Kind::kProfile;
+    if (!settings.variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI").empty() ||
+        !settings.variable("AWS_CONTAINER_CREDENTIALS_FULL_URI").empty()) {
+        return Kind::kContainer;
+    }
+    return Kind::kInstance;
+}
+
+Result<CredentialSource::Found> CredentialSource::find() {
+    MR_TRY(const AwsSettings settings, AwsSettings::read(environment_));
+    MR_TRY(const Kind kind, kind_ ? Result<Kind>{*kind_} : choose(settings));
+    Result<Found> found;
+    switch (kind) {
+        case Kind::kVariables:
+            found = Found{{settings.variable("AWS_ACCESS_KEY_ID"), settings.variable("AWS_SECRET_ACCESS_KEY"),
+                           settings.variable("AWS_SESSION_TOKEN"), "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"}};
+            break;
+        case Kind::kProfile:
+            found =
+                Found{{settings.in_profile("aws_access_key_id"), settings.in_profile("aws_secret_access_key"),
+                       settings.in_profile("aws_session_token"), "the AWS profile '" + settings.profile_name() + "'"}};
+            break;
+        case Kind::kWebIdentity:
+            found = from_web_identity(settings);
+            break;
+        case Kind::kContainer:
+            found = from_container(settings);
+            break;
+        case Kind::kInstance:
+            found = from_instance(settings);
+            break;
+    }
+    if (!found) return found;
+    const Credentials& got = found->credentials;
+    if (got.key_id.empty() || got.secret.empty()) {
+        return no_credentials("the credentials from " + got.source + " lack the " +
+                              (got.secret.empty() ? "secret key" : "key id"));
+    }
+    if (!fits_header(got.key_id) || !fits_header(got.secret) || !fits_header(got.token)) {
+        return no_credentials("the credentials from " + got.source + " contain a line break or another odd character");
+    }
+    kind_ = kind;
+    return found;
+}
+
+Result<std::string> CredentialSource::ask(const HttpRequest& request, const std::string& source) {
+    const std::string doing = "get credentials from " + source;
+    if (!std::ranges::all_of(request.headers, [](const auto& header) { return fits_header(header.second); })) {
+        return no_credentials(doing + ": its token contains a line break or another odd character");
+    }
+    Result<HttpReply> reply = http_.send(request);
+    if (!reply) return std::move(reply).error().while_doing(doing);
+    if (reply->succeeded()) return std::string{as_text(reply->body.view())};
+    // Quote only the code, because a message may repeat the token.
+    const std::string code = quotable(Xml{reply->body.view()}.text("Error/Code"));
+    const bool passes =
+        reply->status >= 500 || reply->status == 429 || code == "IDPCommunicationError" || code == "Throttling";
+    return Error{
+        passes ? ErrorCode::kUnavailable : ErrorCode::kUnauthenticated,
+        doing + ": it answers with status " + std::to_string(reply->status) + (code.empty() ? "" : ", " + code)};
+}
+
+Result<CredentialSource::Found> CredentialSource::ask_for_json(HttpRequest request, const std::string& source) {
+    request.reply_bytes_max = 64 * 1024;
+    MR_TRY(const std::string body, ask(request, source));
+    const auto json = nlohmann::json::parse(body, nullptr, false);
+    const auto field = [&json](const char* name) {
+        const auto found = json.find(name);
+        return found != json.end() && found->is_string() ? found->get<std::string>() : std::string{};
+    };
+    return Found{{field("AccessKeyId"), field("SecretAccessKey"), field("Token"), source},
+                 parse_expiration(field("Expiration"))};
+}
+
+Result<CredentialSource::Found> CredentialSource::from_web_identity(const AwsSettings& settings) {
+    const std::string role = settings.either("AWS_ROLE_ARN", "role_arn");
+    if (role.empty()) return no_credentials("a web identity needs AWS_ROLE_ARN");
+    const auto token = read_text_file(settings.either("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file"));
+    if (!token) return no_credentials("the token of the web identity: " + token.error().detail());
+    const std::string session = settings.either("AWS_ROLE_SESSION_NAME", "role_session_name");
+    const std::string form = encode_query({{"Action", "AssumeRoleWithWebIdentity"},
+                                           {"Version", "2011-06-15"},
+                                           {"RoleArn", role},
+                                           {"RoleSessionName", session.empty() ? "millrace" : session},
+                                           {"WebIdentityToken", *token}});
+    MR_TRY(const Url url, settings.endpoint("sts"));
+    const std::string source = "the role " + role + " at " + url.to_string();
+    MR_TRY(const std::string body, ask({.method = "POST",
+                                        .url = url.to_string() + "/",
+                                        .headers = {{"content-type", "application/x-www-form-urlencoded"}},
+                                        .body = as_bytes(form)},
+                                       source));
+    const Xml reply{as_bytes(body)};
+    const auto field = [&reply](const std::string& name) {
+        return reply.text("AssumeRoleWithWebIdentityResult/Credentials/" + name);
+    };
+    return Found{{field("AccessKeyId"), field("SecretAccessKey"), field("SessionToken"), source},
+                 parse_expiration(field("Expiration"))};
+}
+
+Result<CredentialSource::Found> CredentialSource::from_container(const AwsSettings& settings) {
+    const std::string relative = settings.variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+    HttpRequest request{.url = relative.empty() ? settings.variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")
+                                                : "http://169.254.170.2" + relative,
+                        .silence_max = kLocalSilenceMax,
+                        .may_use_proxy = false};
+    const Result<Url> url = Url::parse(request.url);
+    if (!url || (url->scheme == "http" && !is_local_service(url->host))) {
+        return Error{
+            ErrorCode::kInvalidArgument,
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI should use https, or name this machine or its container agent"};
+    }
+    std::string token = settings.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN");
+    if (const std::string path = settings.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"); !path.empty()) {
+        const Result<std::string> text = read_text_file(path);
+        if (!text) return no_credentials("the container's token: " + text.error().detail());
+        token = *text;
+    }
+    if (!token.empty()) request.headers["authorization"] = token;
+    return ask_for_json(std::move(request), "the container's agent at " + url->authority());
+}
+
+// Uses version 2 of the metadata service, which begins with a session token.
+Result<CredentialSource::Found> CredentialSource::from_instance(const AwsSettings& settings) {
+    const std::string advice =
+        "found no credentials for S3. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them into "
+        "~/.aws/credentials";
+    if (::strcasecmp(settings.variable("AWS_EC2_METADATA_DISABLED").c_str(), "true") == 0)
+        return no_credentials(advice);
+    const std::string named = settings.either("AWS_EC2_METADATA_SERVICE_ENDPOINT", "ec2_metadata_service_endpoint");
+    Result<Url> url = Url::parse(named.empty() ? "http://169.254.169.254" : named);
+    if (!url) return std::move(url).error().while_doing("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+    const std::string source = "the instance's role at " + url->authority();
+    const auto explain = [&](const Error& error) {
+        return kind_ || error.is(ErrorCode::kClosed) ? error : no_credentials(advice + " (" + error.detail() + ")");
+    };
+    HttpRequest request{.method = "PUT",
+                        .url = url->to_string() + "/latest/api/token",
+                        .headers = {{"x-aws-ec2-metadata-token-ttl-seconds", "60"}},
+                        .silence_max = kLocalSilenceMax,
+                        .may_use_proxy = false};
+    const Result<std::string> token = ask(request, source);
+    if (!token) return explain(token.error());
+    request.method = "GET";
+    request.url = url->to_string() + "/latest/meta-data/iam/security-credentials/";
+    request.headers = {{"x-aws-ec2-metadata-token", *token}};
+    const Result<std::string> roles = ask(request, source);
+    if (!roles) return explain(roles.error());
+    request.url += uri_encode(roles->substr(0, roles->find_first_of("\r\n")), "+=,@");
+    return ask_for_json(std::move(request), source);
+}
+
+}  // namespace millrace::storage::s3

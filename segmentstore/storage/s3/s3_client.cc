@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/storage/s3/s3_client.h"
+
+#include "common/telemetry/log.h"
+#include "segmentstore/storage/s3/xml.h"
+
+namespace millrace::storage::s3 {
+
+namespace {
+
+// Servers refuse a signature whose time is off by 15 minutes, some by 5.
+constexpr std::chrono::minutes kSkewNoticed{4};
+
+std::string without_secrets(std::string text, const Credentials& credentials) {
+    for (const std::string& secret : {credentials.secret, credentials.token}) {
+        if (!secret.empty() && text.find(secret) != text.npos) return "(a message that quotes the credentials)";
+    }
+    return text;
+}
+
+bool is_answer(const Error& error) {
+    return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kAlreadyExists) || error.is(ErrorCode::kTruncated) ||
+           error.is(ErrorCode::kUnsupported) || error.is(ErrorCode::kClosed);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Client>> Client::make(Clock& clock, Place place, Options options, std::uint64_t seed) {
+    MR_TRY(const AwsSettings settings, AwsSettings::read(options.environment));
+    MR_TRY(std::string region, settings.region());
+    MR_TRY(Url url, settings.bucket_url(place.bucket));
+    return std::unique_ptr<Client>{new Client{clock, std::move(place), std::move(options), seed, std::move(url),
+                                              std::move(region), settings.either("AWS_CA_BUNDLE", "ca_bundle")}};
+}
+
+Client::Client(Clock& clock, Place place, Options options, std::uint64_t seed, Url url, std::string region,
+               std::string ca_bundle)
+    : place_{std::move(place)},
+      options_{std::move(options)},
+      url_{std::move(url)},
+      region_{std::move(region)},
+      http_{clock, std::move(ca_bundle)},
+      credentials_{http_, options_.environment},
+      random_{seed} {}
+
+std::uint64_t Client::random() {
+    const std::lock_guard lock{random_mutex_};
+    return random_.next();
+}
+
+Result<HttpReply> Client::send(const Request& request) {
+    const std::string payload_hash = sha256_hex(request.body);
+    const MonotonicTime last_start = http_.clock().now() + options_.patience;
+    std::chrono::microseconds pause = options_.first_pause;
+    bool renewed = false;
+    for (int attempts = 1;; ++attempts, pause *= 2) {
+        Result<HttpReply> reply = attempt(request, payload_hash);
+        if (reply) return reply;
+        const Error& error = reply.error();
+        bool again = error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kTimedOut);
+        if (error.is(ErrorCode::kUnauthenticated) && !std::exchange(renewed, true)) {
+            credentials_.distrust();
+            again = true;
+        }
+        if (!again || attempts >= options_.attempts || http_.clock().now() >= last_start) {
+            if (!is_answer(error)) metrics_.failures.add();
+            return Error{error.is(ErrorCode::kTimedOut) ? ErrorCode::kFailedPrecondition : error.code(),
+                         request.method + " " + (request.name ? describe(*request.name) : place_.to_string()) + " at " +
+                             url_.scheme + "://" + url_.authority() + ": " + error.detail()};
+        }
+        metrics_.retries.add();
+        MR_LOG_DEBUG("repeating a request to S3", {"method", request.method}, {"reason", error});
+        // The random part keeps the nodes of a cluster from retrying at the same moment.
+        const std::chrono::microseconds jitter{random() % static_cast<std::uint64_t>(pause.count() / 2 + 1)};
+        MR_TRY_VOID(http_.pause(pause - jitter));
+    }
+}
+
+// kTimedOut means that the signature's time was wrong.
+Result<HttpReply> Client::attempt(const Request& request, const std::string& payload_hash) {
+    MR_TRY(const Credentials credentials, credentials_.get());
+    std::string path = url_.path;
+    if (request.name || path.empty())
+        path += "/" + (request.name ? uri_encode(place_.prefix + *request.name, "/") : "");
+    const std::string query = encode_query(request.query);
+    // An error's body may be longer than a short range.
+    constexpr std::size_t kErrorBytesMax = 64 * 1024;
+    HttpRequest http{.method = request.method,
+                     .url = url_.scheme + "://" + url_.authority() + path + (query.empty() ? "" : "?" + query),
+                     .headers = request.headers,
+                     .body = request.body,
+                     .reply_bytes_max = std::max(request.reply_bytes_max, kErrorBytesMax),
+                     .silence_max = options_.silence_max};
+    http.headers["host"] = url_.authority();
+    const WallTime signed_at = http_.clock().wall_now() + clock_offset_.load();
+    sign({request.method, path, query, payload_hash, region_, signed_at}, credentials, http.headers);
+
+    S3Metrics::requests(request.method).add();
+    const MonotonicTime began = http_.clock().now();
+    Result<HttpReply> reply = http_.send(http);
+    metrics_.seconds.observe(std::chrono::duration<double>{http_.clock().now() - began}.count());
+    if (!reply) return reply;
+    metrics_.received.add(reply->body.size());
+    if (reply->succeeded() && (request.expects.empty() || Xml{reply->body.view()}.root() == request.expects)) {
+        metrics_.sent.add(request.body.size());
+        return reply;
+    }
+    // Servers have different codes for a wrong time, so compare the clocks instead.
+    if (reply->status == 400 || reply->status == 403) {
+        if (std::optional<Error> skewed = correct_clock(*reply, signed_at)) return *skewed;
+    }
+    return explain(request, *reply, credentials);
+}
+
+std::optional<Error> Client::correct_clock(const HttpReply& reply, WallTime signed_at) {
+    const std::optional<WallTime> theirs = parse_http_date(reply.header("date"));
+    if (!theirs || std::chrono::abs(*theirs - signed_at) < kSkewNoticed) return std::nullopt;
+    const std::chrono::milliseconds offset = *theirs - http_.clock().wall_now();
+    const std::string sentence =
+        "this machine's clock is " +
+        std::to_string(std::chrono::abs(std::chrono::round<std::chrono::seconds>(offset)).count()) + " s " +
+        (offset.count() < 0 ? "ahead of" : "behind") + " the S3 server's";
+    if (std::chrono::abs(clock_offset_.exchange(offset) - offset) >= kSkewNoticed) {
+        MR_LOG_WARN("signing requests with the S3 server's time", {"reason", sentence});
+    }
+    return Error{ErrorCode::kTimedOut, sentence + ", which refuses the request. Set the clock"};
+}
+
+Error Client::explain(const Request& request, const HttpReply& reply, const Credentials& credentials) const {
+    const Xml body{reply.body.view()};
+    const bool is_error = body.root() == "Error";
+    const std::string code = is_error ? quotable(without_secrets(body.text("Code"), credentials)) : "";
+    const std::string message = is_error ? quotable(without_secrets(body.text("Message"), credentials)) : "";
+    const long status = reply.status;
+    const std::string answer = "status " + std::to_string(status) + (code.empty() ? "" : ", " + code) +
+                               (message.empty() ? "" : ": " + message);
+    const auto because = [&answer](ErrorCode kind, const std::string& cause) {
+        return Error{kind, cause + " (" + answer + ")"};
+    };
+
+    if (code == "NoSuchBucket") {
+        return because(
+            ErrorCode::kFailedPrecondition,
+            "the bucket '" + place_.bucket + "' does not exist. Create it, or check the name and the endpoint");
+    }
+    if (code == "NoSuchKey" || code == "NoSuchUpload" || (status == 404 && request.method == "HEAD")) {
+        return because(ErrorCode::kNotFound, "it does not exist");
+    }
+    if (status == 412 || code == "PreconditionFailed") return because(ErrorCode::kAlreadyExists, "it exists already");
+    if (status == 416) return because(ErrorCode::kTruncated, "the object ends before the range");
+    if (status == 501 || code == "NotImplemented")
+        return because(ErrorCode::kUnsupported, "the server does not support the request");
+
+    std::string region = reply.header("x-amz-bucket-region");
+    if (region.empty()) region = body.text("Region");
+    if (status < 500 && !region.empty() && region != region_) {
+        return because(ErrorCode::kFailedPrecondition,
+                       "the bucket is in the region " + quotable(region) + ", not in " + region_ + ". Set AWS_REGION");
+    }
+    if (status == 301 || code == "AuthorizationHeaderMalformed" || code == "IllegalLocationConstraintException") {
+        return because(ErrorCode::kFailedPrecondition,
+                       "the bucket is not in the region " + region_ + ", or not at this endpoint. Set AWS_REGION");
+    }
+    if (code == "InvalidAccessKeyId" || code == "SignatureDoesNotMatch" || code == "InvalidToken") {
+        return because(ErrorCode::kUnauthenticated, "the server does not accept the credentials from " +
+                                                        credentials.source + ". Check the key id and the secret key");
+    }
+    if (code == "ExpiredToken" || code == "TokenRefreshRequired") {
+        return because(ErrorCode::kUnauthenticated, "the credentials from " + credentials.source + " have expired");
+    }
+    if (code == "RequestTimeTooSkewed") {
+        return because(ErrorCode::kFailedPrecondition,
+                       "this machine's clock differs too much from the S3 server's. Set the clock");
+    }
+    if (status == 507 || code == "QuotaExceeded" || code == "XMinioAdminBucketQuotaExceeded") {
+        return because(ErrorCode::kNoSpace, "the bucket or its server is full");
+    }
+    if (status == 401 || status == 403) {
+        return because(ErrorCode::kPermissionDenied,
+                       "the credentials from " + credentials.source + " lack the permission for this request");
+    }
+    // 409: another write to the same key is under way. A wrong digest: the body was damaged on its way.
+    if (status >= 500 || status == 429 || status == 408 || status == 409 || status == 307 || code == "RequestTimeout" ||
+        code == "BadDigest" || code == "XAmzContentSHA256Mismatch" || code == "IncompleteBody" ||
+        (reply.succeeded() && is_error)) {
+        return because(ErrorCode::kUnavailable, "the server failed or is busy");
+    }
+    if (reply.succeeded())
+        return because(ErrorCode::kUnavailable, "the reply is incomplete, or is not from an S3 server");
+    return because(ErrorCode::kIo, is_error || request.method == "HEAD"
+                                       ? "the server refuses the request"
+                                       : "the reply is not from an S3 server. Check the endpoint");
+}
+
+}  // namespace millrace::storage::s3

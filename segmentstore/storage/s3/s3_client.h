@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Sends signed requests to one bucket. Retries what may pass, and explains what will not.
+// Thread rule: any thread but an executor's, because calls block. Lifetime: outlives its calls.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "common/runtime/random.h"
+#include "segmentstore/storage/s3/credential_source.h"
+#include "segmentstore/storage/s3/s3_metrics.h"
+#include "segmentstore/storage/s3/s3_options.h"
+#include "segmentstore/storage/s3/s3_place.h"
+
+namespace millrace::storage::s3 {
+
+struct Request {
+    std::string method;
+    std::optional<std::string> name;  // the key without the prefix; none for a request about the bucket
+    Fields query = {};
+    Fields headers = {};
+    ByteView body = {};
+    std::size_t reply_bytes_max = 4 * 1024 * 1024;
+    // The root element of a successful reply, if it is XML. S3 can report a failure with status 200.
+    std::string_view expects = {};
+};
+
+class Client {
+public:
+    // Reads the settings; sends nothing. Errors: those of AwsSettings.
+    static Result<std::unique_ptr<Client>> make(Clock& clock, Place place, Options options, std::uint64_t seed);
+
+    // A request may take effect more than once. Errors that are answers: kNotFound (no such key or upload),
+    // kAlreadyExists (If-None-Match failed), kTruncated (the range begins after the end), kUnsupported (the server
+    // lacks a feature). Others: kUnavailable, kUnauthenticated, kPermissionDenied, kFailedPrecondition (a wrong bucket,
+    // region or clock), kNoSpace, kTooLarge, kIo, kClosed.
+    Result<HttpReply> send(const Request& request);
+
+    const Place& place() const { return place_; }
+    const Options& options() const { return options_; }
+    Http& http() { return http_; }
+    std::uint64_t random();
+    // "s3://BUCKET/PREFIX/name"
+    std::string describe(const std::string& name) const { return place_.to_string() + "/" + name; }
+
+private:
+    Client(Clock& clock, Place place, Options options, std::uint64_t seed, Url url, std::string region,
+           std::string ca_bundle);
+
+    Result<HttpReply> attempt(const Request& request, const std::string& payload_hash);
+    // Adopts the server's time if it is far from ours. Returns the error for that, or nothing.
+    std::optional<Error> correct_clock(const HttpReply& reply, WallTime signed_at);
+    Error explain(const Request& request, const HttpReply& reply, const Credentials& credentials) const;
+
+    const Place place_;
+    const Options options_;
+    const Url url_;
+    const std::string region_;
+    Http http_;
+    CredentialSource credentials_;
+    S3Metrics metrics_;
+    std::atomic<std::chrono::milliseconds> clock_offset_{};  // the server's time minus ours
+    std::mutex random_mutex_;
+    SeededRandom random_;
+};
+
+}  // namespace millrace::storage::s3

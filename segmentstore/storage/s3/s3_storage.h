@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Long-term storage below a prefix of an S3 bucket, with the same names as in a directory
+// (docs/formats/storage-s3.md). Requests block on threads of the storage's own, never on the executor. Unlike a
+// directory, this storage retries a failed request a few times before it reports the error.
+// Thread rule: one executor. Lifetime: outlives its writers and calls.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "common/runtime/asio/thread_pool.h"
+#include "common/runtime/permits.h"
+#include "common/runtime/runtime.h"
+#include "segmentstore/storage/long_term_storage.h"
+#include "segmentstore/storage/s3/server_claim.h"
+
+namespace millrace::storage::s3 {
+
+class S3Storage final : public LongTermStorage {
+public:
+    // With `format`, an empty prefix becomes a storage. Errors: kNotFound (no storage is there), kFailedPrecondition
+    // (the prefix is not empty), kCorrupt, kUnsupported, those of Client.
+    static Task<Result<std::unique_ptr<S3Storage>>> open(Runtime runtime, Place place, bool format,
+                                                         Options options = {});
+    // Gives the aborts of abandoned uploads a moment to finish.
+    ~S3Storage() override;
+
+    const StorageId& id() const override { return id_; }
+    const std::string& place() const override { return place_; }
+    Task<Result<void>> check_mark() override;
+    Task<Result<void>> change_id(StorageId id) override;
+    Task<Result<bool>> used() override;
+    Task<Result<bool>> claim_for_cluster(std::string cluster) override;
+    Task<Result<void>> claim_for_server(std::string data_directory, bool is_new) override;
+    void give_up_after(std::chrono::nanoseconds grace) override { bucket_.client().http().give_up_after(grace); }
+
+    Task<Result<void>> create_document(std::string name, Bytes contents) override;
+    Task<Result<Bytes>> read_document(std::string name) override;
+    Task<Result<std::vector<std::string>>> list_documents(std::string folder) override;
+    Task<Result<void>> remove_document(std::string name) override;
+
+    Task<Result<std::unique_ptr<ObjectWriter>>> create(ObjectName name, Claim claim = Claim::kOrdinary) override;
+    Task<Result<Bytes>> read(ObjectName name, std::uint64_t offset, std::size_t length) override;
+    Task<Result<std::uint64_t>> size(ObjectName name) override;
+    Task<Result<void>> remove(ObjectName name) override;
+    Task<Result<std::vector<ObjectName>>> list(ContainerId container) override;
+
+private:
+    friend class S3ObjectWriter;
+
+    // Together these bound the memory of uploads, at one part each.
+    static constexpr std::size_t kLargeWriters = 8;
+    static constexpr std::size_t kSpareParts = 8;
+
+    S3Storage(Runtime runtime, std::unique_ptr<Client> client);
+
+    // Runs `work`, which returns a Result, on a thread of `pool`. The caller's frame stays in place meanwhile.
+    template <class F, class R = std::invoke_result_t<F&>>
+    Task<R> on(ThreadPool& pool, F work) {
+        const MonotonicTime last_start = runtime_.clock.now() + bucket_.client().options().patience;
+        return run_blocking(pool, [this, last_start, work = std::move(work)]() mutable -> R {
+            if (runtime_.clock.now() <= last_start) return work();
+            return Error{ErrorCode::kUnavailable, place_ + " is too slow: earlier requests still wait for it"};
+        });
+    }
+
+    // The functions below block.
+    Result<StorageId> read_mark();
+    Result<StorageId> read_or_make_mark(bool format);
+    Result<void> verify_mark();
+    // Every write and removal begins with this.
+    Result<void> may_change();
+    // A missing object means something only if the storage is still there.
+    template <class T>
+    Result<T> explained(Result<T> result) {
+        if (!result && result.error().is(ErrorCode::kNotFound)) MR_TRY_VOID(verify_mark());
+        return result;
+    }
+    // The names at the top of the prefix, apart from the mark and what tools leave behind.
+    Result<std::vector<std::string>> contents();
+
+    const Runtime runtime_;
+    Bucket bucket_;
+    const std::string place_;
+    StorageId id_{};
+    std::unique_ptr<ServerClaim> claim_;  // set before the first write of a standalone server
+    Permits large_writers_{kLargeWriters};
+    std::size_t spare_parts_ = kSpareParts;
+    // Separate threads keep slow uploads from delaying readers, and both from delaying the checks of the mark.
+    // They are the last members, so that they end before anything that they use.
+    ThreadPool reads_{"s3-read", 32};
+    ThreadPool writes_{"s3-write", kLargeWriters + kSpareParts};
+    ThreadPool checks_{"s3-check", 8};
+};
+
+}  // namespace millrace::storage::s3
