@@ -23,6 +23,7 @@
 #include "segmentstore/container/container_metrics.h"
 #include "segmentstore/log/journal/journal_metrics.h"
 #include "segmentstore/server/server_metrics.h"
+#include "segmentstore/storage/s3/s3_metrics.h"
 #include "segmentstore/tables/table_metrics.h"
 
 namespace millrace::cli {
@@ -34,6 +35,7 @@ std::vector<telemetry::MetricAbout> every_metric() {
     server.errors.count(ErrorCode::kInternal);
     const container::ContainerMetrics container{ContainerId{0}};
     const log::JournalMetrics journal;
+    const storage::s3::S3Metrics s3;
     const tables::TableMetrics table;
     const controller::retention::RetentionMetrics retention;
     const controller::scaling::ScalingMetrics scaling;

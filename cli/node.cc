@@ -16,13 +16,17 @@
 #include "cli/standalone.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
+#include "common/telemetry/log_writer.h"
 
 namespace millrace::cli {
 namespace {
 
+constexpr std::chrono::seconds kStartPatience{5};
+
 Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSettings& settings) {
     const Runtime runtime = asio.bundle();
     NodeServer server{runtime, settings};
+    OneShot<bool> started;
     Gate gate;
     std::optional<TerminationSignals> signals{asio};
     gate.spawn(runtime.executor, [&]() -> Task<void> {
@@ -32,8 +36,14 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
         signals.reset();
         tell_service_manager("STOPPING=1");
         server.end();
+        if (co_await started.wait_until(runtime.clock, runtime.clock.now() + kStartPatience)) co_return;
+        // Startup hangs, perhaps on the storage. A node survives a crash at any point, so it can exit here.
+        MR_LOG_INFO("stopped while starting");
+        (void)log_line::flush(kLogPatience);
+        exit_at_once(kDone);
     });
     Result<void> result = co_await server.start();
+    started.set(true);
     if (result) {
         // Report readiness before serving, so that waiting for bookies does not count as a failed start.
         tell_service_manager("READY=1");

@@ -29,10 +29,11 @@ metadata::KeptSessions::Open open_sessions(Runtime runtime, const NodeSettings& 
     };
 }
 
-segmentstore::ClusterStoreOptions store_options(Runtime runtime, const NodeSettings& settings, Cluster joined,
-                                                std::uint32_t id) {
+segmentstore::ClusterStoreOptions store_options(const NodeSettings& settings, Cluster joined, std::uint32_t id) {
     const records::ClusterSettings& shared = joined.settings;
     const std::string cluster = to_hex(joined.id());
+    // The store owns the storage, and outlives its checks.
+    storage::LongTermStorage& storage = *joined.storage;
     return {.store = settings.segment_store(),
             .records = {.cluster = cluster,
                         .owner = "node " + std::to_string(id) + " on " + settings.advertised(),
@@ -40,10 +41,7 @@ segmentstore::ClusterStoreOptions store_options(Runtime runtime, const NodeSetti
                         .password = shared.ledger_password()},
             .logs = {.cluster = cluster, .copies = shared.copies(), .ack_quorum = shared.acks()},
             .storage = std::move(joined.storage),
-            .check_storage = [runtime, root = settings.storage_root(), shared]() -> Task<Result<void>> {
-                MR_CO_TRY_VOID(co_await open_cluster_storage(runtime, root, shared));
-                co_return ok();
-            }};
+            .check_storage = [&storage] { return storage.check_mark(); }};
 }
 
 }  // namespace
@@ -126,8 +124,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
                       .leave_time = *settings_.leave,
                       .software = kVersion});
     if (settings_.is_store) {
-        const Result<void> started =
-            co_await node_->start_store(store_options(runtime_, settings_, std::move(joined), id));
+        const Result<void> started = co_await node_->start_store(store_options(settings_, std::move(joined), id));
         if (!started) co_return port_error("segment store", settings_.segmentstore_port, started.error());
     }
     if (settings_.is_controller) {

@@ -1,17 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/node_settings.h"
 
-#include <string_view>
-
 namespace millrace::cli {
-namespace {
-
-constexpr std::string_view kDirectory = "file:";
-
-}  // namespace
 
 NodeSettings::NodeSettings(NodeRoles roles)
-    : is_controller{roles != NodeRoles::kSegmentStore}, is_store{roles != NodeRoles::kController} {
+    : ServerSettings{true},
+      is_controller{roles != NodeRoles::kSegmentStore},
+      is_store{roles != NodeRoles::kController} {
     const auto leave_all_out = [this](std::initializer_list<const config::SettingBase*> settings) {
         for (const config::SettingBase* setting : settings) leave_out(*setting);
     };
@@ -28,14 +23,10 @@ Result<void> NodeSettings::validate() const {
     const auto wrong = [](const config::SettingBase& setting, const std::string& why) {
         return Error{ErrorCode::kInvalidArgument, setting.culprit() + ": " + why};
     };
-    // These settings may be missing when the command only prints the settings.
+    // This setting may be missing when the command only prints the settings.
     if (zookeeper.given()) {
         const auto address = metadata::ZooKeeperAddress::parse(*zookeeper);
         if (!address) return wrong(zookeeper, address.error().detail());
-    }
-    if (storage_place.given() &&
-        (!storage_place->starts_with(kDirectory) || storage_place->size() == kDirectory.size())) {
-        return wrong(storage_place, "it should be file:DIR, a directory that all nodes of the cluster mount");
     }
     if (*acks > *copies) return conflict(acks, copies, "an event cannot be on more bookies than it is sent to");
     return ok();
@@ -46,7 +37,5 @@ metadata::ZooKeeperOptions NodeSettings::zookeeper_options() const {
             .ledgers = *ledgers,
             .session_timeout = std::chrono::duration_cast<std::chrono::milliseconds>(*session)};
 }
-
-std::string NodeSettings::storage_root() const { return storage_place->substr(kDirectory.size()); }
 
 }  // namespace millrace::cli

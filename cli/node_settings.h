@@ -25,11 +25,6 @@ struct NodeSettings : ServerSettings {
                    "",
                    "The servers of ZooKeeper and the cluster's path there: HOST:PORT[,HOST:PORT...]/PATH",
                    {.required = true, .placeholder = "ADDRESS", .allow_empty = false}};
-    Text storage_place{*this,
-                       "storage",
-                       "",
-                       "Long-term storage, the same for all nodes: file:DIR, a directory that all of them mount",
-                       {.required = true, .placeholder = "PLACE", .allow_empty = false}};
     Number node_id{*this,
                    "node-id",
                    0,
@@ -74,7 +69,6 @@ struct NodeSettings : ServerSettings {
 
     // REQUIRES: loaded.
     metadata::ZooKeeperOptions zookeeper_options() const;
-    std::string storage_root() const;
 
 protected:
     Result<void> validate() const override;

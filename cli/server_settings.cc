@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
+#include "segmentstore/storage/open_storage.h"
 
 namespace millrace::cli {
 
@@ -33,6 +34,15 @@ Result<void> ServerSettings::validate() const {
             }
         }
     }
+    if (!storage_place->empty() || (needs_storage && storage_place.given())) {
+        if (auto place = storage::check_place(*storage_place); !place) {
+            return std::move(place).error().while_doing(storage_place.culprit());
+        }
+        if (!storage_dir->text.empty()) return conflict(storage_place, storage_dir, "give only one of them");
+    }
+    if (storage_dir->text.starts_with("s3://")) {
+        return Error{ErrorCode::kInvalidArgument, storage_dir.culprit() + ": name a bucket with --storage instead"};
+    }
     // Startup creates a file regardless of the limit, and appends need a spare file beside the active one.
     if (journal_total->bytes != 0 && journal_total->bytes < 2 * journal_file->bytes) {
         return conflict(journal_total, journal_file, "the journal should have room for two files");
@@ -44,6 +54,14 @@ Result<void> ServerSettings::validate() const {
         return conflict(journal_batch, journal_file, "one sync should take at most half of a file");
     }
     return ok();
+}
+
+std::string ServerSettings::storage_root() const {
+    const std::string place = storage_place->empty() ? "file:" + storage_dir->text : *storage_place;
+    if (!place.starts_with("file:")) return place;
+    // Messages show the plain path, unless it could be mistaken for a place.
+    const std::string directory = storage::directory_of_place(place);
+    return directory.find(':') == std::string::npos ? directory : place;
 }
 
 log_line::Level ServerSettings::level() const {
@@ -62,7 +80,7 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     options.cache_bytes = cache->bytes;
     options.journal_file_bytes = journal_file->bytes;
     options.journal_total_bytes_max = journal_total->bytes;
-    options.storage_directory = storage_dir->text;
+    options.storage_directory = storage_root();
     options.tiering_window_bytes = tiering_window->bytes;
     options.tiering_age_max = *tiering_age;
     options.journal_batch_bytes_max = journal_batch->bytes;

@@ -13,6 +13,11 @@
 namespace millrace::cli {
 
 struct ServerSettings : config::SettingsSet {
+    ServerSettings() : ServerSettings{false} {}
+
+    // A node has no default for its long-term storage.
+    const bool needs_storage;
+
     using ByteSize = config::ByteSize;
     using Duration = config::Duration;
     using Number = config::Setting<std::uint64_t>;
@@ -104,11 +109,17 @@ struct ServerSettings : config::SettingsSet {
                         {0},
                         "Maximum total size of the journal; the server throttles writers when data waiting for "
                         "long-term storage fills three quarters of it. With 0, only the disk limits the size"};
+    Text storage_place{*this,
+                       "storage",
+                       "",
+                       "Long-term storage: s3://BUCKET/PREFIX or file:DIR. A node requires it, and all nodes of a "
+                       "cluster must reach the same one",
+                       {.required = needs_storage, .placeholder = "PLACE"}};
     config::Setting<config::Path> storage_dir{
         *this,
         "storage-dir",
         {},
-        "Dedicated directory for long-term storage; defaults to 'storage' in data-dir",
+        "Dedicated directory for long-term storage, like storage = file:DIR; defaults to 'storage' in data-dir",
         {.placeholder = "DIR"}};
     Bytes tiering_window{
         *this,
@@ -229,6 +240,8 @@ struct ServerSettings : config::SettingsSet {
     // REQUIRES: loaded.
     bool binds_all_addresses() const;
     std::string advertised() const { return advertise->empty() ? *bind : *advertise; }
+    // A directory or s3://BUCKET/PREFIX, for open_storage(). Empty if neither setting names one.
+    std::string storage_root() const;
     log_line::Level level() const;
     segmentstore::SegmentStoreOptions segment_store() const;
     controller::scaling::Options scaling_options() const;
@@ -242,6 +255,7 @@ struct ServerSettings : config::SettingsSet {
     telemetry::HttpServerOptions http() const;
 
 protected:
+    explicit ServerSettings(bool requires_storage) : needs_storage{requires_storage} {}
     Result<void> validate() const override;
 };
 

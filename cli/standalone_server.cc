@@ -65,10 +65,12 @@ Task<Result<void>> StandaloneServer::start() {
 
 Task<Result<void>> StandaloneServer::claim_storage() {
     const std::string& data = settings_.data_dir->text;
-    const std::string& named = settings_.storage_dir->text;
-    co_return co_await run_blocking(runtime_.blocking, [data, storage = named.empty() ? data + "/storage" : named] {
-        return cli::claim_storage(storage, data);
-    });
+    const std::string named = settings_.storage_root();
+    const std::string directory = named.empty() ? data + "/storage" : storage::directory_of_place(named);
+    // The segment store claims a storage in S3 when it opens it.
+    if (directory.empty()) co_return ok();
+    co_return co_await run_blocking(runtime_.blocking,
+                                    [data, storage = directory] { return cli::claim_storage(storage, data); });
 }
 
 Task<Result<void>> StandaloneServer::start_controller() {

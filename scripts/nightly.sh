@@ -9,13 +9,14 @@
 #   kills       real servers under kill -9: 30, 200 and 200 times; nodes, bookies and ZooKeeper of a cluster: 50 times
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
+#   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   compose     the Docker image from source, and the cluster of docker/compose.yml (skipped where no engine runs)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
 # Without PART, all of them, after scripts/test.sh. A failed part does not stop the others; the last line names it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz kills large java compose machines)
+all=(tests sanitizers seeds images fuzz kills large java s3 compose machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -61,6 +62,10 @@ night_java() {
     export CHECK_HISTORY=$root/build/release/tests/history/millrace_check_history JAVA_CASES_BUILD=$root/build/release/java
     JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 python3 -B "$system/java_test.py"
     python3 -B "$system/cluster_clients_test.py"
+}
+night_s3() {
+    scripts/build.sh release millrace
+    for server in swift moto; do S3_SERVER=$server S3_MIB=256 python3 -B "$system/s3_test.py"; done
 }
 night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/compose_test.py" -v; }
 night_machines() {

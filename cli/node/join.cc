@@ -210,6 +210,10 @@ Task<Result<T>> insist(Runtime runtime, metadata::Sessions& sessions, Attempt at
         const bool again =
             error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut);
         if (!again) co_return done;
+        // While ZooKeeper answers, the cause lies elsewhere, such as in S3, and nothing else reports it.
+        if (session->state() == metadata::SessionState::kConnected && error.is(ErrorCode::kUnavailable)) {
+            MR_LOG_WARN("cannot join the cluster yet; will try again", {"reason", error});
+        }
         if (session->state() != metadata::SessionState::kExpired) {
             co_await sleep_for(runtime.clock, kFormingPause);
             continue;
@@ -225,8 +229,10 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_cluster_storage(Run
                                                                              const records::ClusterSettings& settings) {
     auto storage = co_await storage::open_storage(runtime, root);
     if (!storage && storage.error().is(ErrorCode::kNotFound)) {
-        co_return refuse("'" + root +
-                         "' is not the long-term storage of the cluster: it has no file STORAGE. Is it mounted?");
+        const bool in_s3 = storage::directory_of_place(root).empty();
+        co_return refuse("'" + root + "' is not the long-term storage of the cluster: " +
+                         (in_s3 ? "it has no object STORAGE. Check the prefix and the endpoint"
+                                : "it has no file STORAGE. Is it mounted?"));
     }
     if (!storage) co_return std::move(storage).error().while_doing("the cluster's long-term storage");
     if (as_text((*storage)->id()) == settings.storage()) co_return std::move(storage);

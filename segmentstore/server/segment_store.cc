@@ -272,6 +272,9 @@ Endpoint SegmentStoreImpl::local() const { return listener_->local(); }
 
 Task<void> SegmentStoreImpl::close() {
     closing_ = true;
+    // The log still holds whatever an interrupted upload was moving.
+    if (auto* whole = dynamic_cast<storage::LongTermStorage*>(storage_.get()))
+        whole->give_up_after(std::chrono::seconds{2});
     if (housekeeping_timer_) runtime_.clock.cancel(*housekeeping_timer_);
     housekeeping_timer_.reset();
     if (listener_) listener_->close();

@@ -288,7 +288,7 @@ class ClusterTest(JavaCases):
         second = self.node("second").start()
         os.rename(self.path("storage"), self.path("unmounted"))
         first.kill()
-        self.waits_for(second, "does not open", "Is it mounted")
+        self.waits_for(second, "does not open", "is it mounted")
         os.rename(self.path("unmounted"), self.path("storage"))
         self.expect_events(second, 100)
 
