@@ -217,6 +217,15 @@ TEST_F(BookieTest, AddingADamagedEntryAgainRepairsIt) {
     EXPECT_EQ(bookie->status().damaged_ledgers, 0u);
 }
 
+TEST_F(BookieTest, AFailedReadCountsAsDamageUntilOneSucceeds) {
+    create(1);
+    node.disk().faults().fail_read_in = 1;
+    EXPECT_EQ(read(1, 1), kUnknown);
+    EXPECT_EQ(bookie->status().damaged_ledgers, 1u);
+    EXPECT_EQ(read(1, 1), "m");
+    EXPECT_EQ(bookie->status().damaged_ledgers, 0u);
+}
+
 TEST_F(BookieTest, AScrubFindsDamageThatNobodyReads) {
     create(1);
     ASSERT_EQ(add(1, 2, "victim"), "ok");

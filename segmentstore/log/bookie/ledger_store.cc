@@ -349,13 +349,16 @@ Task<Result<Bytes>> LedgerStore::read_entry(LedgerPtr ledger, EntryId entry) {
     for (const Place* place = ledger->place_of(entry); place != nullptr;) {
         const std::uint64_t index = place->index;
         Result<Bytes> bytes = co_await journal_->read(*ledger->lane, log::Index{index}, 0, kEntryBytesMax);
-        if (bytes) co_return bytes;
+        if (bytes) {
+            ledger->unreadable.erase(entry);
+            co_return bytes;
+        }
         place = ledger->place_of(entry);
         if (place == nullptr || place->index != index) continue;  // compaction moved or dropped it meanwhile
         if (ledger->removing || bytes.error().is(ErrorCode::kNotFound))
             co_return Error{ErrorCode::kUnavailable,
                             "the ledger is being removed or its file is gone: " + bytes.error().detail()};
-        if (bytes.error().is(ErrorCode::kCorrupt) && ledger->unreadable.insert(entry).second) {
+        if (!bytes.error().is(ErrorCode::kClosed) && ledger->unreadable.insert(entry).second) {
             found_damage("entry " + to_string(entry) + " of ledger " + to_string(ledger->state.id) +
                          " is unreadable: " + bytes.error().detail());
         }

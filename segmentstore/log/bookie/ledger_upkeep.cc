@@ -266,8 +266,6 @@ Task<void> LedgerStore::scrub_now_and_then() {
                  ledger && !ledger->removing && at < std::min<std::size_t>(one.entries, ledger->places.size()); ++at) {
                 const Result<Bytes> bytes = co_await read_entry(ledger, ledger->places[at].id);
                 if (bytes) metrics_.scrubbed_bytes.add(bytes->size());
-                if (!bytes && bytes.error().is(ErrorCode::kIo))
-                    MR_LOG_WARN("scrub could not read an entry", {"ledger", one.id.number()}, {"error", bytes.error()});
                 since_pause += std::max(bytes ? bytes->size() : 0, log::kBlockBytes);
                 if (stopping_) co_return;
                 if (since_pause < kScrubStepBytes) continue;
