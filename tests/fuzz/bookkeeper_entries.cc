@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "common/base/crc32c.h"
+#include "segmentstore/log/bookie/ledger_state.h"
+#include "segmentstore/log/bookie/queries.h"
 #include "segmentstore/log/bookkeeper/entry.h"
 #include "segmentstore/log/bookkeeper/ledger_metadata.h"
 #include "segmentstore/log/bookkeeper/ledger_paths.h"
@@ -34,6 +36,16 @@ void entry(ByteView input) {
     MR_CHECK(Bytes{std::move(again)} == own_copy(input));
 }
 
+void query(const Request& request, ByteView frame) {
+    const auto decoded = bookie::decode_query(request, frame);
+    MR_CHECK(decoded.ok() || decoded.error().is(ErrorCode::kBadRequest));
+    if (!decoded || !*decoded) return;
+    const Bytes answer = bookie::encode_answer(**decoded, Status::kIo);
+    const auto response = decode_response(answer.slice(kFrameLengthBytes));
+    MR_CHECK(response.ok() && response->operation == request.operation &&
+             response->transaction == request.transaction && response->status == Status::kIo);
+}
+
 }  // namespace
 
 void bookie_messages(ByteView input) {
@@ -41,6 +53,7 @@ void bookie_messages(ByteView input) {
     if (const auto request = decode_request(frame)) {
         const auto again = decode_request(frame_of(*request));
         MR_CHECK(again.ok() && *again == *request);
+        query(*request, frame);
     } else {
         MR_CHECK(request.error().is(ErrorCode::kBadRequest));
     }
@@ -66,6 +79,13 @@ void ledger_header(ByteView input) {
     const auto header = ledger::decode_header(payload);
     if (!header) return check_refusal(header.error());
     MR_CHECK(ledger::encode_header(*header) == payload);
+}
+
+void ledger_state(ByteView input) {
+    const Bytes anchor = own_copy(input);
+    const auto state = bookie::decode_state(anchor);
+    if (!state) return check_refusal(state.error());
+    MR_CHECK(bookie::encode_state(*state) == anchor);
 }
 
 void bookkeeper_nodes(ByteView input) {

@@ -18,6 +18,7 @@ const Entries& entries() {
                                   {"events", events},
                                   {"bookie_messages", bookie_messages},
                                   {"ledger_header", ledger_header},
+                                  {"ledger_state", ledger_state},
                                   {"bookkeeper_nodes", bookkeeper_nodes}};
     return kEntries;
 }

@@ -23,6 +23,8 @@ void events(ByteView input);
 void bookie_messages(ByteView input);
 // The header with which each ledger of a log begins.
 void ledger_header(ByteView input);
+// What Millrace's bookie stores about a ledger.
+void ledger_state(ByteView input);
 // What other programs may write into BookKeeper's nodes in ZooKeeper: metadata of a ledger, the registration of a
 // bookie, the layout.
 void bookkeeper_nodes(ByteView input);

@@ -2,13 +2,14 @@
 //
 // Compares the read-only JournalView with a real Journal. The journal must reject any directory that the view rejects,
 // and if both accept it they must return the same contents. A restart must then return those contents again, plus the
-// new appends.
+// new appends. A journal that salvages, as a bookie's does, must accept at least as much, and then its own result.
 #include <cstdio>
 #include <map>
 #include <optional>
 #include <string>
 
 #include "segmentstore/log/journal/journal.h"
+#include "segmentstore/log/journal/journal_impl.h"
 #include "segmentstore/log/journal/journal_view.h"
 #include "tests/fuzz/allocation_bound.h"
 #include "tests/fuzz/described_journal.h"
@@ -97,6 +98,16 @@ Task<std::optional<Contents>> start_and_append(Runtime runtime, std::vector<Cont
     co_return contents;
 }
 
+Task<bool> salvages(Runtime runtime) {
+    JournalImpl journal{runtime,
+                        {.directory = kJournalDirectory, .file_bytes = kMiB, .keep_free_bytes = 0},
+                        {.salvage = true, .numbers_only_rise = true}};
+    const Result<void> opened = co_await journal.recover_and_start();
+    if (!opened) check_start_refusal(opened.error());
+    co_await journal.close();
+    co_return opened.ok();
+}
+
 std::vector<ContainerId> ids_of(const Contents& contents) {
     std::vector<ContainerId> ids;
     for (const auto& [id, log] : contents) ids.push_back(id);
@@ -121,11 +132,7 @@ void check_equal(const Contents& found, const Contents& expected) {
     MR_CHECK(found == expected);
 }
 
-}  // namespace
-
-void journal_directory(ByteView input) {
-    const AllocationBound bound{kJournalMemoryBytes};
-    sim::World world{1};
+sim::Node& machine_with(sim::World& world, ByteView input) {
     sim::DiskOptions quick;
     quick.slow_one_in = 0;
     sim::Node& node = world.add_node("a", quick);
@@ -134,13 +141,20 @@ void journal_directory(ByteView input) {
     for (const auto& [name, bytes] : described_journal(input))
         image.files[kJournalDirectory + "/" + name].write(0, bytes.view());
     node.disk().load(image);
+    return node;
+}
 
+// Returns whether a journal accepts the directory.
+bool check_strict_start(ByteView input) {
+    const AllocationBound bound{kJournalMemoryBytes};
+    sim::World world{1};
+    sim::Node& node = machine_with(world, input);
     const auto seen = world.run([&] { return look(node.runtime()); });
     const auto started =
         world.run([&] { return start_and_append(node.runtime(), seen ? ids_of(*seen) : std::vector<ContainerId>{}); });
     if (!seen) MR_CHECK(!started);
     // A real start checks the data that it rewrites more strictly than a view does.
-    if (!seen || !started) return;
+    if (!seen || !started) return false;
     check_equal(*started, taken_over(*seen));
     node.crash();
     Contents expected = taken_over(*started);
@@ -148,6 +162,19 @@ void journal_directory(ByteView input) {
     const auto again = world.run([&] { return start_and_append(node.runtime(), ids_of(expected)); });
     MR_CHECK(again.has_value());
     check_equal(*again, expected);
+    return true;
+}
+
+}  // namespace
+
+void journal_directory(ByteView input) {
+    const bool sound = check_strict_start(input);
+    sim::World world{1};
+    sim::Node& node = machine_with(world, input);
+    const bool salvaged = world.run([&] { return salvages(node.runtime()); });
+    MR_CHECK(salvaged || !sound);
+    node.crash();
+    if (salvaged) MR_CHECK(world.run([&] { return salvages(node.runtime()); }));
 }
 
 }  // namespace millrace::fuzz

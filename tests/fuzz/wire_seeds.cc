@@ -108,6 +108,11 @@ void add_bookkeeper(std::vector<Seed>& seeds) {
     add("found", encode_head({Operation::kReadEntry, 8, Status::kOk, LedgerId{3}, EntryId{0}, {}}, entry.size()),
         entry);
     add("fenced", encode_head({Operation::kAddEntry, 9, Status::kFenced, LedgerId{3}, EntryId{0}, {}}), {});
+    seeds.push_back({"bookie_messages", "long-poll", from_hex("0a06 080310011801 a20608 0801 1000 2000 2864")});
+    seeds.push_back({"bookie_messages", "write-lac", from_hex("0a06 080310061801 ba060b 0801 1005 1a01ff 2202abcd")});
+    seeds.push_back({"bookie_messages", "list", from_hex("0a06 0803100b1801 e20602 0801")});
+    seeds.push_back({"ledger_state", "fenced",
+                     from_hex("01 05 0500000000000040 0000000000000000 07000000 0300000000000000 02 6331")});
 
     ByteBuffer header;
     header.append(ledger::encode_header(
