@@ -21,6 +21,7 @@
 #include "controller/time/watermark_metrics.h"
 #include "controller/transactions/transaction_metrics.h"
 #include "segmentstore/container/container_metrics.h"
+#include "segmentstore/log/bookie/bookie_metrics.h"
 #include "segmentstore/log/journal/journal_metrics.h"
 #include "segmentstore/server/server_metrics.h"
 #include "segmentstore/storage/s3/s3_metrics.h"
@@ -34,6 +35,7 @@ std::vector<telemetry::MetricAbout> every_metric() {
     segmentstore::ServerMetrics server;
     server.errors.count(ErrorCode::kInternal);
     const container::ContainerMetrics container{ContainerId{0}};
+    const bookie::BookieMetrics bookie;
     const log::JournalMetrics journal;
     const storage::s3::S3Metrics s3;
     const tables::TableMetrics table;
