@@ -6,6 +6,7 @@
 #   owners          a container whose owners replace each other while they live
 #   ledgers         the same for a log on bookies
 #   bookies         a client of bookies that break, stall and send nonsense
+#   own-bookie      Millrace's bookie through crashes, full disks and damage
 #   echo            every fault that the simulator has
 #   endtoend        client, controller and segment store; 10,000 seeds take some minutes
 #   cluster         the same on three nodes with bookies and ZooKeeper: crashes, pauses, partitions, failovers
@@ -27,6 +28,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [owners]=segmentstore/container/millrace_container_owners_test
     [ledgers]=segmentstore/log/ledger/millrace_ledgers_sim_test
     [bookies]=segmentstore/log/ledger/millrace_ledger_bookies_test [echo]=tests/sim/echo/millrace_sim_echo_test
+    [own-bookie]=segmentstore/log/bookie/millrace_bookie_sim_test
     [groups]=tests/endtoend/groups/millrace_sim_groups_test
     [merges]=segmentstore/container/millrace_container_merges_test
     [tables]=segmentstore/tables/millrace_table_segments_test
@@ -34,7 +36,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [cluster]=tests/endtoend/sim/millrace_sim_nodes_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
 wanted=("$@")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies echo endtoend cluster groups merges tables transactions ledger)
+((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie echo endtoend cluster groups merges tables transactions ledger)
 programs=()
 for name in "${wanted[@]}"; do
     [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is not a workload. Choose from: ${!known[*]}."

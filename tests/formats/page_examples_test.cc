@@ -13,6 +13,7 @@
 #include "common/base/bytes.h"
 #include "segmentstore/container/entry.h"
 #include "segmentstore/container/operation.h"
+#include "segmentstore/log/bookie/ledger_state.h"
 #include "segmentstore/log/journal/batch.h"
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/server/store_format.h"
@@ -74,6 +75,16 @@ private:
 ByteBuffer padded(ByteBuffer bytes) {
     bytes.append(as_bytes(std::string(log::kBlockBytes - bytes.size(), '\0')));
     return bytes;
+}
+
+TEST(BookiePage, ExampleIsWhatTheCodeReadsAndWrites) {
+    PageExamples page{"bookie.md"};
+    const Bytes bytes{page.take("State")};
+    const bookie::LedgerState state{.id = bookie::LedgerId{(1ll << 62) + 5},
+                                    .fenced = true,
+                                    .owner = bookie::LedgerOwner{"c1", ContainerId{7}, OwnerEpoch{3}}};
+    EXPECT_EQ(to_hex(bookie::encode_state(state)), to_hex(bytes));
+    EXPECT_TRUE(bookie::decode_state(bytes).value() == state);
 }
 
 TEST(JournalPage, ExamplesAreWhatTheCodeReadsAndWrites) {

@@ -97,14 +97,14 @@ TEST(JournalFormat, EveryFlippedBitOfAFileHeaderIsNoticed) {
 
 TEST(JournalFormat, ANewerVersionIsNotDamage) {
     ByteBuffer block = example_file_block();
-    block[8] = std::byte{3};
+    block[8] = std::byte{4};
     std::memset(block.data() + 12, 0, 4);
     const std::uint32_t crc = crc32c(block.view());
     std::memcpy(block.data() + 12, &crc, 4);
     const auto header = decode_file_header(block.view());
     ASSERT_FALSE(header.ok());
     EXPECT_TRUE(header.error().is(ErrorCode::kUnsupported));
-    EXPECT_NE(header.error().detail().find("version 3"), std::string::npos);
+    EXPECT_NE(header.error().detail().find("version 4"), std::string::npos);
 }
 
 TEST(JournalFormat, BatchHasTheDocumentedBytes) {
