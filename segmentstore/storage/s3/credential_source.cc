@@ -72,8 +72,9 @@ Result<Credentials> CredentialSource::get() {
             failure_ = found.error();
         }
         std::chrono::milliseconds keep = kRereadEvery;
-        if (has_valid() && found_->expires) {
-            keep = std::clamp<std::chrono::milliseconds>(*found_->expires - clock.wall_now() - kRenewBefore,
+        if (has_valid() && kind_ != Kind::kVariables && kind_ != Kind::kProfile) {
+            const WallTime now = clock.wall_now();
+            keep = std::clamp<std::chrono::milliseconds>(found_->expires.value_or(now) - now - kRenewBefore,
                                                          kAskAtMostEvery, std::chrono::hours{1});
         }
         renew_at_ = clock.now() + keep;
