@@ -86,7 +86,8 @@ def main() -> None:
     utils.eventlet_monkey_patch()
     # These two replace /etc/swift/swift.conf and the system log.
     utils.HASH_PATH_SUFFIX = b"millrace"
-    utils.ThreadSafeSysLogHandler = lambda *_, **__: logging.StreamHandler()
+    logs = getattr(utils, "logs", utils)  # newer versions have a module for logging
+    logs.ThreadSafeSysLogHandler = lambda *_, **__: logging.StreamHandler()
 
     serve_storage(arguments.directory, eventlet)
     application = make_proxy(arguments.directory, arguments.bucket)

@@ -1,16 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Servers whose long-term storage is an S3 server: Swift, or with S3_SERVER=moto that one.
 
-S3_MIB sets how much the first test writes.
+S3_MIB sets how much the test of an outage writes. Only StandaloneTest is part of every test run.
 """
 
 import json
 import os
+import pathlib
+import re
 import shutil
 import signal
 import subprocess
 import tempfile
 import unittest
+import urllib.parse
 
 from harness import PATIENCE_S, Server, SystemTest, bytes_below, run, spawn, wait_for
 from nodes import ClusterCase
@@ -52,7 +55,7 @@ class OnS3(SystemTest):
         os.environ.update(KEYS, AWS_ENDPOINT_URL=proxy.url)
 
 
-class StandaloneTest(OnS3):
+class OneServer(OnS3):
     def start(self, *options, name="data", **environment):
         server = Server(self.path(name), "--storage", self.place, "--containers", "2", *options)
         self.addCleanup(server.close)
@@ -77,6 +80,8 @@ class StandaloneTest(OnS3):
         read = self.done(run("read", "s/t", controller=server.controller)).out
         self.assertTrue(read == self.lines, f"read {len(read)} bytes, wrote {len(self.lines)}")
 
+
+class StandaloneTest(OneServer):
     def test_more_than_the_journal_holds_survives_an_outage_and_a_kill(self):
         server = self.start(*SMALL_JOURNAL)
         file = self.make_stream(server, int(os.environ.get("S3_MIB", "24")))
@@ -150,6 +155,38 @@ class StandaloneTest(OnS3):
             self.refused(run("standalone", "--data-dir", self.path("data"), *options), 2, said)
         self.server("--storage", f"file:{self.path('lts')}").terminate()
         self.server("--storage-dir", self.path("lts"))
+
+
+class LargeTest(OneServer):
+    def test_an_upload_that_a_kill_interrupts_is_cleaned_up(self):
+        server = self.start("--tiering-window-bytes", "20MiB", "--tiering-age-max-seconds", "5")
+        file = self.make_stream(server, 64)
+        self.proxy.add_fault("hang", "partNumber=2")
+        self.done(run("write", "s/t", file, "--key", "k", controller=server.controller))
+        part = wait_for(lambda: next((line for line in self.proxy.seen if "partNumber=2" in line), None), "a part")
+        upload = re.search(r"uploadId=\S+", part)[0]
+        server.kill()
+        self.proxy.clear()
+        server.start()
+        wait_for(lambda: any(line.startswith("DELETE") and upload in line for line in self.proxy.seen), "its abort")
+        wait_for(lambda: metric(server, "millrace_segmentstore_untiered_bytes") < MIB, "tiering to catch up")
+        server.kill()
+        self.check_stream(server.start())
+
+    def test_a_storage_directory_can_move_to_s3(self):
+        server = self.server("--containers", "2", *SMALL_JOURNAL)
+        self.done(run("write", "s/t", self.make_stream(server, 24), "--key", "k", controller=server.controller))
+        self.assertEqual(server.terminate(), 0)
+        storage = pathlib.Path(server.directory, "storage")
+        curl = ["curl", "-fsS", "--aws-sigv4", "aws:amz:us-east-1:s3", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+        # Curl decodes a user's name only in a URL, and this one has a colon.
+        url = self.proxy.url.replace("//", "//" + ":".join(map(urllib.parse.quote, KEYS.values())) + "@")
+        for file in storage.rglob("*"):
+            if file.is_file() and file.name not in ("reserve", "OWNER"):
+                key = f"{self.place.removeprefix('s3://')}/{file.relative_to(storage)}"
+                subprocess.run([*curl, "-T", file, f"{url}/{key}"], check=True)
+        shutil.rmtree(storage)
+        self.check_stream(self.start())
 
 
 class ClusterTest(OnS3, ClusterCase):
