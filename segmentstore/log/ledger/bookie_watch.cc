@@ -192,13 +192,11 @@ void BookieWatch::tick() {
 void BookieWatch::look_at_registrations() {
     const std::vector<BookieId> writable = bookies_.writable();
     const std::set<BookieId> now{writable.begin(), writable.end()};
-    for (const BookieId& bookie : now) {
-        const auto [known, is_new] = known_.try_emplace(bookie);
-        known->second.writable = known->second.writable || is_new;
-    }
+    for (const BookieId& bookie : now) known_.try_emplace(bookie);
     for (auto& [bookie, known] : known_) {
         const bool is_writable = now.contains(bookie);
-        if (is_writable && !known.writable && !known.retired) {
+        const bool is_new = !std::exchange(known.looked_up, true);
+        if (is_writable && !is_new && !known.writable && !known.retired) {
             const ConnectionPtr connection = known.connection.lock();
             const bool kept_running = connection && connection->is_open();
             begin_probation(known, known.was_full || kept_running, "it came back a moment ago");

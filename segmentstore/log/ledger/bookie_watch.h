@@ -84,7 +84,8 @@ private:
         bool writable = false;
         bool suspect = false;
         bool probing = false;
-        bool retired = false;  // it stopped being writable on purpose, so it returns without probation
+        bool looked_up = false;  // `writable` comes from the registrations
+        bool retired = false;    // it stopped being writable on purpose, so it returns without probation
         bool was_full = false;
         std::weak_ptr<BookieConnection> connection{};  // the newest one
         MonotonicTime sound_since{};
