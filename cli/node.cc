@@ -53,6 +53,12 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
             }
         });
     }
+    if (!result && server.disk_failed()) {
+        // The containers have moved. An orderly stop could hang on the same disk.
+        (void)log_line::flush(kLogPatience);
+        fail(line, {ErrorCode::kIo, result.error().detail() + "; restart the node once the disk is well"});
+        exit_at_once(kDiskFailed);
+    }
     // kClosed: it was asked to stop while it started.
     const int code = result || result.error().is(ErrorCode::kClosed) ? kDone : fail(line, result.error());
     if (signals) signals->cancel();
@@ -91,11 +97,12 @@ void add_node_command(CLI::App& root, CommandLine& line) {
     CLI::App* command = root.add_subcommand("node", "Run a node of a cluster: controller and segment store");
     add_server_flags(*command, line, *settings);
     command->footer(
-        "The nodes share the containers, and take over those of a node that is lost. They keep new events on the\n"
-        "bookies that ZooKeeper lists, streams in ZooKeeper, and older events in a storage that they all mount.\n"
-        "Prints one line 'ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT' when it serves. At "
-        "SIGTERM\n"
-        "or SIGINT it passes its containers on and ends. docs/operate/cluster.md says how to run a cluster.\n"
+        "The nodes share the containers, and take over those of a node that is lost. They keep new events on\n"
+        "bookies, by default their own, streams in ZooKeeper, and older events in a storage that they all share.\n"
+        "Prints one line 'ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT bookie=HOST:PORT' when it\n"
+        "serves. At SIGTERM or SIGINT it passes its containers on and ends. It exits with code 74 if its journal "
+        "fails.\n"
+        "docs/operate/cluster.md says how to run a cluster.\n"
         "Examples:\n"
         "  millrace node --zookeeper zk1:2181,zk2:2181,zk3:2181/millrace --storage file:/mnt/millrace --data-dir "
         "/var/lib/millrace");
@@ -137,7 +144,7 @@ void add_segmentstore_command(CLI::App& root, CommandLine& line) {
         "streams.\n"
         "That suits programs that speak the data port's protocol themselves, such as load generators.\n"
         "The settings of a controller have no effect.\n"
-        "Prints one line 'ready segmentstore=HOST:PORT http=HOST:PORT' when it serves.\n"
+        "Prints one line 'ready segmentstore=HOST:PORT http=HOST:PORT' when it serves; in a cluster also its bookie.\n"
         "Examples:\n"
         "  millrace segmentstore --zookeeper zk1:2181/millrace --storage file:/mnt/millrace --data-dir "
         "/var/lib/millrace\n"

@@ -7,6 +7,7 @@
 #include "cli/rpc_metrics.h"
 #include "cli/server_process.h"
 #include "cli/version.h"
+#include "common/cluster/records.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/telemetry/log.h"
@@ -42,6 +43,21 @@ segmentstore::ClusterStoreOptions store_options(const NodeSettings& settings, Cl
             .logs = {.cluster = cluster, .copies = shared.copies(), .ack_quorum = shared.acks()},
             .storage = std::move(joined.storage),
             .check_storage = [&storage] { return storage.check_mark(); }};
+}
+
+NodeBookieOptions bookie_options(const NodeSettings& settings, const records::ClusterSettings& shared) {
+    NodeBookieOptions options;
+    options.store.directory = settings.data_dir->text + "/journal";
+    options.store.file_bytes = settings.journal_file->bytes;
+    options.store.quota_bytes = settings.journal_total->bytes;
+    options.store.keep_free_bytes = settings.journal_keep_free->bytes;
+    options.listen = {*settings.bind, port_of(settings.ledger_port)};
+    options.log = cluster::to_log_kind(shared.log());
+    if (settings.log.given() && settings.log->word != to_string(options.log)) {
+        MR_LOG_WARN("--log only counts for a new cluster; 'millrace cluster set log' changes this one",
+                    {"log", to_string(options.log)});
+    }
+    return options;
 }
 
 }  // namespace
@@ -107,7 +123,8 @@ Task<Result<Cluster>> NodeServer::join(std::optional<NodeIdentity> identity) {
                          .acks = static_cast<std::uint32_t>(*settings_.acks),
                          .containers_given = settings_.containers.given(),
                          .copies_given = settings_.copies.given(),
-                         .acks_given = settings_.acks.given()});
+                         .acks_given = settings_.acks.given(),
+                         .log = cluster::parse_log_kind(settings_.log->word).value()});
 }
 
 Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
@@ -124,8 +141,12 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
                       .leave_time = *settings_.leave,
                       .software = kVersion});
     if (settings_.is_store) {
-        const Result<void> started = co_await node_->start_store(store_options(settings_, std::move(joined), id));
+        NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
+        Result<void> started =
+            co_await node_->start_store(store_options(settings_, std::move(joined), id), std::move(bookie));
         if (!started) co_return port_error("segment store", settings_.segmentstore_port, started.error());
+        started = co_await node_->start_bookie();
+        if (!started) co_return port_error("built-in bookie", settings_.ledger_port, started.error());
     }
     if (settings_.is_controller) {
         const Result<void> started =
@@ -198,7 +219,9 @@ std::string NodeServer::ready_line() const {
     std::string line = "ready";
     if (const auto& address = node_->controller_address()) line += " controller=" + address->to_string();
     if (const auto& address = node_->store_address()) line += " segmentstore=" + address->to_string();
-    return line + " http=" + Endpoint{settings_.advertised(), http_->local().port}.to_string();
+    line += " http=" + Endpoint{settings_.advertised(), http_->local().port}.to_string();
+    const NodeBookie* const bookie = node_->bookie();
+    return bookie != nullptr && bookie->address() ? line + " bookie=" + bookie->address()->to_string() : line;
 }
 
 }  // namespace millrace::cli

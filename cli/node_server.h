@@ -29,10 +29,13 @@ public:
     Task<Result<void>> run(std::function<void()> ready);
     // Ends start() and run() soon.
     void end();
+    // Whether run() has ended because the journal failed.
+    bool disk_failed() const { return node_ && node_->disk_failed(); }
     // REQUIRES: start() and run() have ended.
     Task<void> stop();
 
-    // "ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT", without the role that the node lacks.
+    // "ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT bookie=HOST:PORT", without the ports
+    // that the node has not opened.
     std::string ready_line() const;
 
 private:

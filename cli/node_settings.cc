@@ -2,6 +2,14 @@
 #include "cli/node_settings.h"
 
 namespace millrace::cli {
+namespace {
+
+// A file must hold four of the largest entries of a ledger.
+constexpr std::uint64_t kJournalFileBytesMin = 8 * 1024 * 1024;
+// Writers are throttled with a fifth left, and what they have sent by then must still fit.
+constexpr std::uint64_t kJournalTotalBytesMin = 128 * 1024 * 1024;
+
+}  // namespace
 
 NodeSettings::NodeSettings(NodeRoles roles)
     : ServerSettings{true},
@@ -10,12 +18,11 @@ NodeSettings::NodeSettings(NodeRoles roles)
     const auto leave_all_out = [this](std::initializer_list<const config::SettingBase*> settings) {
         for (const config::SettingBase* setting : settings) leave_out(*setting);
     };
-    leave_all_out({&journal_file, &journal_total, &journal_batch, &journal_keep_free, &storage_dir, &keyvalue_cache,
-                   &keyvalue_buffers});
+    leave_all_out({&journal_batch, &storage_dir, &keyvalue_cache, &keyvalue_buffers});
     if (is_store) return;
     leave_all_out({&data_dir, &storage_place, &advertise_inside, &segmentstore_port, &send_queue, &first_frame,
                    &incomplete, &stall, &tiering_window, &tiering_age, &cache, &admitted, &received, &unsent,
-                   &table_memory});
+                   &table_memory, &journal_file, &journal_total, &journal_keep_free, &ledger_port});
 }
 
 Result<void> NodeSettings::validate() const {
@@ -27,6 +34,17 @@ Result<void> NodeSettings::validate() const {
     if (zookeeper.given()) {
         const auto address = metadata::ZooKeeperAddress::parse(*zookeeper);
         if (!address) return wrong(zookeeper, address.error().detail());
+    }
+    if (is_store) {
+        for (const Number* port : {&controller_port, &segmentstore_port, &http_port}) {
+            const bool is_used = is_controller || port != &controller_port;
+            if (is_used && *ledger_port != 0 && **port == *ledger_port)
+                return conflict(*port, ledger_port, "the ports should differ");
+        }
+        if (journal_file->bytes < kJournalFileBytesMin)
+            return wrong(journal_file, "a node needs files of at least 8 MiB");
+        if (journal_total->bytes != 0 && journal_total->bytes < kJournalTotalBytesMin)
+            return wrong(journal_total, "a node needs at least 128 MiB, or 0 for no limit");
     }
     if (*acks > *copies) return conflict(acks, copies, "an event cannot be on more bookies than it is sent to");
     return ok();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The settings of a node of a cluster: those of a standalone server, except for the ones about a journal and metadata
-// on its own disk.
+// The settings of a node of a cluster: those of a standalone server, except for the ones about metadata and long-term
+// storage on its own disk.
 #pragma once
 
 #include <string>
@@ -35,6 +35,18 @@ struct NodeSettings : ServerSettings {
                           "",
                           "The name or address at which other nodes reach this one; by default that of advertise",
                           {.placeholder = "HOST"}};
+    config::Setting<config::Choice> log{
+        *this,
+        "log",
+        config::Choice{"built-in"},
+        "Which bookies a new cluster keeps its logs on: those inside the nodes, Apache BookKeeper's, or both. "
+        "'millrace cluster set log' changes it later",
+        {.words = {"built-in", "bookkeeper", "both"}}};
+    Number ledger_port{*this,
+                       "ledger-port",
+                       3181,
+                       "Port of the built-in bookie, which only other nodes use; 0 picks a free port",
+                       {.max = kPortMax, .placeholder = "PORT"}};
     Text ledgers{*this,
                  "ledgers",
                  "/ledgers",

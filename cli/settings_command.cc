@@ -40,9 +40,10 @@ std::string settings_page() {
     page += config::to_markdown(ServerSettings{});
     const std::string node = config::to_markdown(NodeSettings{});
     page +=
-        "\n## Node\n\n`millrace node` takes the settings of a server, except those of a journal and of metadata on its "
-        "own disk "
-        "(`journal-...`, `storage-dir`, `keyvalue-...`). `millrace segmentstore` takes the same, and "
+        "\n## Node\n\n`millrace node` takes the settings of a server, except `journal-batch-bytes-max`, `storage-dir` "
+        "and "
+        "`keyvalue-...`. Its journal is that of its [built-in bookie](operate/bookies.md). `millrace segmentstore` "
+        "takes the same, and "
         "`millrace controller` those that a controller needs. They have these besides:\n\n" +
         node.substr(node.find("### Cluster"));
     page += "\n## Client\n\n";

@@ -2,6 +2,6 @@
 #
 # node: a node of a cluster without its command line, so that it also runs in the simulator.
 millrace_library(node
-  SOURCES cluster_node.cc identity.cc join.cc cluster_operator.cc
-  USES controller cluster_store cluster bookkeeper storage_open storage metadata rpc proto telemetry model runtime base)
+  SOURCES cluster_node.cc identity.cc join.cc cluster_operator.cc cluster_bookies.cc ledger_collector.cc node_bookie.cc
+  USES controller cluster_store cluster bookie ledger ledger_bookies ledger_records bookkeeper storage_open storage metadata rpc proto telemetry model runtime base)
 millrace_test(node SOURCES join_test.cc USES node metadata_testing sim LABELS sim)

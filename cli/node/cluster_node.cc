@@ -22,9 +22,14 @@ ClusterNode::ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc:
     registration_.report.software = options_.software;
 }
 
-Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions options) {
+Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions options, NodeBookieOptions bookie) {
     options.store.containers = options_.containers;
-    store_.emplace(runtime_, sessions_, view_, options_.id);
+    bookie.store.password = options.records.password;
+    bookie.collector.cluster = options.logs.cluster;
+    bookie.collector.logs = options_.containers;
+    bookie_.emplace(runtime_, sessions_, view_, options_.id, options_.advertise_inside, std::move(bookie));
+    options.store.logs_lack_room = [this] { return bookie_->bookies().lack_room(); };
+    store_.emplace(runtime_, sessions_, view_, bookie_->bookies(), options_.id);
     MR_CO_TRY_VOID(co_await store_->start(std::move(options)));
     const std::uint16_t port = store_->store().local().port;
     registration_.data = Endpoint{options_.advertise, port};
@@ -95,14 +100,19 @@ Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
     }
     end();
     co_await leave();
+    if (disk_failed()) co_return Error{ErrorCode::kIo, "the journal failed: " + bookie_->failure()->detail()};
     co_return result;
 }
 
 Task<void> ClusterNode::leave() {
-    const Deadline deadline = Deadline::after(runtime_.clock, options_.leave_time);
-    hurry_from_ = Deadline::after(runtime_.clock, options_.leave_time / 2);
+    // Only a restart brings a failed bookie back, and the successors may need it.
+    const auto time = std::min<std::chrono::nanoseconds>(options_.leave_time,
+                                                         disk_failed() ? kLeaveTimeAfterFailure : options_.leave_time);
+    const Deadline deadline = Deadline::after(runtime_.clock, time);
+    hurry_from_ = Deadline::after(runtime_.clock, time / 2);
     const std::set<ContainerId> served = registration_.containers.serving;
     while (awaits_successors(served) && !deadline.passed(runtime_.clock)) co_await view_.wait();
+    if (bookie_) co_await bookie_->released();
     const bool has_moved = std::ranges::any_of(served, [this](ContainerId container) {
         return view_.state().map.assigned[container.number()] != options_.id;
     });
@@ -117,7 +127,7 @@ void ClusterNode::end() {
 Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
     const Deadline patience = Deadline::after(runtime_.clock, kOpeningPatience);
     while (!gate_.closed()) {
-        if (store_) registration_.containers = store_->follow_map(ending_, hurry_from_.passed(runtime_.clock));
+        if (store_) follow_store();
         registration_.report.roll_call = view_.state().settings.roll_call;
         if (ending_) {
             registration_.state = NodeState::kLeaving;
@@ -131,6 +141,16 @@ Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
         update_metrics();
         co_await view_.wait();
     }
+}
+
+void ClusterNode::follow_store() {
+    // The other bookies still make a quorum, so the node can pass its containers on before it ends.
+    if (disk_failed() && !ending_) end();
+    cluster::NodeReport& report = registration_.report;
+    report.bookie = bookie_->follow(ending_);
+    registration_.containers = store_->follow_map(ending_, hurry_from_.passed(runtime_.clock));
+    report.logs_on_built_in = store_->logs().logs_on(is_built_in);
+    report.logs_on_bookkeeper = store_->logs().logs_on(std::not_fn(is_built_in));
 }
 
 bool ClusterNode::has_its_containers() const {
@@ -167,6 +187,7 @@ Task<void> ClusterNode::close() {
     if (store_) co_await store_->close();
     // This also aborts calls of the membership and the view to an unresponsive ZooKeeper.
     co_await sessions_.close();
+    if (bookie_) co_await bookie_->close();
     if (membership_) co_await membership_->close();
     co_await view_.close();
 }
@@ -178,6 +199,8 @@ void ClusterNode::update_metrics() {
     metrics_.served.set(static_cast<double>(registration_.containers.serving.size()));
     metrics_.unserved.set(status.unserved());
     metrics_.under_replicated.set(registration_.containers.under_replicated);
+    metrics_.logs_on_built_in.set(registration_.report.logs_on_built_in);
+    metrics_.logs_on_bookkeeper.set(registration_.report.logs_on_bookkeeper);
 }
 
 void ClusterNode::report(telemetry::Health& health) const {
@@ -196,6 +219,7 @@ void ClusterNode::report(telemetry::Health& health) const {
     health.degraded("cluster", view_.is_registered_here(options_.id) ? lack : "");
     if (!registration_.data) return;
     health.degraded("logs", store_->store().journal_trouble());
+    health.degraded("bookie", bookie_->trouble());
     health.degraded("copies",
                     counted(registration_.containers.under_replicated, "too few bookies hold the newest events of"));
     health.degraded("long-term storage", store_->storage_trouble());

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 
+#include "cli/node/node_bookie.h"
 #include "cli/node/node_metrics.h"
 #include "common/cluster/membership.h"
 #include "common/telemetry/health.h"
@@ -38,6 +39,7 @@ class ClusterNode {
 public:
     // Opening a log can be slow while its bookies are down. After this time the node counts as serving anyway.
     static constexpr std::chrono::seconds kOpeningPatience{10};
+    static constexpr std::chrono::seconds kLeaveTimeAfterFailure{5};
     // A node stays this long after its last hand-over. A client that loses its connection before it has read WrongHost
     // keeps the old address.
     static constexpr std::chrono::milliseconds kLinger{500};
@@ -47,12 +49,14 @@ public:
 
     // Call one or both, the store first: a client that insists on its old address should get an answer there early.
     // kInUse: the port is taken. kClosed: end() was called.
-    Task<Result<void>> start_store(segmentstore::ClusterStoreOptions options);
+    Task<Result<void>> start_store(segmentstore::ClusterStoreOptions options, NodeBookieOptions bookie);
+    // Follows start_store(). See NodeBookie::start().
+    Task<Result<void>> start_bookie() { return bookie_->start(); }
     // Waits while ZooKeeper is unreachable.
     Task<Result<void>> start_controller(controller::ControllerOptions options);
 
-    // Serves until end(), then passes the containers on. Calls `ready` once. Fails if the controller cannot restart, or
-    // if the cluster has a feature level that this version does not know.
+    // Serves until end(), then passes the containers on. Calls `ready` once. Fails if the controller cannot restart, if
+    // the cluster has a feature level that this version does not know, or if disk_failed().
     Task<Result<void>> run(std::function<void()> ready);
     void end();
     // Also closes the sessions. REQUIRES: the calls above have completed.
@@ -61,6 +65,9 @@ public:
     // The addresses for clients; empty for a role that the node does not have.
     const std::optional<Endpoint>& controller_address() const { return registration_.controller; }
     const std::optional<Endpoint>& store_address() const { return registration_.data; }
+    // Null for a node without a segment store.
+    const NodeBookie* bookie() const { return bookie_ ? &*bookie_ : nullptr; }
+    bool disk_failed() const { return bookie_ && bookie_->failure(); }
     const cluster::View& view() const { return view_; }
     void report(telemetry::Health& health) const;
 
@@ -69,6 +76,7 @@ private:
     Task<void> close_controller();
     Task<void> follow_cluster(std::function<void()> ready);
     Task<void> leave();
+    void follow_store();
     bool has_its_containers() const;
     bool awaits_successors(const std::set<ContainerId>& served) const;
     void update_metrics();
@@ -81,6 +89,7 @@ private:
     cluster::View view_;
     cluster::Registration registration_;
     std::optional<cluster::Membership> membership_;
+    std::optional<NodeBookie> bookie_;
     std::optional<segmentstore::ClusterStore> store_;
     segmentstore::LoadSender load_sender_{runtime_, rpc_, view_};
     std::optional<segmentstore::LoadReporter> load_reporter_;

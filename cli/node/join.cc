@@ -183,6 +183,7 @@ private:
         settings.set_storage(std::string{as_text(*storage)});
         settings.set_copies(request_.copies);
         settings.set_acks(request_.acks);
+        settings.set_log(static_cast<records::LogKind>(request_.log));
         settings.set_first_ledger(kLedgerIds + (random.between(0, 1u << 30) << 32));
         settings.set_ledger_password(to_hex(password));
         std::vector<Operation> operations;

@@ -11,6 +11,7 @@
 
 #include "cli/node/identity.h"
 #include "common/base/result.h"
+#include "common/cluster/settings.h"
 #include "common/metadata/sessions.h"
 #include "common/runtime/runtime.h"
 #include "proto/records/cluster.pb.h"
@@ -30,6 +31,8 @@ struct ClusterRequest {
     bool containers_given = false;
     bool copies_given = false;
     bool acks_given = false;
+    // For a new cluster only: `millrace cluster set log` changes it later.
+    cluster::LogKind log = cluster::LogKind::kBuiltIn;
 };
 
 struct Cluster {

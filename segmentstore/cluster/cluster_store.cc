@@ -5,20 +5,18 @@
 
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
-#include "segmentstore/log/ledger/bookies.h"
 
 namespace millrace::segmentstore {
 
 Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     check_storage_ = std::move(options.check_storage);
     ack_quorum_ = options.logs.ack_quorum;
-    bookies_ = ledger::make_bookies(runtime_, sessions_, options.records.password);
     records_ = ledger::make_log_records(runtime_, sessions_, std::move(options.records));
     options.logs.may_claim = [this](ContainerId log) { return may_claim(log); };
     options.logs.await_release = [this](ContainerId log) { return await_release(log); };
     options.logs.wants_truncation = [this](ContainerId log) { store_->shorten_log(log); };
     std::unique_ptr<ledger::LedgerLogs> logs =
-        ledger::make_ledger_logs(runtime_, *records_, *bookies_, std::move(options.logs));
+        ledger::make_ledger_logs(runtime_, *records_, bookies_, std::move(options.logs));
     logs_ = logs.get();
     options.store.knows_its_containers = [this] { return knows_its_containers_; };
     options.store.container_changed = [this] { view_.wake(); };
@@ -38,7 +36,7 @@ cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool in_a_hurry)
     const auto storage_missing_for = now - storage_missing_since_.value_or(now);
     cluster::ContainerReport report =
         assignments_->follow({.leaving = leaving,
-                              .cluster_has_bookies = bookies_->writable().size() >= ack_quorum_,
+                              .cluster_has_bookies = bookies_.writable().size() >= ack_quorum_,
                               .lacks_storage = storage_missing_for >= kCheckEvery,
                               .lost_storage = storage_missing_for >= kStoragePatience,
                               .awaited = hand_overs_->awaited()});
@@ -118,7 +116,6 @@ Task<void> ClusterStore::close() {
     if (hand_overs_) co_await hand_overs_->close();
     if (store_) co_await store_->close();
     co_await gate_.close();
-    if (bookies_) co_await bookies_->close();
 }
 
 }  // namespace millrace::segmentstore

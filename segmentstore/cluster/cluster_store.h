@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The segment store of a cluster's node: its logs lie on bookies, and it serves the containers that the map assigns to
-// it. Thread rule: one executor. Lifetime: close() must have completed before destruction; sessions and view outlive
-// it.
+// it. Thread rule: one executor. Lifetime: close() must have completed before destruction; sessions, view and
+// bookies outlive it.
 #pragma once
 
 #include <chrono>
@@ -35,8 +35,9 @@ public:
     // Appends work without the shared storage, so a node keeps its containers through a short outage.
     static constexpr std::chrono::minutes kStoragePatience{5};
 
-    ClusterStore(Runtime runtime, metadata::Sessions& sessions, cluster::View& view, cluster::NodeId node)
-        : runtime_{runtime}, sessions_{sessions}, view_{view}, node_{node} {}
+    ClusterStore(Runtime runtime, metadata::Sessions& sessions, cluster::View& view, ledger::Bookies& bookies,
+                 cluster::NodeId node)
+        : runtime_{runtime}, sessions_{sessions}, view_{view}, bookies_{bookies}, node_{node} {}
 
     // Opens the data port, with no container yet. Errors as Network::listen.
     Task<Result<void>> start(ClusterStoreOptions options);
@@ -44,6 +45,7 @@ public:
     cluster::ContainerReport follow_map(bool leaving, bool in_a_hurry);
     SegmentStore& store() { return *store_; }
     const SegmentStore& store() const { return *store_; }
+    const ledger::LedgerLogs& logs() const { return *logs_; }
     std::string storage_trouble() const { return storage_error_.empty() ? store_->storage_trouble() : storage_error_; }
 
     Task<void> close();
@@ -62,10 +64,10 @@ private:
     const Runtime runtime_;
     metadata::Sessions& sessions_;
     cluster::View& view_;
+    ledger::Bookies& bookies_;
     const cluster::NodeId node_;
     std::function<Task<Result<void>>()> check_storage_;
     std::uint32_t ack_quorum_ = 0;
-    std::unique_ptr<ledger::Bookies> bookies_;
     std::unique_ptr<ledger::LogRecords> records_;
     ledger::LedgerLogs* logs_ = nullptr;  // the store owns them
     std::unique_ptr<SegmentStore> store_;

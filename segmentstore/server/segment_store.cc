@@ -249,6 +249,10 @@ void SegmentStoreImpl::make_host() {
             .hot_bytes_share = options_.table_hot_bytes / options_.containers / 4,
         });
     }
+    if (options_.logs_lack_room) {
+        constexpr std::uint64_t kPlenty = 1ull << 60;
+        credits_.limit_log([this] { return options_.logs_lack_room() ? 0 : kPlenty; }, 0, [] { return kPlenty; });
+    }
     ContainerHost::Events events;
     events.journal_failed = [this](Error error) { on_journal_failed(std::move(error)); };
     events.changed = options_.container_changed;
@@ -343,6 +347,7 @@ Task<void> SegmentStoreImpl::watch_space() {
         const bool is_short =
             !storage_->lack_of_space().empty() || (with_journal_ && !journal_->lack_of_space().empty());
         containers_.for_each([is_short](container::Container& one) { one.space_is_short(is_short); });
+        if (options_.logs_lack_room) credits_.changed().notify_all();
         if (!closing_) co_await closed_.wait_until(runtime_.clock, runtime_.clock.now() + kLookAtSpaceEvery);
     }
 }

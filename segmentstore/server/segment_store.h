@@ -72,6 +72,8 @@ struct SegmentStoreOptions {
     std::function<void()> container_changed = nullptr;
     // Returns false until a cluster node knows its containers. Until then the store redirects no writers.
     std::function<bool()> knows_its_containers = [] { return true; };
+    // While this returns true, appends wait, so that tiering gets the room that is left in the caller's logs.
+    std::function<bool()> logs_lack_room = nullptr;
 
     // Keeps the rows of table segments in <data_directory>/tables. Null: table requests are answered as unsupported.
     std::shared_ptr<keyvalue::Engine> table_engine = nullptr;

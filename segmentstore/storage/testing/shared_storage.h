@@ -31,6 +31,7 @@ public:
     // Returns one process's client, whose calls wait on `clock`.
     std::unique_ptr<Client> open(Clock& clock) { return std::make_unique<Client>(*this, clock); }
 
+    void set_faults(SharedStorageFaults faults) { faults_ = faults; }
     // No more faults; calls still take a while.
     void heal() { faults_ = {.delay_max = faults_.delay_max}; }
     const std::map<ObjectName, Bytes>& objects() const { return objects_; }

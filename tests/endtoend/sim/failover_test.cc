@@ -17,8 +17,6 @@ using ::testing::HasSubstr;
 
 class Failover : public NodesFixture {
 protected:
-    // Enough to lie in every container.
-    static constexpr int kSegments = 32;
     // The simulated ensemble looks for silent sessions twice per timeout.
     static constexpr auto kFailoverTime = SimNodes::kSessionTimeout * 3 / 2 + 3s;
 
@@ -26,17 +24,6 @@ protected:
         start_with({.min_segments = kSegments}, std::move(options), running);
         ASSERT_TRUE(writes_within(1s));
         world_.run_for(1s);
-    }
-    // Writes an event to each segment, and waits for all events so far.
-    ::testing::AssertionResult writes_within(std::chrono::nanoseconds limit) {
-        world_.run([this]() -> Task<void> {
-            for (int i = 0; i < kSegments; ++i, ++written_) {
-                const auto count = [this](const Result<void>& outcome) { acknowledged_ += outcome.ok(); };
-                EXPECT_TRUE(writer_->write((i + 0.5) / kSegments, "event", count).ok());
-            }
-            co_return;
-        });
-        return within(limit, [this] { return acknowledged_ == written_; });
     }
     std::vector<std::uint32_t> loads() const {
         std::vector<std::uint32_t> all;
@@ -67,9 +54,6 @@ protected:
             return path.starts_with("/controller/intents/") && path.find('+') != std::string::npos;
         });
     }
-
-    int written_ = 0;
-    int acknowledged_ = 0;
 };
 
 TEST_F(Failover, TheLeaderDiesWithItsBookieAndReturns) {

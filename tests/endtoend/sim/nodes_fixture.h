@@ -17,6 +17,9 @@ namespace millrace::testing {
 
 class NodesFixture : public ::testing::Test {
 protected:
+    // Enough to lie in every container.
+    static constexpr int kSegments = 32;
+
     void start_with(StreamConfig config, SimNodes::Options options = {}, std::uint32_t running = 3) {
         using namespace std::chrono_literals;
         nodes_.emplace(world_, std::move(options));
@@ -48,6 +51,18 @@ protected:
     ::testing::AssertionResult within(std::chrono::nanoseconds limit, UniqueFunction<bool()> done) {
         if (world_.run_until(std::move(done), limit)) return ::testing::AssertionSuccess();
         return ::testing::AssertionFailure() << nodes_->describe();
+    }
+
+    // Writes an event to each of kSegments segments, and waits for all events so far.
+    ::testing::AssertionResult writes_within(std::chrono::nanoseconds limit, std::size_t bytes = 5) {
+        world_.run([this, bytes]() -> Task<void> {
+            for (int i = 0; i < kSegments; ++i, ++written_) {
+                const auto count = [this](const Result<void>& outcome) { acknowledged_ += outcome.ok(); };
+                EXPECT_TRUE(writer_->write((i + 0.5) / kSegments, std::string(bytes, 'e'), count).ok());
+            }
+            co_return;
+        });
+        return within(limit, [this] { return acknowledged_ == written_; });
     }
 
     void restart_all() {
@@ -94,6 +109,8 @@ protected:
     std::optional<client::ClientCore> client_;
     std::optional<client::StreamAdmin> admin_;
     std::shared_ptr<client::WriterCore> writer_;
+    int written_ = 0;
+    int acknowledged_ = 0;
 };
 
 }  // namespace millrace::testing

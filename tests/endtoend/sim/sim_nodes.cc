@@ -5,8 +5,9 @@
 #include <cstdio>
 #include <set>
 
-#include "cli/node/cluster_node.h"
+#include "common/cluster/records.h"
 #include "common/model/segment_name.h"
+#include "segmentstore/log/ledger/log_record_format.h"
 
 namespace millrace::testing {
 
@@ -51,6 +52,15 @@ struct SimNodes::Process {
     bool ending = false;
 };
 
+cli::NodeBookieOptions SimNodes::small_bookie() {
+    cli::NodeBookieOptions options;
+    options.store.directory = "/data/journal";
+    options.store.file_bytes = 8 * 1024 * 1024;
+    options.store.keep_free_bytes = 0;
+    options.store.reserve_bytes = 4 * 1024 * 1024;
+    return options;
+}
+
 SimNodes::SimNodes(sim::World& world, Options options)
     : world_{world},
       options_{std::move(options)},
@@ -78,6 +88,7 @@ SimNodes::SimNodes(sim::World& world, Options options)
         for (const char* path : {"/cluster", "/bookkeeper", "/bookkeeper/available"}) {
             MR_CHECK((co_await zookeeper().create(path, "")).ok());
         }
+        co_await write_log(options_.log);
         co_await register_bookies();
     });
     ++tasks_;
@@ -90,6 +101,66 @@ metadata::MetadataStore& SimNodes::zookeeper() { return *own_sessions_->newest; 
 sim::Node& SimNodes::machine(std::uint32_t node) { return *machines_.at(node - 1).host; }
 bool SimNodes::runs(std::uint32_t node) const { return machines_.at(node - 1).process != nullptr; }
 void SimNodes::set_mount(std::uint32_t node, Mount mount) { machines_.at(node - 1).mount = mount; }
+
+const cli::ClusterNode* SimNodes::node(std::uint32_t node) const {
+    const auto& process = machines_.at(node - 1).process;
+    return process && process->node ? &*process->node : nullptr;
+}
+
+bookie::Bookie* SimNodes::built_in(std::uint32_t number) const {
+    const cli::ClusterNode* const running = node(number);
+    return running != nullptr && running->bookie() != nullptr ? running->bookie()->store() : nullptr;
+}
+
+void SimNodes::set_log(cluster::LogKind log) {
+    world_.run([this, log] { return write_log(log); });
+}
+
+// While ZooKeeper fails, this may have no effect.
+Task<void> SimNodes::write_log(cluster::LogKind log) {
+    const std::string path{cluster::kSettingsPath};
+    const metadata::Node before = *ensemble_.peek(path);
+    records::ClusterSettings settings;
+    MR_CHECK(settings.ParseFromString(before.value));
+    if (before.value.empty()) {
+        settings.set_version(cluster::kNewestLevel);
+        settings.set_cluster(std::string(16, 'c'));
+        settings.set_containers(options_.containers);
+        settings.set_copies(3);
+        settings.set_acks(2);
+    }
+    settings.set_log(static_cast<records::LogKind>(log));
+    const std::shared_ptr<metadata::MetadataStore> session = own_sessions_->newest;
+    (void)co_await session->set(path, settings.SerializeAsString(), before.stat.version);
+}
+
+// A forgotten fence does harm only when several rare faults meet. So the simulation checks the promise itself: it has
+// the bookie confirm each fence that a takeover has set, and looks for it after the next start.
+Task<void> SimNodes::note_fences(std::uint32_t node, std::shared_ptr<Process> process) {
+    Machine& machine = machines_[node - 1];
+    while (!process->ending) {
+        if (process->node && process->node->bookie() != nullptr && process->node->bookie()->address()) {
+            bookie::Bookie& store = *process->node->bookie()->store();
+            const std::shared_ptr<ledger::BookieConnection> connection = store.connect();
+            const std::vector<bookie::HeldLedger> ledgers = store.ledgers();
+            for (const bookie::HeldLedger& held : ledgers) {
+                if (!held.fenced || !held.owner || machine.fenced.contains(held.id)) continue;
+                const auto answer = co_await connection->read(held.id, ledger::kNoEntry, ledger::Fence::kYes);
+                if (answer) machine.fenced.insert(held.id);
+            }
+            connection->close();
+        }
+        co_await sleep_for(process->runtime.clock, 500ms);
+    }
+    --tasks_;
+}
+
+void SimNodes::check_fences(std::uint32_t node, const bookie::Bookie& reopened) {
+    for (const bookie::HeldLedger& held : reopened.ledgers()) {
+        if (held.fenced || held.damaged || !machines_[node - 1].fenced.contains(held.id)) continue;
+        broken_promises_ += "node " + std::to_string(node) + " forgot the fence of ledger " + to_string(held.id) + "; ";
+    }
+}
 
 Task<void> SimNodes::register_bookies() {
     const std::shared_ptr<metadata::MetadataStore> session = own_sessions_->newest;
@@ -104,6 +175,10 @@ Task<void> SimNodes::register_bookies() {
 Task<void> SimNodes::keep_house() {
     while (!stopping_) {
         if (own_faults_ && random_.one_in(5)) strike();
+        if (options_.changes_log && !faults_ended_ && random_.one_in(10)) {
+            MR_PROBE("endtoend.log_setting_changed");
+            co_await write_log(static_cast<cluster::LogKind>(random_.between(0, 3)));
+        }
         co_await register_bookies();
         co_await sleep_for(world_.clock(), std::chrono::milliseconds{random_.between(1, 2000)});
     }
@@ -113,13 +188,21 @@ Task<void> SimNodes::keep_house() {
 void SimNodes::strike() {
     const auto node = static_cast<std::uint32_t>(random_.between(1, machines_.size() + 1));
     const std::chrono::milliseconds duration{random_.between(1, 15'000)};
-    switch (random_.between(0, 4)) {
+    switch (random_.between(0, 5)) {
         case 0:
             return expire_session(node);
         case 1:
             return cut_from_zookeeper(node, duration);
         case 2:
             for (std::uint32_t each = 1; each <= machines_.size(); ++each) cut_from_zookeeper(each, duration);
+            return;
+        case 3:
+            // Copies do not help against this. Only what the bookies have synced survives.
+            for (std::uint32_t each = 1; each <= machines_.size(); ++each) {
+                if (machines_[each - 1].down) continue;
+                kill(each, sim::Death::kPowerCut);
+                start(each);
+            }
             return;
         default:
             // The machine is not down, so the process starts again when it has ended.
@@ -158,13 +241,27 @@ void SimNodes::start(std::uint32_t node) {
     ++tasks_;
     world_.spawn_on(
         *machine.host, [this, node, process = machine.process] { return live(node, process); }, machine.host->name());
+    if (!options_.checks_fences) return;
+    ++tasks_;
+    world_.spawn_on(*machine.host, [this, node, process = machine.process] { return note_fences(node, process); });
 }
 
 Task<void> SimNodes::live(std::uint32_t node, std::shared_ptr<Process> process) {
     const Result<void> served = co_await serve(node, *process);
-    if (!process->ending)
-        std::fprintf(stderr, "node %u ended by itself: %s\n", node, served.error().to_string().c_str());
-    MR_CHECK(process->ending);
+    if (!process->ending) {
+        const Error& error = served.error();
+        const bool is_disks_fault = error.is(ErrorCode::kIo) || error.is(ErrorCode::kNoSpace);
+        if (!is_disks_fault) std::fprintf(stderr, "node %u ended by itself: %s\n", node, error.to_string().c_str());
+        MR_CHECK(is_disks_fault);
+        ++(process->node->disk_failed() ? counts_.fail_stops : counts_.failed_starts);
+        process->end();
+        if (machines_[node - 1].process == process) {
+            // The real process exits at once, and its supervisor starts another one.
+            const bool stays_down = machines_[node - 1].down;
+            die(node, sim::Death::kKill);
+            if (!stays_down) restart_soon(node);
+        }
+    }
     if (process->node) co_await process->node->close();
     co_await process->sessions.kept.close();
     process->node.reset();
@@ -196,6 +293,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         options.store.tiering_window_bytes = options_.tiering_window_bytes;
         options.records = {.cluster = "c1", .owner = host, .password = "secret"};
         options.logs.cluster = "c1";
+        options.logs.ledger_bytes_max = options_.ledger_bytes_max;
         auto storage = storage_.open(process.runtime.clock);
         process.storage = storage.get();
         options.storage = std::move(storage);
@@ -204,7 +302,16 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
             if (machine.mount == Mount::kWorks) co_return ok();
             co_return Error{ErrorCode::kFailedPrecondition, "the storage is not mounted"};
         };
-        MR_CO_TRY_VOID(co_await process.node->start_store(std::move(options)));
+        cli::NodeBookieOptions bookie = options_.bookie;
+        bookie.listen = {host, 3181};
+        bookie.log = state().settings.log;
+        bookie.before_serving = [this, node](bookie::Bookie& opened) -> Task<Result<void>> {
+            check_fences(node, opened);
+            if (!options_.bookie.before_serving) co_return ok();
+            co_return co_await options_.bookie.before_serving(opened);
+        };
+        MR_CO_TRY_VOID(co_await process.node->start_store(std::move(options), std::move(bookie)));
+        MR_CO_TRY_VOID(co_await process.node->start_bookie());
     }
     if (machine.roles.controller) {
         MR_CO_TRY_VOID(co_await process.node->start_controller({.listen = {host, kControllerPort}}));
@@ -213,9 +320,21 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
 }
 
 void SimNodes::kill(std::uint32_t node, sim::Death death) {
-    Machine& machine = machines_.at(node - 1);
-    machine.down = true;
+    machines_.at(node - 1).down = true;
     ++(death == sim::Death::kKill ? counts_.kills : counts_.power_cuts);
+    die(node, death);
+}
+
+void SimNodes::restart_soon(std::uint32_t node) {
+    ++tasks_;
+    world_.after(std::chrono::milliseconds{random_.between(10, 2000)}, [this, node] {
+        if (!machines_[node - 1].down) start(node);
+        --tasks_;
+    });
+}
+
+void SimNodes::die(std::uint32_t node, sim::Death death) {
+    Machine& machine = machines_.at(node - 1);
     death == sim::Death::kKill ? machine.host->kill() : machine.host->crash();
     const std::shared_ptr<Process> process = std::move(machine.process);
     if (!process) return;
@@ -260,6 +379,7 @@ std::vector<sim::FaultTarget> SimNodes::targets() {
                                start(node);
                            }});
     }
+    if (options_.log == cluster::LogKind::kBuiltIn && !options_.changes_log) return targets;
     for (const Bookie& one : bookies_) targets.push_back({one.host, {}, {}});
     return targets;
 }
@@ -269,6 +389,7 @@ const cluster::ClusterState& SimNodes::state() const {
     if (std::exchange(state_at_, ensemble_.last_change()) == ensemble_.last_change()) return state_;
     state_ = {};
     state_.map.assigned.resize(options_.containers);
+    state_.settings = cluster::decode_settings(ensemble_.peek(std::string{cluster::kSettingsPath})->value).value();
     if (const metadata::Node* const node = ensemble_.peek(std::string{cluster::kMapPath})) {
         if (const auto map = cluster::decode_map(node->value, options_.containers)) state_.map = *map;
     }
@@ -278,6 +399,38 @@ const cluster::ClusterState& SimNodes::state() const {
         }
     }
     return state_;
+}
+
+std::optional<ledger::LogRecord> SimNodes::log_record(ContainerId log) const {
+    const metadata::Node* const node =
+        ensemble_.peek("/cluster/logs/" + std::to_string(log.number() / 256) + "/" + to_string(log));
+    if (node == nullptr) return std::nullopt;
+    return ledger::decode_record(log, node->value).value().record;
+}
+
+std::string SimNodes::audit() const {
+    std::string text = broken_promises_;
+    std::set<ledger::LedgerId> named;
+    const cluster::LogKind log = state().settings.log;
+    for (std::uint32_t number = 0; number < options_.containers; ++number) {
+        const ledger::LogRecord record = log_record(ContainerId{number}).value_or(ledger::LogRecord{});
+        for (const ledger::LedgerRun& run : record.ledgers) {
+            named.insert(run.id);
+            for (const ledger::BookieId& member : run.members) {
+                const auto wrong =
+                    cli::is_built_in(member) ? cluster::LogKind::kBookKeeper : cluster::LogKind::kBuiltIn;
+                if (log == wrong) text += "ledger " + to_string(run.id) + " is still on bookie " + member + "; ";
+            }
+        }
+    }
+    for (std::uint32_t number = 1; number <= machines_.size(); ++number) {
+        if (built_in(number) == nullptr) continue;
+        for (const bookie::HeldLedger& held : built_in(number)->ledgers()) {
+            if (named.contains(held.id) && !held.damaged) continue;
+            text += "node " + std::to_string(number) + " keeps ledger " + to_string(held.id) + "; ";
+        }
+    }
+    return text;
 }
 
 bool SimNodes::serving() const {

@@ -1,15 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A whole cluster in a simulated world: real nodes, three fake bookies behind real frames, a simulated ZooKeeper
-// ensemble and a shared storage. Nodes and bookies count from 1, and their hosts are "node1" and "bookie1".
-// Thread rule: the world's thread. Lifetime: the world outlives it; stop() before destruction.
+// A whole cluster in a simulated world: real nodes with their built-in bookies on simulated disks, three fake Apache
+// bookies behind real frames, a simulated ZooKeeper ensemble and a shared storage. Nodes and bookies count from 1, and
+// their hosts are "node1" and "bookie1". Thread rule: the world's thread. Lifetime: the world outlives it; stop()
+// before destruction.
 #pragma once
 
 #include <chrono>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
+#include "cli/node/cluster_node.h"
 #include "common/cluster/status.h"
 #include "common/metadata/testing/simulated_ensemble.h"
 #include "segmentstore/log/ledger/testing/fake_bookie_server.h"
@@ -34,7 +38,13 @@ public:
         std::uint32_t containers = 6;
         std::chrono::seconds rebalance_after{60};
         std::uint64_t tiering_window_bytes = 64 * 1024 * 1024;
+        cluster::LogKind log = cluster::LogKind::kBookKeeper;
+        bool changes_log = false;    // an operator changes `log` now and then, until the faults end
+        bool checks_fences = false;  // audit() reports fences that a restart has lost
+        std::uint64_t ledger_bytes_max = 64 * 1024 * 1024;
+        cli::NodeBookieOptions bookie = small_bookie();  // without `listen` and `log`
     };
+    static cli::NodeBookieOptions small_bookie();
 
     SimNodes(sim::World& world, Options options);
     ~SimNodes() override;
@@ -43,10 +53,12 @@ public:
     // Every running node is ready, and running nodes serve all containers.
     bool serving() const override;
     bool at_rest() const override;
+    std::string audit() const override;
     void stop() override;
     std::vector<sim::FaultTarget> targets() override;
-    // ZooKeeper lags, drops connections and ends sessions, and nodes restart in order.
+    // ZooKeeper lags, drops connections and ends sessions, nodes restart in order, and all machines lose power.
     void set_own_faults(bool on) override;
+    void faults_have_ended() override { faults_ended_ = true; }
     std::vector<Endpoint> controllers() const override;
     Endpoint store_of(const std::string& segment) const override;
     std::vector<std::string> metadata_paths() const override { return ensemble_.paths(); }
@@ -62,14 +74,23 @@ public:
     void keep_sessions() { ensemble_.options().session_timeout = std::chrono::hours{1}; }
     void expire_session(std::uint32_t node);
     void set_mount(std::uint32_t node, Mount mount);
+    // As `millrace cluster set log`.
+    void set_log(cluster::LogKind log);
     sim::Node& machine(std::uint32_t node);
+    // Null while it does not run.
+    const cli::ClusterNode* node(std::uint32_t node) const;
+    // The node's built-in bookie; null while its journal is not open.
+    bookie::Bookie* built_in(std::uint32_t node) const;
+    // A fake Apache bookie.
     ledger::testing::FakeBookie& bookie(std::uint32_t number) { return *bookies_.at(number - 1).bookie; }
+    storage::SharedStorage& storage() { return storage_; }
     // A session for the test itself.
     metadata::MetadataStore& zookeeper();
 
     // The truth in ZooKeeper.
     const cluster::ClusterState& state() const;
     cluster::Status status() const { return cluster::status_of(state()); }
+    std::optional<ledger::LogRecord> log_record(ContainerId log) const;
     // The node's /health page. REQUIRES: it runs.
     std::string health(std::uint32_t node) const;
 
@@ -82,6 +103,7 @@ private:
         bool down = false;  // until start()
         Mount mount = Mount::kWorks;
         std::shared_ptr<Process> process{};
+        std::set<ledger::LedgerId> fenced{};  // its bookie has confirmed these fences
     };
     struct Bookie {
         sim::Node* host = nullptr;
@@ -94,6 +116,11 @@ private:
     Task<void> register_bookies();
     Task<void> keep_house();
     void strike();
+    void die(std::uint32_t node, sim::Death death);
+    void restart_soon(std::uint32_t node);
+    Task<void> write_log(cluster::LogKind log);
+    Task<void> note_fences(std::uint32_t node, std::shared_ptr<Process> process);
+    void check_fences(std::uint32_t node, const bookie::Bookie& reopened);
 
     sim::World& world_;
     const Options options_;
@@ -105,8 +132,10 @@ private:
     std::unique_ptr<Sessions> own_sessions_;
     mutable cluster::ClusterState state_;
     mutable metadata::ChangeId state_at_;
+    std::string broken_promises_;
     std::size_t tasks_ = 0;  // stop() waits for them
     bool own_faults_ = false;
+    bool faults_ended_ = false;
     bool stopping_ = false;
 };
 

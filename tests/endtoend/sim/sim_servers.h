@@ -35,6 +35,9 @@ public:
     virtual bool serving() const = 0;
     // They serve, and nothing is left to repair or to move.
     virtual bool at_rest() const { return serving(); }
+    // Describes what they keep although nothing needs it, and the promises that they broke; empty: nothing. Garbage
+    // takes a while to go.
+    virtual std::string audit() const { return ""; }
     // Stops them in order, and waits. REQUIRES: nothing fails any more.
     virtual void stop() = 0;
 
@@ -42,6 +45,8 @@ public:
     virtual std::vector<sim::FaultTarget> targets() = 0;
     // Turns the faults that are specific to these servers on or off.
     virtual void set_own_faults(bool on) = 0;
+    // From now on no operator changes anything.
+    virtual void faults_have_ended() {}
     sim::RpcFaults& rpc_faults() { return *rpc_faults_; }
     std::shared_ptr<const sim::RpcFaults> shared_rpc_faults() const { return rpc_faults_; }
     // Faults in the replies of segment stores.

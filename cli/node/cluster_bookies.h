@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The bookies that a cluster's logs may use. The cluster's `log` setting chooses between two kinds: Apache's, which
+// BookKeeper's root in ZooKeeper lists, and the built-in ones, which the registrations of nodes describe. Logs can
+// always reach both kinds, because older ledgers may lie on either.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction; sessions and view outlive it.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/cluster/view.h"
+#include "segmentstore/log/ledger/bookie.h"
+
+namespace millrace::cli {
+
+// "mr-<node>"
+ledger::BookieId built_in_bookie(cluster::NodeId node);
+bool is_built_in(const ledger::BookieId& bookie);
+
+class ClusterBookies final : public ledger::Bookies {
+public:
+    // A node that has lost its session registers again within this time. Its bookie stays writable meanwhile.
+    static constexpr std::chrono::seconds kGrace{2};
+
+    // Returns a connection if the bookie runs in this process, otherwise null.
+    using ConnectLocally = std::function<std::shared_ptr<ledger::BookieConnection>(const ledger::BookieId&)>;
+
+    ClusterBookies(Runtime runtime, metadata::Sessions& sessions, const cluster::View& view, std::string password,
+                   ConnectLocally connect_locally = nullptr);
+
+    // Call this after every change of the view, and several times a second.
+    void follow();
+
+    std::vector<ledger::BookieId> writable() const override;
+    bool is_retiring(const ledger::BookieId& bookie) const override;
+    bool is_crowding(ledger::LedgerId ledger) const override;
+    std::string host_of(const ledger::BookieId& bookie) const override;
+    Task<Result<std::shared_ptr<ledger::BookieConnection>>> connect(ledger::BookieId bookie,
+                                                                    Deadline deadline) override;
+    Task<void> close() override { return listed_->close(); }
+
+    // Whether so many bookies are nearly full that the others make no quorum. Writers must then wait, because a log can
+    // only be truncated after one more entry.
+    bool lack_room() const { return lack_room_; }
+    // Whether `copies` bookies remain without that of a drained node. Of several such nodes the lowest id goes first.
+    bool can_spare(cluster::NodeId drained) const;
+
+private:
+    struct BuiltIn {
+        cluster::BookieReport report;
+        std::optional<MonotonicTime> gone_since{};
+    };
+
+    bool is_allowed(bool built_in) const;
+    std::vector<ledger::BookieId> writable_of_apache() const;
+    std::optional<Endpoint> address_of(const ledger::BookieId& bookie) const;
+
+    Clock& clock_;
+    const cluster::View& view_;
+    const ConnectLocally connect_locally_;
+    // Includes those of nodes that are gone: a node without ZooKeeper still serves at its last address.
+    std::map<ledger::BookieId, BuiltIn> built_in_;
+    const std::unique_ptr<ledger::Bookies> listed_;
+    bool lack_room_ = false;
+};
+
+}  // namespace millrace::cli
