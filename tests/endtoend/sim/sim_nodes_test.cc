@@ -29,6 +29,7 @@ TEST_P(SimClusterOfNodes, KeepsWhatItAcknowledgedAndHealsItself) {
     EXPECT_EQ(workload.run(), "");
     // The objects of a killed process live until they are closed.
     expect_error_lines("process is dead");
+    if (workload.disks_fail()) expect_error_lines("i/o error");
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, SimClusterOfNodes, sim::seeds(100), sim::seed_name);
@@ -44,13 +45,45 @@ TEST(SimClusterOfNodesRun, EndsOnTheSameDigestForTheSameSeed) {
 
 // The workload must keep reaching the cases that it exists for.
 TEST(SimClusterOfNodesRun, ReachesFailovers) {
-    std::vector<const char*> missing{"cluster.node_is_gone", "cluster.address_waits", "cluster.asks_stores",
-                                     "cluster.container_declined"};
+    std::vector<const char*> missing{"cluster.node_is_gone",     "cluster.address_waits",
+                                     "cluster.asks_stores",      "cluster.container_declined",
+                                     "cluster.ledger_collected", "endtoend.log_setting_changed"};
     for (std::uint64_t seed = 1; seed <= 300 && !missing.empty(); ++seed) {
         EXPECT_EQ((StreamWorkload{seed, kOnNodes}.run()), "") << "seed " << seed;
         std::erase_if(missing, [](const char* probe) { return sim::probe_count(probe) > 0; });
     }
     EXPECT_EQ(missing, std::vector<const char*>{});
+}
+
+// Whether one of the first seeds reports a violation.
+bool is_caught(StreamWorkload::Options options) {
+    options.on_nodes = true;
+    for (std::uint64_t seed = 1; seed <= 300; ++seed) {
+        const std::string violation = StreamWorkload{seed, options}.run();
+        if (violation.empty()) continue;
+        std::fprintf(stderr, "seed %llu: %.300s\n", static_cast<unsigned long long>(seed), violation.c_str());
+        return true;
+    }
+    return false;
+}
+
+TEST(SimClusterMutants, AcknowledgingBeforeTheSyncIsCaught) {
+    EXPECT_TRUE(
+        is_caught({.plan = sim::FaultPlan::only({sim::Fault::kPowerCut, sim::Fault::kDiskStall, sim::Fault::kDiskSlow}),
+                   .mutations = {},
+                   .bookie_mutations = {{.acknowledge_before_sync = true}}}));
+}
+
+TEST(SimClusterMutants, ForgettingAFenceIsCaught) {
+    EXPECT_TRUE(is_caught({.plan = {}, .mutations = {}, .bookie_mutations = {{.fence_in_memory_only = true}}}));
+}
+
+TEST(SimClusterMutants, CollectingWhatARecordLacksIsCaught) {
+    EXPECT_TRUE(is_caught({.plan = {}, .mutations = {}, .collector_mutations = {{.absence_is_evidence = true}}}));
+}
+
+TEST(SimClusterMutants, CollectingALedgerThatHasOnlyEndedIsCaught) {
+    EXPECT_TRUE(is_caught({.plan = {}, .mutations = {}, .collector_mutations = {{.keeps_only_current = true}}}));
 }
 
 }  // namespace

@@ -187,13 +187,26 @@ StreamWorkload::StreamWorkload(std::uint64_t seed, Options options)
       truncates_{random_.one_in(2)},
       rpc_{world_, client_node_, cluster_->shared_rpc_faults()} {}
 
-std::unique_ptr<SimServers> StreamWorkload::make_servers() {
-    if (options_.on_nodes) {
-        return std::make_unique<SimNodes>(
-            world_, SimNodes::Options{.containers = static_cast<std::uint32_t>(random_.between(1, 7)),
-                                      .rebalance_after = std::chrono::seconds{random_.between(1, 20)},
-                                      .tiering_window_bytes = 64u * 1024 << random_.between(0, 6)});
+std::unique_ptr<SimServers> StreamWorkload::make_nodes() {
+    SimNodes::Options options;
+    options.machines.resize(random_.one_in(2) ? 3 : random_.between(4, 6));
+    options.containers = static_cast<std::uint32_t>(random_.between(1, 7));
+    options.rebalance_after = std::chrono::seconds{random_.between(1, 20)};
+    options.tiering_window_bytes = 64u * 1024 << random_.between(0, 6);
+    options.ledger_bytes_max = 16u * 1024 << random_.between(0, 8);
+    options.checks_fences = true;
+    options.log = cluster::LogKind::kBuiltIn;
+    options.bookie.store.mutations = options_.bookie_mutations.value_or(bookie::BookieMutations{});
+    options.bookie.collector.mutations = options_.collector_mutations.value_or(cli::CollectorMutations{});
+    if (!options_.bookie_mutations && !options_.collector_mutations && random_.one_in(2)) {
+        options.log = static_cast<cluster::LogKind>(random_.between(0, 3));
+        options.changes_log = random_.one_in(2);
     }
+    return std::make_unique<SimNodes>(world_, std::move(options));
+}
+
+std::unique_ptr<SimServers> StreamWorkload::make_servers() {
+    if (options_.on_nodes) return make_nodes();
     const SimCluster::Options options{.one_machine = random_.one_in(2),
                                       .containers = static_cast<std::uint32_t>(random_.between(1, 5)),
                                       .seed = random_.next(),
@@ -495,6 +508,7 @@ std::string StreamWorkload::settle() {
     cluster_->rpc_faults().heal();
     cluster_->reply_faults().heal();
     cluster_->set_own_faults(false);
+    cluster_->faults_have_ended();
     stop_scaling_ = true;
     const history::Time healed = time();
     if (auto problem = wait([this] { return cluster_->serving(); }, kSettleMax, "the cluster to serve again");
@@ -594,6 +608,9 @@ std::string StreamWorkload::clean_up() {
         names += path + " ";
     }
     history_.add(history::Measure{"workflows stuck", names, unfinished, 0});
+    const MonotonicTime latest = world_.now() + kSettleMax;
+    while (!cluster_->audit().empty() && world_.now() < latest) world_.run_for(1s);
+    if (const std::string found = cluster_->audit(); !found.empty()) return found + cluster_->describe();
     if (auto problem = wait([this] { return cluster_->at_rest(); }, kSettleMax, "balance and all copies");
         !problem.empty())
         return problem;

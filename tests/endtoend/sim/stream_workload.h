@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "cli/node/ledger_collector.h"
 #include "client/client_core.h"
 #include "client/streams/stream_admin.h"
 #include "client/writer/writer_core.h"
@@ -34,8 +35,11 @@ public:
         bool rpc_faults = true;              // by seed
         bool reply_faults = true;            // by seed
         client::ClientMutations mutations;
-        bool on_nodes = false;      // a cluster of three nodes instead of one store
+        bool on_nodes = false;      // a cluster of three to five nodes instead of one store
         bool transactions = false;  // transactional writers join the others
+        // With nodes. Either kind of mutation makes every seed use the built-in bookies.
+        std::optional<bookie::BookieMutations> bookie_mutations = {};
+        std::optional<cli::CollectorMutations> collector_mutations = {};
     };
 
     explicit StreamWorkload(std::uint64_t seed) : StreamWorkload(seed, Options{}) {}
@@ -60,6 +64,7 @@ private:
     class Reader;
 
     std::unique_ptr<SimServers> make_servers();
+    std::unique_ptr<SimServers> make_nodes();
     Task<Result<void>> make_stream();
     std::string set_up();
     void make_trouble();
