@@ -26,7 +26,8 @@ public:
     };
 
     BookieWorkload(std::uint64_t seed, BookieMutations mutations) : world_{seed} {
-        log_line::set_level(log_line::Level::kError);
+        // The replay of one seed shows the log.
+        if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
         options_.mutations = mutations;
         options_.quota_bytes = random_.one_in(3) ? random_.between(4, 8) * kMiB : 0;
         options_.on_failure = [this](const Error&) { ++reached.failures; };
@@ -76,6 +77,7 @@ private:
         if (violation_.empty())
             violation_ = "entry " + std::to_string(entry) + " of ledger " + std::to_string(ledger) + " " + what;
     }
+    static void note(const std::string& what) { MR_LOG_INFO("workload", {"step", what}); }
     std::chrono::microseconds up_to(std::uint64_t microseconds) {
         return std::chrono::microseconds{random_.between(0, microseconds)};
     }
@@ -216,6 +218,7 @@ private:
     void stop() {
         written_ = bookie_->written();
         const std::uint64_t how = random_.between(0, 4);
+        note(how <= 1 ? "power loss" : how == 2 ? "kill" : "orderly stop");
         if (how <= 1) node_.crash();
         if (how == 2) node_.kill();
         world_.run([this] { return bookie_->close(); });
@@ -237,12 +240,16 @@ private:
             if (as_text(contents.view().subspan(at, 4)) == "MRBH") batches.push_back(at);
         }
         damaged_ = true;
+        note("damage to " + files[file] + ", of " + std::to_string(files.size()) + " files with " +
+             std::to_string(batches.size()) + " batches");
         // The newest files are the one in use and two prepared ones. Losing the one in use is a rollback.
         if (file + 3 < files.size() && random_.one_in(4)) {
             if (random_.one_in(2)) return node_.disk().remove(files[file]);
             return node_.disk().cut(files[file], random_.between(0, contents.size()));
         }
-        node_.disk().flip(files[file], batches[random_.between(0, batches.size())] + random_.between(0, 250), 4);
+        const std::size_t at = batches[random_.between(0, batches.size())] + random_.between(0, 250);
+        note("flipped a bit at offset " + std::to_string(at));
+        node_.disk().flip(files[file], at, 4);
     }
 
     void expect_space_back() {

@@ -97,6 +97,8 @@ TEST_F(BookieTest, ARemovedLedgerStaysGoneAndRefusesItsOldWriter) {
     EXPECT_EQ(read(1, 2), "not found");
     EXPECT_EQ(read(2, 2), "not found");
     EXPECT_EQ(add(1, 12, "late"), "fenced");
+    // The owner of an empty ledger sends entry 1 again to prove its ownership.
+    EXPECT_EQ(add(1, 1, "m"), kUnknown);
     EXPECT_EQ(bookie->status().ledgers, 1u);
 }
 
@@ -287,6 +289,15 @@ TEST_F(BookieTest, ADamagedBatchOfTheNewestFileMayHaveHeldAnything) {
     }
 }
 
+TEST_F(BookieTest, ServesALedgerWhoseStateIsLost) {
+    create(1);
+    close();
+    node.disk().flip(files().back(), 2 * 4096 + 20, 1);  // the batch after the file's first
+    ASSERT_EQ(code(open()), "ok");
+    EXPECT_EQ(fence(1), "m");
+    EXPECT_EQ(read(1, 2), kUnknown);
+}
+
 TEST_F(BookieTest, RefusesToStartWithoutTheBeginningOfTheNewestFile) {
     create(1);
     close();
@@ -318,6 +329,9 @@ TEST_F(BookieTest, ARolledBackDiskShowsInTheCountAndCanBeDistrusted) {
     EXPECT_EQ(add(1, 3, "more"), kUnknown);
     create(2);
     EXPECT_EQ(bookie->status().damaged_ledgers, 1u);
+    // The copy may lack whole ledgers, and a fence must not turn that into a "no".
+    EXPECT_EQ(fence(3), kUnknown);
+    ASSERT_EQ(remove(3), "ok");
 
     ASSERT_EQ(code(world.run([&] { return bookie->trust(); })), "ok");
     lose_power();

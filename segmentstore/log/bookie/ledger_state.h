@@ -17,7 +17,7 @@ struct LedgerState {
     LedgerId id;
     bool fenced = false;
     bool lost_entries = false;  // the journal has lost entries of this ledger, and their ids with them
-    // The bookie's loss epoch when the ledger was created. Any later loss may have affected the ledger.
+    // The bookie's loss epoch when the ledger's header arrived, or else 0. Any later loss may have affected the ledger.
     std::uint64_t loss_epoch = 0;
     std::optional<LedgerOwner> owner = std::nullopt;
 

@@ -127,8 +127,14 @@ Task<Result<void>> LedgerStore::load_ledgers() {
             if (!decoded) co_return std::move(decoded).error().while_doing(options_.directory);
             state = std::move(*decoded);
         }
+        const std::optional<LedgerState> stored = state;
+        const std::vector<Replayed>& replayed = replayed_[lane_id.number()];
+        if (!state && !replayed.empty() && lane->entries.contains(log::Index{replayed.back().index})) {
+            // Damage took the ledger's state, but its entries are worth serving.
+            state = {.id = replayed.back().name.ledger, .fenced = true, .lost_entries = true};
+        }
         if (!state || ledgers_.contains(state->id)) {
-            // Only damage leaves anything here: it took the record that created the ledger or removed its twin.
+            // Only damage leaves anything here, such as a ledger whose removal was lost.
             if (state || lane->entries.first() < lane->entries.next()) MR_CO_TRY_VOID(co_await clear(*lane));
             free_lanes_.insert(lane_id.number());
             continue;
@@ -136,7 +142,7 @@ Task<Result<void>> LedgerStore::load_ledgers() {
         const auto ledger = std::make_shared<Ledger>();
         ledger->lane = lane.get();
         ledger->state = *state;
-        ledger->stored = state;
+        ledger->stored = stored;
         ledger->first_needed = lane->entries.first().number();
         load_entries(*ledger);
         ledgers_.emplace(state->id, ledger);
@@ -168,7 +174,7 @@ LedgerStore::LedgerPtr LedgerStore::find(LedgerId id) const {
 }
 
 // A new ledger exists only in memory until store_state().
-Result<LedgerStore::LedgerPtr> LedgerStore::find_or_create(LedgerId id) {
+Result<LedgerStore::LedgerPtr> LedgerStore::find_or_create(LedgerId id, bool by_its_writer) {
     if (LedgerPtr known = find(id)) return known;
     if (ledgers_.size() >= ledgers_max_) {
         return Error{ErrorCode::kNoSpace,
@@ -177,7 +183,8 @@ Result<LedgerStore::LedgerPtr> LedgerStore::find_or_create(LedgerId id) {
     const std::uint32_t lane = free_lanes_.empty() ? next_lane_++ : free_lanes_.extract(free_lanes_.begin()).value();
     auto ledger = std::make_shared<Ledger>();
     ledger->lane = &journal_->slot_of(ContainerId{lane});
-    ledger->state = {.id = id, .loss_epoch = loss_epoch()};
+    // Only its writer's header proves that a ledger is new. Otherwise a loss may have taken all trace of it.
+    ledger->state = {.id = id, .fenced = !by_its_writer, .loss_epoch = by_its_writer ? loss_epoch() : 0};
     ledger->first_needed = ledger->lane->entries.next().number();
     ledgers_.emplace(id, ledger);
     by_lane_.emplace(lane, ledger);
@@ -214,12 +221,9 @@ Task<Status> LedgerStore::add(LedgerId id, EntryId entry, std::vector<Bytes> enc
         metrics_.refused_adds.add();
         co_return Status::kReadOnly;
     }
-    const bool is_new = ledger == nullptr;
-    Result<LedgerPtr> found = find_or_create(id);
+    Result<LedgerPtr> found = find_or_create(id, kind == Add::kOrdinary);
     if (!found) co_return refuse(Status::kReadOnly, id, found.error().detail());
     ledger = std::move(*found);
-    // This bookie did not see the ledger begin, so its writer has no business here.
-    if (is_new && kind == Add::kRecovery) ledger->state.fenced = true;
     if (header && !ledger->state.owner) ledger->state.owner = {header->cluster, header->log, header->epoch};
 
     const Writer writer{*ledger};
@@ -242,7 +246,9 @@ Status LedgerStore::admit(Ledger* ledger, EntryId entry, Add kind) const {
     // Without the header, the ledger may have been fenced and removed, or the disk replaced.
     const bool begun = ledger != nullptr && (ledger->place_of(ledger::kHeaderEntry) != nullptr ||
                                              ledger->adding.contains(ledger::kHeaderEntry));
-    return begun || entry < ledger::kFirstEntry ? Status::kOk : Status::kFenced;
+    if (begun || entry == ledger::kHeaderEntry) return Status::kOk;
+    // Entry 1 follows the header at once, so the header may just have been refused. That is no fence.
+    return entry == ledger::kMarkEntry ? Status::kIo : Status::kFenced;
 }
 
 // Answers an add of an entry that is already durable. The first version stays.
@@ -305,11 +311,12 @@ Task<Result<void>> LedgerStore::store_state(LedgerPtr ledger) {
 Task<Status> LedgerStore::fence(LedgerId id) {
     if (id.number() < 0) co_return refuse(Status::kBadRequest, id, "the ledger's id is negative");
     for (LedgerPtr old = find(id); old && old->removing; old = find(id)) co_await old->changed.wait();
-    const Result<LedgerPtr> found = find_or_create(id);
+    const Result<LedgerPtr> found = find_or_create(id, false);
     if (!found) co_return refuse(Status::kIo, id, found.error().detail());
     const LedgerPtr& ledger = *found;
     const Writer writer{*ledger};
-    if (!std::exchange(ledger->state.fenced, true)) metrics_.fences.add();
+    if (!ledger->state.fenced || !ledger->stored) metrics_.fences.add();
+    ledger->state.fenced = true;
     if (!options_.mutations.fence_in_memory_only) {
         const Result<void> stored = co_await store_state(ledger);
         if (!stored) co_return refuse(Status::kIo, id, "the fence was not stored: " + stored.error().detail());

@@ -134,7 +134,7 @@ private:
     Task<Result<void>> load_ledgers();
     void load_entries(Ledger& ledger);
     LedgerPtr find(LedgerId id) const;
-    Result<LedgerPtr> find_or_create(LedgerId id);
+    Result<LedgerPtr> find_or_create(LedgerId id, bool by_its_writer);
     Status admit(Ledger* ledger, EntryId entry, Add kind) const;
     Status compare(Ledger& ledger, const Place& place, const std::vector<Bytes>& encoded, Add kind) const;
     Task<Result<void>> write_entry(LedgerPtr ledger, EntryName name, std::vector<Bytes> encoded, bool urgent);
