@@ -14,6 +14,7 @@
 #include "proto/controller/controller.pb.h"
 #include "proto/records/cluster.pb.h"
 #include "proto/records/controller.pb.h"
+#include "proto/records/disk.pb.h"
 #include "proto/records/log.pb.h"
 #include "proto/records/tables.pb.h"
 #include "proto/records/transactions.pb.h"
@@ -36,7 +37,7 @@ std::vector<Documented> documented() {
             {"docs/formats/records.md",
              {records::StreamRecord::descriptor()->file(), records::LogRecord::descriptor()->file(),
               records::KeyValueTableRecord::descriptor()->file(), records::ContainerMap::descriptor()->file(),
-              records::TransactionsRecord::descriptor()->file()}}};
+              records::TransactionsRecord::descriptor()->file(), records::DiskRecord::descriptor()->file()}}};
 }
 
 // "A.B": without the package.
