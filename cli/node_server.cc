@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "cli/machine.h"
+#include "cli/node_disk.h"
 #include "cli/rpc_metrics.h"
 #include "cli/server_process.h"
 #include "cli/version.h"
@@ -82,17 +83,37 @@ Task<Result<void>> NodeServer::start() {
     MR_CO_TRY_VOID(co_await sessions_.start());
     if (!settings_.is_store) health_.degraded("cluster", "waits for the first segment store to make the cluster");
     MR_CO_TRY(Cluster joined, co_await join(identity));
-    if (!identity) {
-        const auto wanted = static_cast<std::uint32_t>(*settings_.node_id);
-        MR_CO_TRY(const std::uint32_t number, co_await new_node_number(runtime_, sessions_, wanted));
-        identity = NodeIdentity{joined.id(), number};
-        if (settings_.is_store)
-            MR_CO_TRY_VOID(co_await write_identity(runtime_.disk, settings_.data_dir->text, *identity));
-    }
-    MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", identity->node});
+    MR_CO_TRY(const std::uint32_t id, co_await identify(joined, identity));
+    MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", id});
     if (joined.storage) co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree);
     if (ending_) co_return Error{ErrorCode::kClosed, "the node stops"};
-    co_return co_await start_roles(std::move(joined), identity->node);
+    co_return co_await start_roles(std::move(joined), id);
+}
+
+Task<Result<std::uint32_t>> NodeServer::identify(const Cluster& joined, std::optional<NodeIdentity> identity) {
+    place_ = place();
+    const auto wanted = static_cast<std::uint32_t>(*settings_.chosen_id());
+    if (!settings_.is_store) co_return co_await new_node_number(runtime_, sessions_, wanted);
+    DiskGuardOptions disk = disk_options(settings_);
+    disk.is_dispensable = cluster::to_log_kind(joined.settings.log()) == cluster::LogKind::kBookKeeper;
+    if (!identity && wanted == 0 && !disk.is_dispensable) {
+        MR_CO_TRY_VOID(co_await refuse_known_address(runtime_, sessions_, disk.directory, disk.address));
+    }
+    std::uint32_t id = identity ? identity->node : 0;
+    if (!identity) {
+        MR_CO_TRY(id, co_await new_node_number(runtime_, sessions_, wanted));
+    }
+    disk.node = id;
+    disk.place = place_;
+    disk.on_lost = [this](const Error& error) {
+        health_.stopping();
+        node_->abort(error);
+    };
+    disk_.emplace(runtime_, sessions_, std::move(disk));
+    MR_CO_TRY_VOID(co_await disk_->admit());
+    // Write this only now, so that a refused node leaves an empty mount point as it was.
+    if (!identity) MR_CO_TRY_VOID(co_await write_identity(runtime_.disk, settings_.data_dir->text, {joined.id(), id}));
+    co_return id;
 }
 
 Task<Result<std::optional<NodeIdentity>>> NodeServer::open_data_directory() {
@@ -104,10 +125,11 @@ Task<Result<std::optional<NodeIdentity>>> NodeServer::open_data_directory() {
     if (!lock) co_return std::move(lock).error().while_doing("data directory");
     lock_ = std::move(lock).value();
     MR_CO_TRY(const std::optional<NodeIdentity> identity, co_await read_identity(runtime_.disk, directory));
-    if (identity && *settings_.node_id != 0 && *settings_.node_id != identity->node) {
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        settings_.node_id.culprit() + ": the data directory '" + directory + "' belongs to node " +
-                            std::to_string(identity->node) + ". Use that number, or another directory"};
+    const auto& chosen = settings_.chosen_id();
+    if (identity && *chosen != 0 && *chosen != identity->node) {
+        co_return Error{ErrorCode::kFailedPrecondition, chosen.culprit() + ": the data directory '" + directory +
+                                                            "' belongs to node " + std::to_string(identity->node) +
+                                                            ". Use that number, or another directory"};
     }
     co_return identity;
 }
@@ -132,16 +154,18 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
     node_.emplace(runtime_, sessions_, *rpc_,
                   ClusterNodeOptions{
                       .id = id,
-                      .place = place(),
+                      .place = place_,
                       .containers = joined.settings.containers(),
                       .advertise = settings_.advertised(),
                       .advertise_inside = inside.empty() ? settings_.advertised() : inside,
                       .times = {.session_timeout = *settings_.session, .rebalance_after = *settings_.rebalance_after},
                       .stop_grace = *settings_.stop_grace,
                       .leave_time = *settings_.leave,
-                      .software = kVersion});
+                      .software = kVersion,
+                      .disk = disk_ ? &*disk_ : nullptr});
     if (settings_.is_store) {
         NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
+        bookie.before_serving = [this](bookie::Bookie& opened) { return disk_->claim(opened); };
         Result<void> started =
             co_await node_->start_store(store_options(settings_, std::move(joined), id), std::move(bookie));
         if (!started) co_return port_error("segment store", settings_.segmentstore_port, started.error());
@@ -179,6 +203,7 @@ Task<Result<void>> NodeServer::run(std::function<void()> ready) {
 void NodeServer::end() {
     ending_ = true;
     health_.stopping();
+    if (disk_) disk_->interrupt();
     if (node_) return node_->end();
     // Nothing else ends the wait for ZooKeeper in start().
     gate_.spawn(runtime_.executor, [this] { return sessions_.close(); });
@@ -188,6 +213,7 @@ Task<void> NodeServer::stop() {
     health_.stopping();
     if (node_) co_await node_->close();
     co_await sessions_.close();
+    if (disk_) co_await disk_->close();
     if (http_) co_await http_->close();
     gate_.shut();
     stopping_.notify_all();
@@ -211,6 +237,7 @@ const telemetry::Health& NodeServer::health() {
         node_->report(health_);
     } else {
         health_.degraded("ZooKeeper", sessions_.trouble());
+        if (disk_) health_.degraded("disk", disk_->troubles().front().sentence);
     }
     return health_;
 }

@@ -10,6 +10,7 @@
 #include <string>
 
 #include "cli/node/cluster_node.h"
+#include "cli/node/disk_guard.h"
 #include "cli/node/join.h"
 #include "cli/node_settings.h"
 #include "common/telemetry/http_server.h"
@@ -42,6 +43,8 @@ private:
     // Empty: the directory is new.
     Task<Result<std::optional<NodeIdentity>>> open_data_directory();
     Task<Result<Cluster>> join(std::optional<NodeIdentity> identity);
+    // Returns the node's number, once the data directory may run under it.
+    Task<Result<std::uint32_t>> identify(const Cluster& joined, std::optional<NodeIdentity> identity);
     Task<Result<void>> start_roles(Cluster joined, std::uint32_t id);
     std::uint64_t place() const;
     Task<void> watch_process();
@@ -55,6 +58,8 @@ private:
     std::unique_ptr<DirectoryLock> lock_;
     std::unique_ptr<telemetry::HttpServer> http_;
     metadata::KeptSessions sessions_;
+    std::uint64_t place_ = 0;
+    std::optional<DiskGuard> disk_;
     std::optional<ClusterNode> node_;
     bool ending_ = false;
     Signal stopping_;

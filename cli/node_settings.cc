@@ -20,9 +20,11 @@ NodeSettings::NodeSettings(NodeRoles roles)
     };
     leave_all_out({&journal_batch, &storage_dir, &keyvalue_cache, &keyvalue_buffers});
     if (is_store) return;
-    leave_all_out({&data_dir, &storage_place, &advertise_inside, &segmentstore_port, &send_queue, &first_frame,
-                   &incomplete, &stall, &tiering_window, &tiering_age, &cache, &admitted, &received, &unsent,
-                   &table_memory, &journal_file, &journal_total, &journal_keep_free, &ledger_port});
+    leave_all_out(
+        {&data_dir,      &replace_node,      &trust_disk, &storage_place, &advertise_inside, &segmentstore_port,
+         &send_queue,    &first_frame,       &incomplete, &stall,         &tiering_window,   &tiering_age,
+         &cache,         &admitted,          &received,   &unsent,        &table_memory,     &journal_file,
+         &journal_total, &journal_keep_free, &ledger_port});
 }
 
 Result<void> NodeSettings::validate() const {
@@ -45,6 +47,9 @@ Result<void> NodeSettings::validate() const {
             return wrong(journal_file, "a node needs files of at least 8 MiB");
         if (journal_total->bytes != 0 && journal_total->bytes < kJournalTotalBytesMin)
             return wrong(journal_total, "a node needs at least 128 MiB, or 0 for no limit");
+    }
+    if (*replace_node != 0 && *node_id != 0 && *replace_node != *node_id) {
+        return conflict(replace_node, node_id, "a replacement keeps the number of the node that it replaces");
     }
     if (*acks > *copies) return conflict(acks, copies, "an event cannot be on more bookies than it is sent to");
     return ok();

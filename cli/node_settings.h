@@ -30,6 +30,14 @@ struct NodeSettings : ServerSettings {
                    0,
                    "This node's number, unique in the cluster; 0: the cluster chooses one",
                    {.max = 1'000'000}};
+    Number replace_node{*this,
+                        "replace-node",
+                        0,
+                        "Take this node's number with an empty data directory, because its disk is lost; 0: none",
+                        {.max = 1'000'000, .placeholder = "ID"}};
+    Number trust_disk{*this, "trust-disk", 0,
+                      "Accept the loss of events that a rolled-back data directory lacks; takes the number of the "
+                      "doubt from 'millrace cluster status'"};
     Text advertise_inside{*this,
                           "advertise-inside",
                           "",
@@ -81,6 +89,8 @@ struct NodeSettings : ServerSettings {
 
     // REQUIRES: loaded.
     metadata::ZooKeeperOptions zookeeper_options() const;
+    // The setting that gives the node its number; its value is 0 if the user has chosen none.
+    const Number& chosen_id() const { return *replace_node != 0 ? replace_node : node_id; }
 
 protected:
     Result<void> validate() const override;

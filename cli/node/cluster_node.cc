@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cli/node/disk_guard.h"
 #include "common/cluster/status.h"
 #include "common/telemetry/log.h"
 
@@ -99,6 +100,7 @@ Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
         }
     }
     end();
+    if (aborted_) co_return *aborted_;
     co_await leave();
     if (disk_failed()) co_return Error{ErrorCode::kIo, "the journal failed: " + bookie_->failure()->detail()};
     co_return result;
@@ -122,6 +124,11 @@ Task<void> ClusterNode::leave() {
 void ClusterNode::end() {
     ending_ = true;
     view_.wake();
+}
+
+void ClusterNode::abort(Error error) {
+    aborted_ = std::move(error);
+    end();
 }
 
 Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
@@ -151,6 +158,22 @@ void ClusterNode::follow_store() {
     registration_.containers = store_->follow_map(ending_, hurry_from_.passed(runtime_.clock));
     report.logs_on_built_in = store_->logs().logs_on(is_built_in);
     report.logs_on_bookkeeper = store_->logs().logs_on(std::not_fn(is_built_in));
+    report.troubles = store_troubles();
+    std::erase_if(report.troubles, [](const cluster::Trouble& trouble) { return trouble.sentence.empty(); });
+}
+
+std::vector<cluster::Trouble> ClusterNode::store_troubles() const {
+    std::vector<cluster::Trouble> troubles;
+    if (options_.disk != nullptr) troubles = options_.disk->troubles();
+    const std::string storage = store_->storage_trouble();
+    const bool cannot_heal = registration_.containers.under_replicated > 0 && !storage.empty();
+    troubles.insert(troubles.end(),
+                    {{"damage", store_->store().halted()},
+                     {"logs", store_->store().journal_trouble()},
+                     {"bookie", bookie_->trouble()},
+                     {"long-term storage", storage},
+                     {"copies", cannot_heal ? "missing copies return only when long-term storage works again" : ""}});
+    return troubles;
 }
 
 bool ClusterNode::has_its_containers() const {
@@ -185,6 +208,10 @@ Task<void> ClusterNode::close() {
     // A store on a hanging file system never closes. It must not stay the leader meanwhile.
     if (membership_) membership_->withdraw();
     if (store_) co_await store_->close();
+    if (options_.disk != nullptr && bookie_ && bookie_->store() != nullptr) {
+        co_await bookie_->store()->close();
+        co_await options_.disk->record_stop();
+    }
     // This also aborts calls of the membership and the view to an unresponsive ZooKeeper.
     co_await sessions_.close();
     if (bookie_) co_await bookie_->close();
@@ -218,12 +245,14 @@ void ClusterNode::report(telemetry::Health& health) const {
         status.leader == cluster::kNoNode ? "no controller runs" : counted(status.unserved(), "no node serves");
     health.degraded("cluster", view_.is_registered_here(options_.id) ? lack : "");
     if (!registration_.data) return;
-    health.degraded("logs", store_->store().journal_trouble());
-    health.degraded("bookie", bookie_->trouble());
-    health.degraded("copies",
-                    counted(registration_.containers.under_replicated, "too few bookies hold the newest events of"));
-    health.degraded("long-term storage", store_->storage_trouble());
-    health.degraded("damage", store_->store().halted());
+    for (cluster::Trouble& trouble : store_troubles()) {
+        // The status has a count for this, so the registration leaves it out.
+        if (trouble.part == "copies" && trouble.sentence.empty()) {
+            trouble.sentence =
+                counted(registration_.containers.under_replicated, "too few bookies hold the newest events of");
+        }
+        health.degraded(trouble.part, std::move(trouble.sentence));
+    }
 }
 
 }  // namespace millrace::cli

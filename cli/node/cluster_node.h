@@ -22,6 +22,8 @@
 
 namespace millrace::cli {
 
+class DiskGuard;
+
 struct ClusterNodeOptions {
     cluster::NodeId id = cluster::kNoNode;
     std::uint64_t place = 0;  // see Registration::place
@@ -32,7 +34,8 @@ struct ClusterNodeOptions {
     std::chrono::nanoseconds stop_grace = std::chrono::seconds{5};  // for running controller calls
     // A node that ends waits this long for others to take its containers.
     std::chrono::nanoseconds leave_time = std::chrono::seconds{60};
-    std::string software{};  // the version of Millrace
+    std::string software{};     // the version of Millrace
+    DiskGuard* disk = nullptr;  // optional; it outlives the node
 };
 
 class ClusterNode {
@@ -59,6 +62,8 @@ public:
     // the cluster has a feature level that this version does not know, or if disk_failed().
     Task<Result<void>> run(std::function<void()> ready);
     void end();
+    // Ends run() with this error, and passes no container on.
+    void abort(Error error);
     // Also closes the sessions. REQUIRES: the calls above have completed.
     Task<void> close();
 
@@ -77,6 +82,8 @@ private:
     Task<void> follow_cluster(std::function<void()> ready);
     Task<void> leave();
     void follow_store();
+    // One for each part of the segment store; without a sentence if all is well.
+    std::vector<cluster::Trouble> store_troubles() const;
     bool has_its_containers() const;
     bool awaits_successors(const std::set<ContainerId>& served) const;
     void update_metrics();
@@ -97,6 +104,7 @@ private:
     std::shared_ptr<metadata::MetadataStore> controller_session_;
     std::unique_ptr<controller::Controller> controller_;
     bool ending_ = false;
+    std::optional<Error> aborted_;
     Deadline hurry_from_ = Deadline::never();  // half of the time to leave is over
     Gate gate_;
 };

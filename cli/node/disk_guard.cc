@@ -136,12 +136,13 @@ Task<Result<void>> DiskGuard::claim(bookie::Bookie& bookie) {
     if (claimed_) co_return ok();
     bookie_ = &bookie;
     const std::uint64_t incarnation = runtime_.random.next() | 1;
-    MR_CO_TRY_VOID(
+    const Result<void> taken =
         co_await insist<void>(runtime_, sessions_, [&](metadata::MetadataStore& session) -> Task<Result<void>> {
             if (interrupted_) co_return Error{ErrorCode::kCancelled, "the node stops"};
             metadata::SettledStore store{session, runtime_.clock};
             co_return co_await take_record(store, incarnation);
-        }));
+        });
+    if (!taken) co_return interrupted_ ? Error{ErrorCode::kClosed, "the node stops"} : taken.error();
     state_ = {.incarnation = incarnation, .sequence = stored_.record.sequence()};
     MR_CO_TRY_VOID(co_await file_.save(state_));
     claimed_ = keeping_ = true;

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <utility>
 
+#include "cli/node/insist.h"
 #include "common/cluster/settings.h"
 #include "common/metadata/settled_store.h"
 #include "common/model/segment_name.h"
@@ -199,30 +200,6 @@ private:
     SettledStore store_;
     const ClusterRequest& request_;
 };
-
-// Runs `attempt` in the current session. Retries if the session ends or ZooKeeper does not answer.
-template <class T, class Attempt>
-Task<Result<T>> insist(Runtime runtime, metadata::Sessions& sessions, Attempt attempt) {
-    for (;;) {
-        const std::shared_ptr<metadata::MetadataStore> session = sessions.current();
-        Result<T> done = co_await attempt(*session);
-        if (done) co_return done;
-        const Error& error = done.error();
-        const bool again =
-            error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut);
-        if (!again) co_return done;
-        // While ZooKeeper answers, the cause lies elsewhere, such as in S3, and nothing else reports it.
-        if (session->state() == metadata::SessionState::kConnected && error.is(ErrorCode::kUnavailable)) {
-            MR_LOG_WARN("cannot join the cluster yet; will try again", {"reason", error});
-        }
-        if (session->state() != metadata::SessionState::kExpired) {
-            co_await sleep_for(runtime.clock, kFormingPause);
-            continue;
-        }
-        const auto next = co_await sessions.after(session, Deadline::never());
-        if (!next) co_return Error{ErrorCode::kClosed, "the node stops"};
-    }
-}
 
 }  // namespace
 

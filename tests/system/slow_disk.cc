@@ -2,6 +2,7 @@
 //
 // Loaded ahead of the C library (LD_PRELOAD), this makes writes to files below $SLOW_BELOW take as long as a disk of
 // $SLOW_BYTES_PER_SECOND would, all of them together: a long-term storage that works but does not keep up.
+// While the file $SLOW_SYNCS_WHILE exists, each sync of those files takes half a second longer.
 #include <dlfcn.h>
 #include <sys/types.h>
 #include <unistd.h>
@@ -19,7 +20,9 @@ using Write = ssize_t (*)(int, const void*, size_t, off_t);
 using Clock = std::chrono::steady_clock;
 
 const char* const below = std::getenv("SLOW_BELOW");
-const double bytes_per_second = std::atof(std::getenv("SLOW_BYTES_PER_SECOND"));
+const char* const speed = std::getenv("SLOW_BYTES_PER_SECOND");
+const double bytes_per_second = speed != nullptr ? std::atof(speed) : 0;
+const char* const syncs_while = std::getenv("SLOW_SYNCS_WHILE");
 
 bool concerns(int fd) {
     char link[64];
@@ -45,12 +48,19 @@ void take_time(size_t bytes) {
 
 ssize_t slow_write(const char* name, int fd, const void* bytes, size_t count, off_t offset) {
     const auto write = reinterpret_cast<Write>(dlsym(RTLD_NEXT, name));
-    if (concerns(fd)) take_time(count);
+    if (bytes_per_second > 0 && concerns(fd)) take_time(count);
     return write(fd, bytes, count, offset);
 }
 
 }  // namespace
 
+extern "C" int fdatasync(int fd) {
+    const auto sync = reinterpret_cast<int (*)(int)>(dlsym(RTLD_NEXT, "fdatasync"));
+    if (syncs_while != nullptr && access(syncs_while, F_OK) == 0 && concerns(fd)) {
+        std::this_thread::sleep_for(std::chrono::milliseconds{500});
+    }
+    return sync(fd);
+}
 extern "C" ssize_t pwrite(int fd, const void* bytes, size_t count, off_t offset) {
     return slow_write("pwrite", fd, bytes, count, offset);
 }
