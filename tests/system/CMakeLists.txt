@@ -102,3 +102,6 @@ set_property(TEST system.java system.cluster APPEND PROPERTY ENVIRONMENT
 # They keep all processors busy, and would disturb the others' waits.
 set_tests_properties(system.kill_loop system.raw_kill_loop system.java system.bookies system.cluster_kill_loop system.cluster
   system.cluster_script system.compose PROPERTIES PROCESSORS 2)
+millrace_system_test(controllers controllers_test.py)
+set_property(TEST system.controllers APPEND PROPERTY ENVIRONMENT "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
+set_tests_properties(system.controllers PROPERTIES PROCESSORS 2)

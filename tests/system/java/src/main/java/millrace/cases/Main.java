@@ -31,6 +31,7 @@ public final class Main {
             Map.entry("tables", new Tables()),
             Map.entry("large_events", new LargeEvents()),
             Map.entry("recursive_deletion", new RecursiveDeletion()),
+            Map.entry("administration", new Administration()),
             Map.entry("survivors", new Survivors()),
             Map.entry("moves", new Moves()),
             Map.entry("inherits", new Heirs.Inherits()),
