@@ -10,13 +10,14 @@
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
+#   upgrade     a rolling upgrade of a cluster from the last commit of feature level 1, which it builds from git
 #   compose     the Docker image from source, and the cluster of docker/compose.yml (skipped where no engine runs)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
 # Without PART, all of them, after scripts/test.sh. A failed part does not stop the others; the last line names it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz kills large java s3 compose machines)
+all=(tests sanitizers seeds images fuzz kills large java s3 upgrade compose machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -67,6 +68,16 @@ night_java() {
 night_s3() {
     scripts/build.sh release millrace
     for server in swift moto; do S3_SERVER=$server S3_MIB=256 python3 -B "$system/s3_test.py"; done
+}
+night_upgrade() {
+    local commit=46bfaef older=$root/build/older
+    scripts/build.sh release millrace
+    if [[ ! -x $older/build/release/bin/millrace ]]; then
+        mkdir -p "$older"
+        git archive "$commit" | tar -x -C "$older"
+        "$older/scripts/build.sh" release millrace
+    fi
+    OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/moves_test.py" RollingUpgradeTest
 }
 night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/compose_test.py" -v; }
 night_machines() {

@@ -105,3 +105,6 @@ set_tests_properties(system.kill_loop system.raw_kill_loop system.java system.bo
 millrace_system_test(controllers controllers_test.py)
 set_property(TEST system.controllers APPEND PROPERTY ENVIRONMENT "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 set_tests_properties(system.controllers PROPERTIES PROCESSORS 2)
+millrace_system_test(moves moves_test.py)
+set_property(TEST system.moves APPEND PROPERTY ENVIRONMENT "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
+set_tests_properties(system.moves PROPERTIES PROCESSORS 2 TIMEOUT 1200)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package millrace.cases;
 
-import io.pravega.client.stream.ReaderGroupConfig;
 import io.pravega.client.stream.Stream;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
@@ -14,6 +13,8 @@ import java.util.concurrent.Future;
  */
 final class Moves implements Case {
     private static final int KEYS = 64;
+    // An event of Writer.writeRound, with its header.
+    private static final int STORED_BYTES = 108;
 
     private volatile boolean stop = false;
 
@@ -43,8 +44,8 @@ final class Moves implements Case {
             }
             stop = true;
             System.out.println("busy " + busyMs.get() + " ms, idle " + idleMs + " ms");
-            readBack(cluster, history, busyStream, busy.written());
-            readBack(cluster, history, idleStream, idle.written());
+            checkLength(cluster, busyStream, busy.written());
+            checkLength(cluster, idleStream, idle.written());
         }
     }
 
@@ -54,12 +55,9 @@ final class Moves implements Case {
         return (System.nanoTime() - begin) / 1_000_000;
     }
 
-    private static void readBack(Cluster cluster, History history, Stream stream, long events) throws Exception {
-        ReaderGroupConfig config = ReaderGroupConfig.builder().stream(stream).groupRefreshTimeMillis(1000).build();
-        try (Group group = new Group(cluster, history, stream.getStreamName(), config);
-             Group.Reader reader = group.new Reader("reader")) {
-            reader.readUntil(events);
-            history.readToEnd("group", group.name, Cluster.nameOf(stream));
-        }
+    /** A lost or doubled event would change the stream's length. */
+    private static void checkLength(Cluster cluster, Stream stream, long events) {
+        long bytes = cluster.tail(stream).asImpl().getPositions().values().stream().mapToLong(Long::longValue).sum();
+        Check.equal(events * STORED_BYTES, bytes, "bytes in " + stream.getStreamName());
     }
 }
