@@ -30,7 +30,6 @@ protected:
     void start(SimNodes::Options options = {}) {
         log_line::set_level(log_line::Level::kError);
         start_with({.min_segments = kSegments}, std::move(options));
-        set_level(cluster::kNewestLevel);
         world_.spawn_on(client_host_, [this] { return write_steadily(); }, "writer");
         world_.run_for(1s);
     }
@@ -127,6 +126,32 @@ TEST_F(Moves, ARollingRestartHardlyPausesAWriter) {
         restart(node);
         ASSERT_EQ(wait_healthy(), "done");
     }
+    EXPECT_LT(longest_wait_ms(), 300);
+}
+
+TEST_F(Moves, ARollingRestartWithBuiltInBookiesHardlyPausesAWriter) {
+    start({.log = cluster::LogKind::kBuiltIn});
+    for (const NodeId node : {1, 2, 3}) {
+        restart(node);
+        ASSERT_EQ(wait_healthy(30s), "done");
+        // Otherwise the next restart would leave events with one copy.
+        for (std::uint32_t number = 0; number < nodes_->state().containers(); ++number) {
+            const ledger::LogRecord record = nodes_->log_record(ContainerId{number}).value();
+            for (const auto& ledger : record.ledgers) EXPECT_EQ(ledger.members.size(), 3u) << number;
+        }
+    }
+    EXPECT_LT(longest_wait_ms(), 300);
+}
+
+TEST_F(Moves, ADrainedNodeEmptiesItsBookieOnceAnotherHasJoined) {
+    start({.machines = std::vector<SimNodes::Roles>(4), .log = cluster::LogKind::kBuiltIn});
+    ASSERT_EQ(change({kDrain, 1}), "done");
+    ASSERT_EQ(wait_healthy(30s), "done");
+    EXPECT_FALSE(nodes_->built_in(1)->ledgers().empty());
+    nodes_->start(4);
+    world_.run_for(1s);
+    ASSERT_EQ(wait_healthy(), "done");
+    EXPECT_TRUE(nodes_->built_in(1)->ledgers().empty());
     EXPECT_LT(longest_wait_ms(), 300);
 }
 
