@@ -6,8 +6,8 @@ namespace {
 
 // A file must hold four of the largest entries of a ledger.
 constexpr std::uint64_t kJournalFileBytesMin = 8 * 1024 * 1024;
-// Writers are throttled with a fifth left, and what they have sent by then must still fit.
-constexpr std::uint64_t kJournalTotalBytesMin = 128 * 1024 * 1024;
+// Writers are throttled with 512 MiB left, because what they have sent by then must still fit.
+constexpr std::uint64_t kJournalTotalBytesMin = 1024 * 1024 * 1024;
 
 }  // namespace
 
@@ -46,7 +46,7 @@ Result<void> NodeSettings::validate() const {
         if (journal_file->bytes < kJournalFileBytesMin)
             return wrong(journal_file, "a node needs files of at least 8 MiB");
         if (journal_total->bytes != 0 && journal_total->bytes < kJournalTotalBytesMin)
-            return wrong(journal_total, "a node needs at least 128 MiB, or 0 for no limit");
+            return wrong(journal_total, "a node needs at least 1 GiB, or 0 for no limit");
     }
     if (*replace_node != 0 && *node_id != 0 && *replace_node != *node_id) {
         return conflict(replace_node, node_id, "a replacement keeps the number of the node that it replaces");

@@ -29,7 +29,7 @@ Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions op
     bookie.collector.cluster = options.logs.cluster;
     bookie.collector.logs = options_.containers;
     bookie_.emplace(runtime_, sessions_, view_, options_.id, options_.advertise_inside, std::move(bookie));
-    options.store.logs_lack_room = [this] { return bookie_->bookies().lack_room(); };
+    options.store.logs_lack_room = [this] { return bookie_->lacks_room(); };
     store_.emplace(runtime_, sessions_, view_, bookie_->bookies(), options_.id);
     MR_CO_TRY_VOID(co_await store_->start(std::move(options)));
     const std::uint16_t port = store_->store().local().port;

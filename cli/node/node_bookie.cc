@@ -16,6 +16,12 @@ constexpr std::chrono::seconds kCountEvery{10};
 constexpr std::chrono::seconds kCrowdingEvery{1};
 // Ending a smaller ledger early is not worth an object in long-term storage.
 constexpr std::uint64_t kCrowdingBytesMin = 64 * 1024;
+// What writers may add before all nodes have heard that a bookie is nearly full. A fifth of a small journal is less.
+constexpr std::uint64_t kMarginBytes = 512ull * 1024 * 1024;
+
+bool is_nearly_full(const bookie::BookieStatus& status) {
+    return status.full || status.nearly_full || (status.free_bytes < kMarginBytes && status.used_bytes > kMarginBytes);
+}
 
 }  // namespace
 
@@ -120,7 +126,7 @@ std::optional<cluster::BookieReport> NodeBookie::follow(bool leaving) {
     const MonotonicTime now = runtime_.clock.now();
     report_.address = *address_;
     report_.state = state(status, leaving);
-    report_.nearly_full = status.nearly_full || status.full;
+    report_.nearly_full = is_nearly_full(status);
     if (now >= count_due_ || (status.ledgers == 0) != (report_.ledgers == 0)) {
         report_.ledgers = status.ledgers;
         count_due_ = now + kCountEvery;
@@ -131,6 +137,9 @@ std::optional<cluster::BookieReport> NodeBookie::follow(bool leaving) {
     }
     return report_;
 }
+
+// Without ZooKeeper no log is truncated, and no news of other bookies arrives. They fill at about the pace of this one.
+bool NodeBookie::lacks_room() const { return bookies_.lack_room() || (report_.nearly_full && !view_.is_current()); }
 
 cluster::BookieState NodeBookie::state(const bookie::BookieStatus& status, bool leaving) const {
     using enum cluster::BookieState;
@@ -146,7 +155,7 @@ std::set<std::int64_t> NodeBookie::crowding(const bookie::BookieStatus& status) 
     std::vector<bookie::HeldLedger> held = store_->ledgers();
     std::uint64_t bytes = 0;
     for (const bookie::HeldLedger& one : held) bytes += one.bytes;
-    const bool is_crowded = status.nearly_full || status.full || bytes > status.free_bytes;
+    const bool is_crowded = is_nearly_full(status) || bytes > status.free_bytes;
     const std::uint64_t large = std::max<std::uint64_t>(kCrowdingBytesMin, bytes / (2 * held.size() + 1));
     std::ranges::sort(held, std::greater{}, [](const auto& one) { return std::pair{one.damaged, one.bytes}; });
     std::set<std::int64_t> chosen;
@@ -176,7 +185,7 @@ Task<void> NodeBookie::released() {
 
 std::string NodeBookie::trouble() const {
     if (!address_) return start_error_;
-    if (bookies_.lack_room()) return "too many bookies are nearly full; writers wait until tiering has freed space";
+    if (lacks_room()) return "too many bookies are nearly full; writers wait until logs have been truncated";
     for (const auto& [node, member] : view_.state().members) {
         if (node == node_ || !member.report.bookie || member.report.bookie->address != *address_) continue;
         return "node " + std::to_string(node) + " advertises the same address for its bookie, " +

@@ -47,6 +47,8 @@ public:
 
     // What this node's logs use: all bookies of the cluster.
     ClusterBookies& bookies() { return bookies_; }
+    // Whether this node's writers must wait for space on the bookies.
+    bool lacks_room() const;
     // Null until the journal is open.
     bookie::Bookie* store() const { return store_.get(); }
     // Empty while the port is closed.

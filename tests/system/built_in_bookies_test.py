@@ -24,7 +24,7 @@ class BuiltInBookies(ClusterCase):
             (("--log", "mine"), "built-in"),
             (("--ledger-port", "9090"), "the ports should differ"),
             (("--journal-file-bytes", "4MiB"), "at least 8 MiB"),
-            (("--journal-file-bytes", "8MiB", "--journal-total-bytes-max", "64MiB"), "at least 128 MiB"),
+            (("--journal-total-bytes-max", "512MiB"), "at least 1 GiB"),
         ):
             refused = run(*common, *options)
             self.assertEqual(refused.code, 2, refused)

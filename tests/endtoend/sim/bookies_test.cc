@@ -152,22 +152,35 @@ TEST_F(BuiltInBookies, KeepTheirDisksFlatUnderLoad) {
 
 TEST_F(BuiltInBookies, ThrottleWritersWhileTieringFailsAndRecoverAfterwards) {
     SimNodes::Options options{.log = LogKind::kBuiltIn};
-    options.bookie.store.quota_bytes = 64 * kMiB;
+    options.bookie.store.quota_bytes = 40 * kMiB;
     start(options);
     nodes_->storage().set_faults({.unavailable_in = 1});
     int rounds = 0;
     for (; rounds < 100 && writes_within(20s, kMiB / kSegments); ++rounds) world_.run_for(500ms);
     EXPECT_GT(rounds, 20);
-    EXPECT_LT(rounds, 64);
+    EXPECT_LT(rounds, 40);
     EXPECT_THAT(nodes_->health(1), HasSubstr("nearly full"));
     nodes_->storage().heal();
     ASSERT_TRUE(writes_within(2min));
     // The quota is far below the tiering windows, so only the bookies' requests make the logs truncate.
-    for (rounds = 0; rounds < 80; ++rounds) {
+    for (rounds = 0; rounds < 50; ++rounds) {
         ASSERT_TRUE(writes_within(20s, kMiB / kSegments));
         world_.run_for(500ms);
     }
     EXPECT_EQ(nodes_->counts().fail_stops, 0u);
+}
+
+TEST_F(BuiltInBookies, ThrottleWritersWhileZooKeeperIsAwayAndRecoverAfterwards) {
+    SimNodes::Options options{.log = LogKind::kBuiltIn};
+    options.bookie.store.quota_bytes = 32 * kMiB;
+    start(options);
+    for (const std::uint32_t node : {1, 2, 3}) nodes_->cut_from_zookeeper(node, 90s);
+    int rounds = 0;
+    for (; rounds < 40 && writes_within(20s, kMiB / kSegments); ++rounds) world_.run_for(500ms);
+    EXPECT_GT(rounds, 10);
+    EXPECT_LT(rounds, 32);
+    EXPECT_FALSE(nodes_->built_in(1)->status().full);
+    EXPECT_TRUE(writes_within(3min));
 }
 
 TEST_F(BuiltInBookies, RemoveALedgerOnlyOnEvidence) {
