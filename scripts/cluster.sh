@@ -10,10 +10,12 @@ usage() {
     cat <<'END'
 Usage: scripts/cluster.sh COMMAND DIR
 
-Runs ZooKeeper, three bookies and three nodes on 127.0.0.1. DIR holds their data and logs.
+Runs ZooKeeper and three nodes on 127.0.0.1. DIR holds their data and logs.
 
   start DIR [OPTION...]  start what does not run, and print 'ready controllers=HOST:PORT,HOST:PORT,HOST:PORT';
                          each 'millrace node' gets the options
+  start DIR --bookkeeper [OPTION...]
+                         the same, but a new cluster uses three of Apache's bookies instead of the nodes' own
   status DIR             list the processes, and the containers of each node
   kill DIR N             end node N (1, 2 or 3) and its bookie with kill -9
   restart DIR N          start node N and its bookie again
@@ -28,11 +30,15 @@ refuse() {
     exit 2
 }
 
+# install_missing DIR OPTION...
 install_missing() {
     local packages=()
     command -v python3 >/dev/null || packages+=(python3)
     command -v java >/dev/null || packages+=(default-jre-headless)
-    command -v mvn >/dev/null || packages+=(maven)
+    [[ -f /usr/share/java/zookeeper.jar ]] || packages+=(libzookeeper-java)
+    if [[ " $* " == *" --bookkeeper "* || -f $1/bookie1.conf ]]; then
+        command -v mvn >/dev/null || packages+=(maven)
+    fi
     ((${#packages[@]} == 0)) || install_packages "cluster packages" install-cluster.log "${packages[@]}"
     export MILLRACE=${MILLRACE:-$root/build/release/bin/millrace}
     if [[ ! -x $MILLRACE ]]; then
@@ -45,6 +51,8 @@ if [[ ${1:-} == help || " $* " == *" --help "* || " $* " == *" -h "* ]]; then
     usage
     exit
 fi
+# The option may also stand before the directory.
+if [[ ${1:-} == start && ${2:-} == --bookkeeper ]] && (($# > 2)); then set -- start "$3" --bookkeeper "${@:4}"; fi
 case ${1:-} in
 start) ;;
 status | stop) (($# == 2)) || refuse "'$1' takes one directory." ;;
@@ -57,7 +65,7 @@ esac
 
 # 'kill' and 'stop' must work after the executable is gone.
 [[ $1 == kill || $1 == stop ]] || resolve_millrace
-if [[ $1 == start ]]; then install_missing >&2; fi
+if [[ $1 == start ]]; then install_missing "${@:2}" >&2; fi
 command -v python3 >/dev/null || die "cluster.sh: python3 is not installed. 'start' installs it."
 # PYTHONSAFEPATH keeps files of the current directory from replacing modules.
 PYTHONSAFEPATH=1 PYTHONPATH=$root/scripts exec python3 -B -m local_cluster "$@"

@@ -1,20 +1,22 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# quickstart.sh [--cluster] [FILE]: from a clone on a fresh Debian 12 or 13 to events that survived kill -9.
+# quickstart.sh [--cluster [--bookkeeper]] [FILE]: from a clone on a fresh Debian 12 or 13 to events that survived kill -9.
 # Installs, builds, starts a server on a directory of its own, writes a real file into a stream of four
 # segments while one segment is split, two are merged and the server is killed and restarted, then
 # reads everything back and checks every line. FILE: by default the system's own package log.
 # With --cluster, three nodes run instead of the server, and the killed node stays dead.
+# With --bookkeeper, the nodes use three of Apache's bookies instead of their own.
 # The variable MILLRACE names an executable to use instead of building one.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-usage="Usage: scripts/quickstart.sh [--cluster] [FILE]"
-cluster='' own_file=''
+usage="Usage: scripts/quickstart.sh [--cluster [--bookkeeper]] [FILE]"
+cluster='' bookkeeper='' own_file=''
 for argument; do
     case $argument in
     --cluster) cluster=yes ;;
+    --bookkeeper) bookkeeper=yes ;;
     -h | --help) say "$usage" && exit ;;
     -*) die "quickstart.sh: '$argument' is not an option. $usage" ;;
     *)
@@ -24,6 +26,7 @@ for argument; do
         ;;
     esac
 done
+[[ -z $bookkeeper || -n $cluster ]] || die "quickstart.sh: --bookkeeper needs --cluster. $usage"
 resolve_millrace
 
 millrace=${MILLRACE:-$root/build/release/bin/millrace}
@@ -111,7 +114,7 @@ crash_server() {
 
 cluster_do() { "$root/scripts/cluster.sh" "$1" "$work/cluster" "${@:2}"; }
 start_cluster() {
-    { cluster_do start >"$work/ready"; } 2>&1 | indent
+    { cluster_do start ${bookkeeper:+--bookkeeper} >"$work/ready"; } 2>&1 | indent
     result "$(ready_line)"
     MILLRACE_CONTROLLER=$(ready_line | cut -d= -f2)
     export MILLRACE_CONTROLLER
@@ -126,7 +129,7 @@ busiest_node() {
     done | sort -n | tail -n 1 | cut -d' ' -f2
 }
 crash_node() {
-    announce "killing node $1, the busiest, and its bookie with kill -9 in the middle of writing"
+    announce "killing node $1, the busiest,${bookkeeper:+ and its bookie} with kill -9 in the middle of writing"
     cluster_do kill "$1" 2>&1 | indent
     result "the other nodes take over when ZooKeeper has missed it for 10 seconds"
 }
@@ -195,7 +198,7 @@ else
 fi
 
 if [[ -n $cluster ]]; then
-    announce "starting ZooKeeper, three bookies and three nodes in $work/cluster"
+    announce "starting ZooKeeper${bookkeeper:+, three bookies} and three nodes in $work/cluster"
     start_cluster
 else
     announce "starting a server on $work/data"

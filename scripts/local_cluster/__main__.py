@@ -16,6 +16,7 @@ from .cluster import Cluster, say
 from .ports import HOST, free_block
 from .state import FILE, State
 
+BOOKKEEPER = "--bookkeeper"
 EXIT_NOT_RUNNING = 3
 EXIT_INTERRUPTED = 130
 
@@ -40,13 +41,20 @@ def create(directory: Path, executable: str) -> None:
     state.save(directory)
 
 
-def start(directory: Path, options: list[str]) -> None:
+def start(directory: Path, arguments: list[str]) -> None:
     executable = os.environ["MILLRACE"]
+    options = [argument for argument in arguments if argument != BOOKKEEPER]
     directory.mkdir(parents=True, exist_ok=True)
     with locked(directory):
         if not (directory / FILE).exists():
             create(directory, executable)
         before = State.load(directory)
+        if before.is_new:
+            Cluster(directory, before).discard_first_attempt()
+            before.bookkeeper = BOOKKEEPER in arguments
+            before.save(directory)
+        elif BOOKKEEPER in arguments and not before.bookkeeper:
+            raise ClusterError(f"the cluster in {directory} was made without {BOOKKEEPER}. Choose a new directory.")
         state = dataclasses.replace(before, executable=executable, node_options=options or before.node_options)
         cluster = Cluster(directory, state)
         if state.node_options != before.node_options and any(node.runs() for node in cluster.nodes.values()):
@@ -61,7 +69,7 @@ def status(cluster: Cluster) -> int:
     print(f"{'PROCESS':<11}{'STATE':<9}{'PID':<9}ADDRESSES")
     for daemon in cluster.daemons:
         pid = daemon.pid()
-        labels = ["controller=", "segmentstore=", "http="] if daemon in cluster.nodes.values() else [""]
+        labels = ["controller=", "segmentstore=", "ledger=", "http="] if daemon in cluster.nodes.values() else [""]
         addresses = " ".join(f"{label}{HOST}:{port}" for label, port in zip(labels, daemon.ports, strict=True))
         print(f"{daemon.name:<11}{'running' if pid else 'down':<9}{pid or '-':<9}{addresses}")
     print(f"\ncontrollers={cluster.controllers}\n", flush=True)

@@ -20,7 +20,7 @@ BOOKIE_READY = "Started component bookie-server"
 
 
 def java(memory_mb: int) -> list[str]:
-    """Returns the command up to the main class. The first call downloads BookKeeper, which includes ZooKeeper."""
+    """Returns the command up to the main class. The first call downloads BookKeeper."""
     libraries = maven.libraries(PROJECT, Path(os.environ.get("BOOKIES_BUILD", ROOT / "build" / "bookies")))
     logging = f"-Dlog4j2.configurationFile={(PROJECT / 'log4j2.properties').as_uri()}"
     return [*_virtual_machine(memory_mb), logging, "-cp", f"{libraries}/*"]

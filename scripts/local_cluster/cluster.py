@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""ZooKeeper, three bookies and three nodes in one directory."""
+"""ZooKeeper and three nodes in one directory, on request with three of Apache's bookies."""
 
 import contextlib
 import dataclasses
@@ -31,21 +31,20 @@ class Cluster:
         self._state = state
         first = state.first_port
         self.zookeeper = Daemon(directory, "zookeeper", [first])
-        self.nodes = {n: Daemon(directory, f"node{n}", [first + n, first + 3 + n, first + 6 + n]) for n in NUMBERS}
-        self.bookies = {n: Daemon(directory, f"bookie{n}", [first + 9 + n]) for n in NUMBERS}
+        # A node's ports are those of the controller, the segment store, the built-in bookie and HTTP.
+        self.nodes = {n: Daemon(directory, f"node{n}", [first + step + n for step in (0, 3, 12, 6)]) for n in NUMBERS}
+        self.bookies = {n: Daemon(directory, f"bookie{n}", [first + 9 + n]) for n in NUMBERS if state.bookkeeper}
         self.daemons = [self.zookeeper, *self.bookies.values(), *self.nodes.values()]
         self.controllers = ",".join(node.address for node in self.nodes.values())
 
     def start(self) -> None:
         """Starts the processes that do not run, and waits until the nodes share the containers evenly."""
         self._check_node_options()
-        if self._state.is_new:
-            self._discard_first_attempt()
         with self._undo_on_failure():
             if not self.zookeeper.runs():
                 self._start_zookeeper()
-            # Bookies come first, so that every log begins with three copies.
-            self._start_bookies([n for n in NUMBERS if not self.bookies[n].runs()])
+            # Apache's bookies come first, so that every log begins with three copies.
+            self._start_bookies([number for number, bookie in self.bookies.items() if not bookie.runs()])
             if self._state.is_new:
                 self._state.is_new = False
                 dataclasses.replace(State.load(self._directory), is_new=False).save(self._directory)
@@ -57,10 +56,10 @@ class Cluster:
             self._wait_until_serving(NUMBERS, evenly=True)
 
     def kill(self, number: int) -> None:
-        running = [daemon for daemon in (self.nodes[number], self.bookies[number]) if daemon.runs()]
+        running = [daemon for daemon in self._machine(number) if daemon.runs()]
         kill(running)
         names = " and ".join(daemon.name for daemon in running)
-        say(f"killed {names}" if running else f"node {number} and its bookie are already down")
+        say(f"killed {names}" if running else f"node {number} is already down")
 
     def restart(self, number: int) -> None:
         if self._state.is_new or not self.zookeeper.runs():
@@ -68,13 +67,13 @@ class Cluster:
         self._check_node_options()
         node = self.nodes[number]
         # The node needs its bookie while it passes its containers on.
-        stop([node])
-        stop([self.bookies[number]])
+        for daemon in self._machine(number):
+            stop([daemon])
         with self._undo_on_failure():
-            self._start_bookies([number])
+            self._start_bookies([number] if self.bookies else [])
             say(f"starting node {number}")
             node.launch(self._node_command(number))
-            if sum(bookie.runs() for bookie in self.bookies.values()) < BOOKIES_NEEDED:
+            if sum(bookie.runs() for bookie in (self.bookies or self.nodes).values()) < BOOKIES_NEEDED:
                 node.wait_until(lambda: any(apache.listens(HOST, port) for port in node.ports))
                 say(f"node {number} runs, but the cluster needs {BOOKIES_NEEDED} bookies. Restart another node.")
                 return
@@ -93,6 +92,18 @@ class Cluster:
         running = ",".join(node.address for node in self.nodes.values() if node.runs())
         return self._run(self._state.executable, "cluster", "status", "--controller", running, "--output", output)
 
+    def discard_first_attempt(self) -> None:
+        """A bookie that was killed while it wrote its first cookies never starts again. No events exist yet."""
+        kill(self.daemons)
+        for daemon in (self.zookeeper, *self.bookies.values()):
+            with contextlib.suppress(FileNotFoundError):
+                shutil.rmtree(self._directory / daemon.name)
+        for bookie in self.bookies.values():
+            (self._directory / f"{bookie.name}.conf").unlink(missing_ok=True)
+
+    def _machine(self, number: int) -> list[Daemon]:
+        return [self.nodes[number], *([self.bookies[number]] if self.bookies else [])]
+
     @contextlib.contextmanager
     def _undo_on_failure(self) -> Iterator[None]:
         down = [daemon for daemon in self.daemons if not daemon.runs()]
@@ -102,21 +113,18 @@ class Cluster:
             kill(down)
             raise
 
-    def _discard_first_attempt(self) -> None:
-        """A bookie that was killed while it wrote its first cookies never starts again. No events exist yet."""
-        kill(self.daemons)
-        for daemon in (self.zookeeper, *self.bookies.values()):
-            with contextlib.suppress(FileNotFoundError):
-                shutil.rmtree(self._directory / daemon.name)
-
     def _start_zookeeper(self) -> None:
-        say("starting ZooKeeper (the first start in a clone downloads 100 MB)")
+        say("starting ZooKeeper")
         port = self.zookeeper.ports[0]
         (self._directory / "zookeeper.cfg").write_text(apache.zookeeper_settings(HOST, port))
-        self.zookeeper.launch([*apache.java(JAVA_MEMORY_MB), apache.ZOOKEEPER, "zookeeper.cfg"])
+        self.zookeeper.launch([*apache.zookeeper_java(JAVA_MEMORY_MB), apache.ZOOKEEPER, "zookeeper.cfg"])
         self.zookeeper.wait_until(lambda: apache.listens(HOST, port))
 
     def _start_bookies(self, numbers: Sequence[int]) -> None:
+        if not numbers:
+            return
+        if self._state.is_new:
+            say("preparing BookKeeper (the first start in a clone downloads 100 MB)")
         java = apache.java(JAVA_MEMORY_MB)
         for bookie in self.bookies.values():
             if not bookie.runs():
@@ -138,7 +146,7 @@ class Cluster:
             raise ClusterError(f"BookKeeper cannot create its root:\n{(created.stdout + created.stderr)[-2000:]}")
 
     def _node_command(self, number: int) -> list[str]:
-        controller, segmentstore, http = self.nodes[number].ports
+        controller, segmentstore, ledger, http = self.nodes[number].ports
         settings = {
             "--node-id": number,
             "--data-dir": self._directory / f"node{number}",
@@ -147,7 +155,9 @@ class Cluster:
             "--bind": HOST,
             "--controller-port": controller,
             "--segmentstore-port": segmentstore,
+            "--ledger-port": ledger,
             "--http-port": http,
+            "--log": "bookkeeper" if self.bookies else "built-in",
         }
         for option in self._state.node_options:
             if option.partition("=")[0] in settings:

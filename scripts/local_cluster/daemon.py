@@ -15,7 +15,8 @@ from .ports import HOST, is_free
 
 # A busy machine is slow, not broken. A wait ends as soon as its condition holds.
 PATIENCE_SECONDS = 180
-STOP_SECONDS = 30
+# A node needs up to a minute to pass its containers on (--leave-seconds).
+STOP_SECONDS = 75
 
 ENDED = "cluster.sh: the server ended with exit code"
 # The pause keeps a broken server from using a whole core. The loop ends when the directory is gone.

@@ -18,6 +18,8 @@ class State:
     node_options: list[str]
     # No node has started yet, so the cluster has no data.
     is_new: bool = False
+    # Apache's bookies run beside the nodes. A file without this field is from a version that always ran them.
+    bookkeeper: bool = True
 
     @staticmethod
     def load(directory: Path) -> "State":
