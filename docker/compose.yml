@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# A cluster on one machine: ZooKeeper, three bookies and three nodes.
+# A cluster on one machine: ZooKeeper and three nodes. compose.bookkeeper.yml adds Apache's bookies.
 #   docker compose -f docker/compose.yml up -d        # or docker-compose, from version 1.29
 # docs/operate/docker.md explains the variables. None begins with MILLRACE_, because millrace refuses unknown ones.
 
@@ -15,8 +15,8 @@ x-image: &image
 x-server: &server
   <<: *image
   restart: unless-stopped
-  # A node needs up to 15 seconds to pass its containers on.
-  stop_grace_period: 30s
+  # A node needs up to a minute to pass its containers on (--leave-seconds).
+  stop_grace_period: 75s
   # Docker would ask outside name servers for the name of a stopped service. They may be slow, or know another "node1".
   dns: 127.0.0.1
   dns_search: .
@@ -30,26 +30,14 @@ x-check: &check
   retries: 5
   start_period: 3m
 
-x-bookie: &bookie
-  <<: *server
-  command: [apache-service, bookie]
-  healthcheck:
-    <<: *check
-    test: [CMD, apache-service, check-bookie]
-  depends_on:
-    zookeeper: {condition: service_healthy}
-
 x-node: &node
   <<: *server
   command: [millrace, node]
   healthcheck:
     <<: *check
     test: [CMD-SHELL, "curl -fsS --noproxy '*' http://127.0.0.1:$$MILLRACE_HTTP_PORT/health"]
-  # Bookies come first, so that every log begins with three copies.
   depends_on:
-    bookie1: {condition: service_healthy}
-    bookie2: {condition: service_healthy}
-    bookie3: {condition: service_healthy}
+    zookeeper: {condition: service_healthy}
 
 x-node-settings: &node-settings
   MILLRACE_ZOOKEEPER: zookeeper:2181/millrace
@@ -74,22 +62,8 @@ services:
       test: [CMD, apache-service, check-zookeeper]
     volumes: ["zookeeper:/data"]
 
-  bookie1:
-    <<: *bookie
-    hostname: bookie1
-    volumes: ["bookie1:/data"]
-
-  bookie2:
-    <<: *bookie
-    hostname: bookie2
-    volumes: ["bookie2:/data"]
-
-  bookie3:
-    <<: *bookie
-    hostname: bookie3
-    volumes: ["bookie3:/data"]
-
   # A node tells clients the ports that it listens on, so each port has the same number on the host.
+  # Only other nodes use the port of its bookie, 3181.
   node1:
     <<: *node
     environment:
@@ -152,9 +126,6 @@ services:
 
 volumes:
   zookeeper:
-  bookie1:
-  bookie2:
-  bookie3:
   node1:
   node2:
   node3:

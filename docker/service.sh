@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Runs and checks ZooKeeper and the bookies in the containers of compose.yml. The image calls this file apache-service.
+# Runs and checks ZooKeeper and the bookies in the containers of the Compose files. The image calls this file apache-service.
 set -euo pipefail
 
 home=/opt/bookkeeper

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""docker/compose.yml on a real engine, with a project name, an image name and ports of its own.
+"""The Compose files on a real engine, with a project name, an image name and ports of its own.
 
 The image takes the executable that MILLRACE names; with IMAGE_FROM_SOURCE=1 it compiles one.
 COMPOSE_COMMAND chooses between "docker compose" and "docker-compose" where both exist.
@@ -39,6 +39,7 @@ class ComposeTest(SystemTest):
         self.require(succeeds("docker", "info"), "no Docker engine runs")
         self.require(succeeds(*compose_command(), "version"), "Docker Compose is not installed")
         port = free_block()
+        self.files = ["-f", "docker/compose.yml"]
         self.project = f"millrace-test-{os.getpid()}-{port}"
         self.variables = {"CLUSTER_IMAGE": self.project, "CLUSTER_BIND": "127.0.0.1", "CLUSTER_SESSION_SECONDS": "4"}
         for node in (1, 2, 3):
@@ -73,7 +74,7 @@ class ComposeTest(SystemTest):
         return context
 
     def compose(self, *arguments: str, stdin: str = "") -> str:
-        command = [*compose_command(), "-f", "docker/compose.yml", "-p", self.project, *arguments]
+        command = [*compose_command(), *self.files, "-p", self.project, *arguments]
         environment = {**os.environ, **self.variables}
         done = subprocess.run(command, cwd=self.context, env=environment, input=stdin, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, f"{shlex.join(command)}\n{done.stdout[-3000:]}{done.stderr[-3000:]}")
@@ -86,9 +87,9 @@ class ComposeTest(SystemTest):
         containers = self.compose("ps", "-a", "-q", *services).split()
         return subprocess.check_output(["docker", "inspect", "-f", "{{" + field + "}}", *containers], text=True).split()
 
-    def up(self) -> None:
+    def up(self, services: int) -> None:
         self.compose("up", "-d")
-        wait_for(lambda: self.inspect(".State.Health.Status") == ["healthy"] * 7, "seven healthy services")
+        wait_for(lambda: self.inspect(".State.Health.Status") == ["healthy"] * services, f"{services} healthy services")
 
     def shares(self) -> list[int]:
         nodes = json.loads(self.millrace("cluster", "status", "--output", "json"))["nodes"]
@@ -97,21 +98,33 @@ class ComposeTest(SystemTest):
     def write(self, lines: list[str]) -> None:
         self.millrace("write", "a/b", "--key-field", "1", "--retry-timeout", "2m", stdin="\n".join(lines))
 
-    def test_events_survive_kills_and_down(self) -> None:
+    def test_built_in_bookies(self) -> None:
+        self.survive_kills_and_down(services=4, machine=["node1"])
+
+    def test_apaches_bookies(self) -> None:
+        self.files += ["-f", "docker/compose.bookkeeper.yml"]
+        self.survive_kills_and_down(services=7, machine=["node1", "bookie1"])
+
+    def test_s3(self) -> None:
+        self.files += ["-f", "docker/compose.s3.yml"]
+        self.addCleanup(succeeds, "docker", "image", "rm", "--no-prune", f"{self.project}-s3")
+        self.survive_kills_and_down(services=5, machine=["node1"])
+
+    def survive_kills_and_down(self, services: int, machine: list[str]) -> None:
         lines = [f"key{number % 100} {number}" for number in range(3000)]
-        self.up()
+        self.up(services)
         self.assertEqual(set(self.inspect(".Config.User")), {"10001:10001"})
         wait_for(lambda: self.shares() == [5, 5, 6], "three nodes that share the containers")
         self.millrace("scope", "create", "a")
         self.millrace("stream", "create", "a/b", "--segments", "16")
         self.write(lines[:1000])
 
-        self.compose("kill", "node1", "bookie1")
+        self.compose("kill", *machine)
         self.write(lines[1000:2000])
         wait_for(lambda: self.shares() == [8, 8], "two nodes that share the containers")
 
         self.compose("down")
-        self.up()
+        self.up(services)
         self.write(lines[2000:])
 
         def by_key(events: list[str]) -> list[str]:
