@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The Java and Python cases against three nodes. A crash kills a node and its bookie, and both stay down.
+"""The Java and Python cases against three nodes. A crash kills a machine, which stays down.
 
 This takes minutes, so only scripts/nightly.sh runs it.
 """
@@ -7,7 +7,7 @@ This takes minutes, so only scripts/nightly.sh runs it.
 import tempfile
 import unittest
 
-from bookies import CAN_RUN, Ensemble
+from bookies import CAN_RUN
 from java_cases import JavaCases
 from nodes import NUMBERS, Nodes
 from python_test import SERVER_OPTIONS, needs_python_client, run_python_case
@@ -19,11 +19,7 @@ class ClusterClientsTest(JavaCases):
     def setUpClass(cls):
         super().setUpClass()
         directory = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="millrace-clients-"))
-        ensemble = Ensemble(f"{directory}/ensemble")
-        cls.addClassCleanup(ensemble.close)
-        cls.nodes = Nodes(
-            directory, *SERVER_OPTIONS, "--rebalance-after-seconds", "1", log="bookkeeper", ensemble=ensemble.start()
-        )
+        cls.nodes = Nodes(directory, *SERVER_OPTIONS, "--rebalance-after-seconds", "1")
         cls.addClassCleanup(cls.nodes.close)
         cls.nodes.start()
 

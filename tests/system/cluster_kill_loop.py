@@ -2,38 +2,34 @@
 # SPDX-License-Identifier: Apache-2.0
 """cluster_kill_loop.py [ROUNDS]: kill -9 of a cluster's servers at random moments, under `millrace write`.
 
-Three nodes share three of Apache's bookies and one ZooKeeper server. Each round kills the next machine, a node with
-its bookie, while the stream scales, and starts it again a random time later. Every third round also kills ZooKeeper,
-and every fifth a second machine. Every line must come back once, and each key's lines in order. Prints `lost=0
-doubled=0 reordered=0` and exits with 0 when they do.
+Three nodes share one ZooKeeper server. Each round kills the next machine while the stream scales, and starts it again
+a random time later. Every third round also kills ZooKeeper, and every fifth a second machine. Rounds 2, 6, 10 and so on
+kill all machines at once instead, and start them in a random order. Every line must come back once, and each key's
+lines in order. Prints `lost=0 doubled=0 reordered=0` and exits with 0 when they do.
 
-ROUNDS is 3 by default. MILLRACE_SEED replays the choices, not the timing.
+ROUNDS is 3 by default. MILLRACE_SEED replays the choices, not the timing. With CLUSTER_LOG=bookkeeper, a machine is a
+node and one of Apache's bookies.
 """
 
-import base64
 import contextlib
-import os
 import random
-import shutil
 import sys
-import tempfile
 import threading
 import time
 
-from bookies import CAN_RUN, Ensemble
-from harness import MILLRACE
+from bookies import CAN_RUN, HAS_ZOOKEEPER
+from harness import wait_for
 from kill_loop import scale
-from nodes import NUMBERS, Load, Nodes
+from nodes import DEFAULT_LOG, NUMBERS, Load, Nodes, run_seeded
+
+FIRST_APPEND_GOAL_S = 15
 
 
-def one_round(nodes, load, number, chance):
+def kill_some(nodes, load, number, chance):
     """Returns what was killed, for people."""
     victims = [NUMBERS[(number + more - 1) % 3] for more in range(2 if number % 5 == 0 else 1)]
     with_zookeeper = number % 3 == 0
-    scaling = threading.Thread(target=scale, args=(nodes.controllers, random.Random(chance.random())))
-    scaling.start()
     # These pauses choose the moments of the faults. A machine may return before or after its failover.
-    time.sleep(chance.uniform(0, 0.3))
     for victim in victims:
         nodes.kill(victim)
         time.sleep(chance.uniform(0, 6))
@@ -43,22 +39,46 @@ def one_round(nodes, load, number, chance):
         nodes.ensemble.start_zookeeper()
     if len(victims) == 1 and chance.random() < 0.7:
         load.wait_for_every_key()
-    for victim in victims:
-        nodes.restart(victim)
-    scaling.join()
+    nodes.restart(*victims)
     return " and ".join([f"machine {victim}" for victim in victims] + ["ZooKeeper"] * with_zookeeper)
 
 
-def kill_loop(directory, rounds, chance):
+def kill_all(nodes, chance):
+    """Returns what was killed, for people."""
+    for victim in NUMBERS:
+        nodes[victim].process.kill()
+    for victim in NUMBERS:
+        nodes.kill(victim)
+    first, second, third = chance.sample(NUMBERS, len(NUMBERS))
+    for number in (first, second):
+        time.sleep(chance.uniform(0, 3))
+        nodes.launch(number)
+    begin = time.monotonic()
+
+    def appends(number):
+        with contextlib.suppress(OSError):  # its port is not open yet
+            return nodes.metric(number, "millrace_segmentstore_appended_events_total") > 0
+
+    # Two machines must suffice.
+    wait_for(lambda: nodes.check_exits() or appends(first) or appends(second), "an append on two nodes", pause_s=0.1)
+    seconds = time.monotonic() - begin
+    nodes.launch(third)
+    for number in NUMBERS:
+        nodes[number].wait_until_ready()
+    return f"all machines; first append {seconds:.1f} s after the second start (goal {FIRST_APPEND_GOAL_S} s)"
+
+
+def kill_loop(rounds, directory, chance):
     with contextlib.ExitStack() as stack:
-        ensemble = stack.enter_context(contextlib.closing(Ensemble(os.path.join(directory, "ensemble")))).start()
-        nodes = stack.enter_context(
-            contextlib.closing(Nodes(directory, "--rebalance-after-seconds", "1", log="bookkeeper", ensemble=ensemble))
-        ).start()
+        nodes = stack.enter_context(contextlib.closing(Nodes(directory, "--rebalance-after-seconds", "1"))).start()
         load = stack.enter_context(contextlib.closing(Load(nodes.controllers, directory, writers=3)))
         load.wait_for_every_key()
         for number in range(1, rounds + 1):
-            killed = one_round(nodes, load, number, chance)
+            scaling = threading.Thread(target=scale, args=(nodes.controllers, random.Random(chance.random())))
+            scaling.start()
+            time.sleep(chance.uniform(0, 0.3))
+            killed = kill_all(nodes, chance) if number % 4 == 2 else kill_some(nodes, load, number, chance)
+            scaling.join()
             # Otherwise the next kill may strike in the middle of a move.
             if chance.random() < 0.5:
                 nodes.wait_until_shared_by(*NUMBERS)
@@ -66,33 +86,15 @@ def kill_loop(directory, rounds, chance):
             pause_s, load.follower.longest_s = load.follower.longest_s, 0.0
             print(f"  round {number}: killed {killed}; longest pause of a key {pause_s:.1f} s", flush=True)
         print(load.finish(nodes.controllers))
-        # BookKeeper's own tools must understand the ledgers. Without nodes, none vanishes while the shell reads.
-        nodes.close()
-        listed = ensemble.shell("listledgers", "-meta")
-        ledgers, ours = (
-            listed.count("ledgerID: "),
-            listed.count(f"application=base64:{base64.b64encode(b'millrace').decode()}"),
-        )
-        if not ledgers == ours > 0:
-            raise AssertionError(f"BookKeeper's shell lists {ledgers} ledgers, {ours} of them ours")
+        nodes.check_exits()
 
 
 def main():
-    if not CAN_RUN:
-        print("cluster_kill_loop: skipped; it needs Java and Maven, which scripts/install-tests.sh installs")
+    if not HAS_ZOOKEEPER or not (CAN_RUN or DEFAULT_LOG == "built-in"):
+        print("cluster_kill_loop: skipped; it needs packages that scripts/install-tests.sh installs")
         return 0
     rounds = int(sys.argv[1]) if len(sys.argv) > 1 else 3
-    seed = int(os.environ.get("MILLRACE_SEED", random.randrange(1 << 32)))
-    print(f"cluster_kill_loop: {rounds} rounds, MILLRACE_SEED={seed}, {MILLRACE}", flush=True)
-    directory = tempfile.mkdtemp(prefix="millrace-cluster-")
-    try:
-        kill_loop(directory, rounds, random.Random(seed))
-    except AssertionError as error:
-        print(f"cluster_kill_loop: FAILED: {error}\ndata and logs are kept in {directory}; MILLRACE_SEED={seed}")
-        return 1
-    shutil.rmtree(directory, ignore_errors=True)
-    print(f"cluster_kill_loop: {rounds} rounds passed")
-    return 0
+    return run_seeded("cluster_kill_loop", lambda directory, chance: kill_loop(rounds, directory, chance))
 
 
 if __name__ == "__main__":

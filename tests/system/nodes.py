@@ -168,8 +168,12 @@ class Nodes:
 
     def metric(self, number, name):
         """Returns a node's metric, summed over its labels."""
+        return sum(self.series(number, name).values())
+
+    def series(self, number, name):
+        """Returns the values of a node's metric, by their labels."""
         rows = (line.rpartition(" ") for line in self.nodes[number].get("/metrics")[1].splitlines())
-        return sum(float(value) for series, _, value in rows if series.partition("{")[0] == name)
+        return {series: float(value) for series, _, value in rows if series.partition("{")[0] == name}
 
     def check_exits(self):
         """Fails if a node has ended by itself."""
