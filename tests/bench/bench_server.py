@@ -20,6 +20,14 @@ def measured(*arguments, controller=None):
     return json.loads(result.out.splitlines()[-1])
 
 
+def new_stream(controller, name, segments, *options):
+    """A new one in each round: what the last left is deleted."""
+    for arguments in (["seal", f"bench/{name}"], ["delete", f"bench/{name}"]):
+        run("stream", *arguments, controller=controller)
+    measured("stream", "create", f"bench/{name}", "--segments", str(segments), *options, controller=controller)
+    return f"bench/{name}"
+
+
 class BenchServer(Server):
     """A standalone server with a scope `bench`."""
 
@@ -31,11 +39,7 @@ class BenchServer(Server):
         return self
 
     def stream(self, name, segments, *options):
-        """A new one in each round: what the last left is deleted."""
-        for arguments in (["seal", f"bench/{name}"], ["delete", f"bench/{name}"]):
-            run("stream", *arguments, controller=self.controller)
-        measured("stream", "create", f"bench/{name}", "--segments", str(segments), *options, controller=self.controller)
-        return f"bench/{name}"
+        return new_stream(self.controller, name, segments, *options)
 
 
 class NullServer:

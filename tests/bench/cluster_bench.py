@@ -1,123 +1,150 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""cluster_bench.py DIRECTORY [SCENARIO...]: a node of a cluster against a standalone server, in turns.
+"""cluster_bench.py DIRECTORY [SCENARIO...]: the built-in log against BookKeeper and a standalone server, in turns.
 
-The node's logs lie on three bookies of Apache BookKeeper. Bookies, ZooKeeper, servers and clients share the machine and its
-disk, so the node's figures include what the bookies take. Prints each round, then median and spread. Scenarios, default all:
+Each cluster has three nodes and keeps three copies. Bookies, ZooKeeper, servers and clients share the machine and its
+disk. CPU is that of all nodes and bookies, until they are idle again. Prints each round, then median and spread.
+Scenarios, by default all:
 
     rate      one writer with events of 100 B as fast as it goes: events a second, and CPU per event
     lone      one event of 100 B under way
-    takeover  a node is killed with so much data in its logs that no other place has; until the next one serves
+    takeover  a node is killed with much data that only its logs have; until the others serve its containers
 """
+
 import argparse
+import contextlib
 import os
-import shutil
-import sys
+import pathlib
 import tempfile
 import time
 
-from bench_server import BenchServer, measured
+from bench_server import BenchServer, measured, new_stream
 from figures import Figures
+from harness import wait_for
+from nodes import NUMBERS, Nodes, ensemble_for
 from process import cpu_seconds
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system"))
-from bookies import Ensemble  # noqa: E402
-from harness import Node  # noqa: E402
-
+LOGS = ("built-in", "bookkeeper")
 # All of it waits in the logs: neither size nor age moves it to long-term storage.
-UNTIERED = ("--tiering-window-bytes", str(1024**3), "--tiering-age-max-seconds", "86400", "--cache-bytes", str(4 * 1024**3))
-PROBE_S = 0.002
+UNTIERED = ("--tiering-window-bytes", "1GiB", "--tiering-age-max-seconds", "24h", "--cache-bytes", "4GiB")
+CONTAINERS = 16
+PROBE_S = 0.005
+IDLE_SHARE = 0.15
 
 
-class BenchNode(BenchServer, Node):
-    """The same as a standalone server, for `millrace bench`."""
+class Contender:
+    """A standalone server or a cluster, with a scope `bench`."""
+
+    def __init__(self, controller, processes):
+        self.controller = controller
+        self.processes = processes
+
+    def cpu_seconds(self):
+        return sum(cpu_seconds(server.process.pid) for server in self.processes)
+
+    def wait_until_idle(self):
+        """Work in the background must count for this contender, and not slow the next one."""
+
+        def is_idle():
+            before = self.cpu_seconds()
+            time.sleep(0.25)
+            return self.cpu_seconds() - before < 0.25 * IDLE_SHARE
+
+        wait_for(is_idle, "the servers to become idle")
+
+    def measure(self, command, events):
+        stream = new_stream(self.controller, command, 1)
+        self.wait_until_idle()
+        before = self.cpu_seconds()
+        options = ("--events", str(events), "--size", "100")
+        report = measured("bench", command, stream, *options, controller=self.controller)
+        self.wait_until_idle()
+        return {**report, "cpu_us": (self.cpu_seconds() - before) / events * 1e6}
+
+
+def start_ensemble(stack, log, directory):
+    ensemble = stack.enter_context(contextlib.closing(ensemble_for(log, directory)))
+    # Tests save memory and start-up time. A fair race needs Java's optimizing compiler and more room.
+    for bookie in ensemble.bookies.values():
+        bookie.command = [word.replace("128m", "1g") for word in bookie.command if "TieredStopAtLevel" not in word]
+    return ensemble.start()
+
+
+def start_cluster(stack, log, ensemble, directory, *options):
+    nodes = stack.enter_context(contextlib.closing(Nodes(directory, *options, log=log, ensemble=ensemble))).start()
+    measured("scope", "create", "bench", controller=nodes.controllers)
+    nodes.wait_for_status(lambda status: status["under_replicated"] == 0, "three copies")
+    return nodes
 
 
 class ClusterBench:
-    def __init__(self, arguments, directory, figures):
-        self.events = arguments.events
-        self.untiered_mb = arguments.untiered_mb
+    def __init__(self, stack, arguments, directory, figures):
+        self.arguments = arguments
         self.directory = directory
         self.figures = figures
-        self.clusters = 0
-        self.ensemble = Ensemble(os.path.join(directory, "ensemble")).start()
-        self.standalone = BenchServer(os.path.join(directory, "standalone")).start()
-        self.node = self.new_node("node", self.new_cluster())
-        self.node.start()
+        self.ensembles = {log: start_ensemble(stack, log, os.path.join(directory, log)) for log in LOGS}
+        standalone = stack.enter_context(contextlib.closing(BenchServer(os.path.join(directory, "standalone")))).start()
+        self.contenders = {"standalone": Contender(standalone.controller, [standalone])}
+        for log, ensemble in self.ensembles.items():
+            nodes = start_cluster(stack, log, ensemble, os.path.join(directory, log))
+            self.contenders[log] = Contender(nodes.controllers, [*nodes.nodes.values(), *ensemble.bookies.values()])
+        # Java compiles its code, and the journals get their files.
+        self.in_turns(0, "write", arguments.events // 2)
+        self.in_turns(0, "latency", 5000)
 
-    def close(self):
-        self.node.close()
-        self.standalone.close()
-        self.ensemble.close()
+    def in_turns(self, number, command, events):
+        """Who is first changes, so that nobody profits from another's warm machine."""
+        names = list(self.contenders)
+        first = number % len(names)
+        return {name: self.contenders[name].measure(command, events) for name in names[first:] + names[:first]}
 
-    def new_cluster(self):
-        self.clusters += 1
-        name = f"cluster{self.clusters}"
-        return ("--zookeeper", f"{self.ensemble.zookeeper_at}/{name}", "--storage", f"file:{self.directory}/{name}",
-                "--zookeeper-session-seconds", "4")
-
-    def new_node(self, name, cluster, *options):
-        return BenchNode(os.path.join(self.directory, name), *cluster, *options)
-
-    def bookies_cpu(self):
-        return sum(cpu_seconds(bookie.process.pid) for bookie in self.ensemble.bookies.values())
-
-    def in_turns(self, number, measure):
-        """Who is first changes, so that nobody profits from the other's warm machine."""
-        servers = {"node": self.node, "standalone": self.standalone}
-        order = sorted(servers, reverse=number % 2 == 0)
-        return {name: measure(servers[name]) for name in order}
+    def compare(self, scenario, figure, values):
+        for name in self.contenders:
+            self.figures.add(scenario, f"{figure}, {name}", values[name])
+        for other in ("bookkeeper", "standalone"):
+            self.figures.add(scenario, f"{figure}, built-in times {other}", values["built-in"] / values[other])
 
     def rate(self, number):
-        def write(server):
-            stream = server.stream("rate", 1)
-            before, bookies = cpu_seconds(server.process.pid), self.bookies_cpu()
-            report = measured("bench", "write", stream, "--events", str(self.events), "--size", "100", controller=server.controller)
-            report["server_us"] = (cpu_seconds(server.process.pid) - before) / self.events * 1e6
-            report["bookies_us"] = (self.bookies_cpu() - bookies) / self.events * 1e6
-            return report
-        done = self.in_turns(number, write)
-        add = self.figures.add
-        for name, report in done.items():
-            add("rate", f"million e/s, {name}", report["events_per_second"] / 1e6)
-            add("rate", f"us of server CPU per event, {name}", report["server_us"])
-        add("rate", "us of the bookies' CPU per event, node", done["node"]["bookies_us"])
-        add("rate", "e/s of the standalone server's", done["node"]["events_per_second"] / done["standalone"]["events_per_second"])
-        add("rate", "server CPU per event, times the standalone server's", done["node"]["server_us"] / done["standalone"]["server_us"])
+        done = self.in_turns(number, "write", self.arguments.events)
+        self.compare("rate", "million e/s", {name: report["events_per_second"] / 1e6 for name, report in done.items()})
+        self.compare("rate", "us of CPU per event", {name: report["cpu_us"] for name, report in done.items()})
 
     def lone(self, number):
-        done = self.in_turns(number, lambda server: measured(
-            "bench", "latency", server.stream("lone", 1), "--events", "3000", "--size", "100", controller=server.controller)["latency_us"])
+        done = self.in_turns(number, "latency", 3000)
         for part in ("p50", "p99"):
-            for name, times in done.items():
-                self.figures.add("lone", f"{part} in us, {name}", times[part])
-            self.figures.add("lone", f"{part}, times the standalone server's", done["node"][part] / done["standalone"][part])
+            self.compare("lone", f"{part} in us", {name: report["latency_us"][part] for name, report in done.items()})
+        self.compare("lone", "us of CPU per event", {name: report["cpu_us"] for name, report in done.items()})
 
     def takeover(self, number):
-        cluster = self.new_cluster()
-        first = self.new_node(f"first{number}", cluster, *UNTIERED, "--rebalance-after-seconds", "0").start()
-        second = self.new_node(f"second{number}", cluster, *UNTIERED)
-        try:
-            # A node that has been here before gets no containers until the first one dies.
-            second.start().terminate()
-            stream = first.stream("untiered", 16)
-            measured("bench", "write", stream, "--events", str(self.untiered_mb * 1024), "--size", "1024", controller=first.controller)
-            second.start()
-            first.kill()
-            killed = time.monotonic()
-            while "containers assigned" not in second.log_tail():
-                time.sleep(PROBE_S)
-            begun = time.monotonic()
-            while "millrace_cluster_served_containers_count 16" not in second.get("/metrics")[1]:
-                time.sleep(10 * PROBE_S)
-            ready = time.monotonic()
-            self.figures.add("takeover", f"s until {self.untiered_mb} MiB of logs serve again", ready - begun, at_most=3)
-            self.figures.add("takeover", "s from the kill, most of which is ZooKeeper's session", ready - killed)
-        finally:
-            first.close()
-            second.close()
-            for name in (first.directory, second.directory, os.path.join(self.directory, f"cluster{self.clusters}")):
-                shutil.rmtree(name, ignore_errors=True)
+        for log in sorted(LOGS, reverse=number % 2 == 0):
+            with tempfile.TemporaryDirectory(dir=self.directory) as directory, contextlib.ExitStack() as stack:
+                self.take_over(start_cluster(stack, log, self.ensembles[log], directory, *UNTIERED))
+
+    def take_over(self, nodes):
+        stream = new_stream(nodes.controllers, "untiered", 4 * CONTAINERS)
+        events = str(len(NUMBERS) * self.arguments.untiered_mb * 1024)
+        measured("bench", "write", stream, "--events", events, "--size", "1024", controller=nodes.controllers)
+        victim, *others = NUMBERS
+        mebibytes = nodes.metric(victim, "millrace_segmentstore_untiered_bytes") / 1024**2
+
+        def assignments():
+            return sum(pathlib.Path(nodes[other].log_path).read_text().count("containers assigned") for other in others)
+
+        def served():
+            return sum(nodes.metric(other, "millrace_cluster_served_containers_count") for other in others)
+
+        before = assignments()
+        # Apache's bookie stays, because the other cluster uses it too.
+        nodes[victim].kill()
+        killed = time.monotonic()
+        wait_for(lambda: assignments() > before, "the leader to assign the containers", pause_s=PROBE_S)
+        begun = time.monotonic()
+        wait_for(lambda: served() == CONTAINERS, "the takeover", pause_s=4 * PROBE_S)
+        ready = time.monotonic()
+        add = self.figures.add
+        add("takeover", f"MiB in the killed node's logs, {nodes.log}", mebibytes)
+        add("takeover", f"s until these logs serve again, {nodes.log}", ready - begun, at_most=3)
+        add("takeover", f"s from the kill, most of which is ZooKeeper's session, {nodes.log}", ready - killed)
 
 
 def main():
@@ -127,21 +154,18 @@ def main():
     parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=", ".join(scenarios))
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--events", type=int, default=6_000_000, help="of rate")
-    parser.add_argument("--untiered-mb", type=int, default=256, help="in the logs at a takeover")
+    parser.add_argument("--untiered-mb", type=int, default=256, help="in the logs of each node at a takeover")
     parser.add_argument("--json", metavar="FILE", help="each round's figures go to its end, a line of JSON each")
     arguments = parser.parse_intermixed_args()
     if unknown := set(arguments.scenarios) - set(scenarios):
         parser.error(f"no scenario '{unknown.pop()}'; there are {', '.join(scenarios)}")
     figures = Figures(arguments.json)
-    with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
-        bench = ClusterBench(arguments, directory, figures)
-        try:
-            for number in range(1, arguments.rounds + 1):
-                print(f"round {number}", flush=True)
-                for name in arguments.scenarios or scenarios:
-                    getattr(bench, name)(number)
-        finally:
-            bench.close()
+    with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
+        bench = ClusterBench(stack, arguments, os.path.abspath(directory), figures)
+        for number in range(1, arguments.rounds + 1):
+            print(f"round {number}", flush=True)
+            for name in arguments.scenarios or scenarios:
+                getattr(bench, name)(number)
     figures.summary()
 
 

@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """failover_bench.py DIRECTORY: the time from kill -9 of a machine to the next acknowledgement on its segments.
 
-Three nodes and three bookies run on this machine. Each round kills the leader and its bookie, under three writers
+Three nodes run on this machine. Each round kills the leader, under three writers
 that write steadily to 16 segments. A writer's longest wait for an acknowledgement is its failover time. The Java
 client keeps addresses for 20 seconds, so one Java writer is older than that and the other has just started.
+CLUSTER_LOG=bookkeeper adds three of Apache's bookies, and kills the leader's too.
 """
 
 import argparse
@@ -17,7 +18,6 @@ import time
 
 import bench_server  # noqa: F401 (it puts tests/system on the path)
 import maven
-from bookies import Ensemble
 from figures import Figures
 from harness import spawn
 from java_bench import BUILD, HERE
@@ -26,35 +26,37 @@ from nodes import NUMBERS, Nodes, cluster_status, succeed
 JAVA_KEEPS_ADDRESSES_S = 20
 
 
+def java_writer(nodes, classpath, stack):
+    """Writes to s/t until it gets a line, and then prints its longest wait."""
+    writer = subprocess.Popen(
+        [
+            "java",
+            "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
+            "-cp",
+            classpath,
+            "millrace.bench.Main",
+            f"tcp://{nodes.controllers}",
+            "pause",
+            "s",
+            "t",
+            "0",
+        ],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    )
+    stack.callback(writer.kill)
+    if writer.stdout.readline() != "running\n":
+        raise SystemExit("the Java writer did not start")
+    return writer
+
+
 def one_round(nodes, classpath, stack):
     """Returns the seconds by writer."""
 
-    def java_writer():
-        writer = subprocess.Popen(
-            [
-                "java",
-                "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
-                "-cp",
-                classpath,
-                "millrace.bench.Main",
-                f"tcp://{nodes.controllers}",
-                "pause",
-                "s",
-                "t",
-                "0",
-            ],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-        stack.callback(writer.kill)
-        if writer.stdout.readline() != "running\n":
-            raise SystemExit("the Java writer did not start")
-        return writer
-
-    writers = {"Java client, running for long": java_writer()}
+    writers = {"Java client, running for long": java_writer(nodes, classpath, stack)}
     time.sleep(JAVA_KEEPS_ADDRESSES_S)  # the age that is measured
-    writers["Java client, just started"] = java_writer()
+    writers["Java client, just started"] = java_writer(nodes, classpath, stack)
     writers["C++ client"] = spawn(
         "bench",
         "write",
@@ -96,10 +98,7 @@ def main():
     classpath = maven.build(os.path.join(HERE, "java"), BUILD)
     for session_s in (10, 4):
         with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
-            ensemble = stack.enter_context(contextlib.closing(Ensemble(os.path.join(directory, "ensemble")))).start()
-            nodes = Nodes(
-                directory, "--rebalance-after-seconds", "1", session_s=session_s, log="bookkeeper", ensemble=ensemble
-            )
+            nodes = Nodes(directory, "--rebalance-after-seconds", "1", session_s=session_s)
             stack.enter_context(contextlib.closing(nodes)).start()
             succeed("scope", "create", "s", controller=nodes.controllers)
             succeed("stream", "create", "s/t", "--segments", "16", controller=nodes.controllers)
