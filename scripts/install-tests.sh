@@ -3,14 +3,15 @@
 #
 # Installs what testing Millrace needs beyond building it: Java and Maven, Pravega's Python client, ZooKeeper (the
 # package starts no server), rsync for commands of the pages, the shells that complete commands, the linters, and two S3
-# servers: moto, and Swift's library, which starts no server either.
+# servers: moto, and Swift's library, which starts no server either. Tests of partitions need ip and nft.
 # Runs as root or with sudo; does nothing when everything is there.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 "$root/scripts/install-build.sh"
 install_packages "test packages" install-tests.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven zookeeper \
-    procps rsync zsh fish git clang-format-19 clang-tidy-19 mypy shellcheck python3-venv python3-swift openssl
+    procps rsync zsh fish git clang-format-19 clang-tidy-19 mypy shellcheck python3-venv python3-swift openssl \
+    iproute2 nftables
 
 # Debian has no ruff. The version is fixed, because a new one brings new rules.
 ruff_version=0.12.12

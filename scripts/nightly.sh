@@ -6,18 +6,21 @@
 #   seeds       simulated crashes, 2,000 seeds of each workload and 20,000 of the cluster
 #   images      100,000 journal directories as crashes and bad disks leave them
 #   fuzz        each fuzzer for two minutes
-#   kills       real servers under kill -9: 30, 200 and 200 times; nodes, bookies and ZooKeeper of a cluster: 50 times
+#   kills       real servers under kill -9: 30, 200 and 200 times
+#   cluster     a cluster under kill -9: 50 times with built-in bookies, 20 with Apache's; the cluster tests on Apache's
+#   partitions  each fault of a cluster in network namespaces, three times (needs root)
+#   soak        a cluster under mild faults for 30 minutes: nothing may grow
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   upgrade     a rolling upgrade of a cluster from the last commit of feature level 1, which it builds from git
-#   compose     the Docker image from source, and the cluster of docker/compose.yml (skipped where no engine runs)
+#   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
 # Without PART, all of them, after scripts/test.sh. A failed part does not stop the others; the last line names it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz kills large java s3 upgrade compose machines)
+all=(tests sanitizers seeds images fuzz kills cluster partitions soak large java s3 upgrade compose machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -49,10 +52,24 @@ night_kills() {
     scripts/build.sh release millrace_tests
     python3 -B "$system/kill_loop.py" 30
     python3 -B "$system/raw_kill_loop.py" 200
-    python3 -B "$system/cluster_kill_loop.py" 50
     REPAIR_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so python3 -B "$system/repair_test.py"
     TABLE_KILLS=200 python3 -B "$system/table_recovery_test.py" -k kills
     CONTROLLER_KILLS=200 build/release/tests/system/millrace_controller_kills_test
+}
+night_cluster() {
+    scripts/build.sh release millrace millrace_check_history
+    python3 -B "$system/cluster_kill_loop.py" 50
+    CLUSTER_LOG=bookkeeper python3 -B "$system/cluster_kill_loop.py" 20
+    CLUSTER_LOG=bookkeeper python3 -B "$system/cluster_test.py"
+}
+night_partitions() {
+    scripts/build.sh release millrace millrace_check_history millrace_shifted_clock
+    python3 -B "$system/cluster_partitions.py" --rounds 2
+    python3 -B "$system/cluster_partitions.py" --session 4 --hurry
+}
+night_soak() {
+    scripts/build.sh release millrace millrace_check_history
+    python3 -B tests/bench/cluster_soak.py build/soak --minutes 30
 }
 night_large() {
     scripts/build.sh release millrace

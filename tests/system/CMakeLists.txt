@@ -87,21 +87,24 @@ set_tests_properties(system.built_in_bookies PROPERTIES PROCESSORS 2)
 millrace_system_test(cluster cluster_test.py)
 millrace_system_test(repair repair_test.py)
 millrace_system_test(cluster_kill_loop cluster_kill_loop.py 3)
+millrace_system_test(cluster_log cluster_log_test.py)
+millrace_system_test(cluster_partitions cluster_partitions.py --session 4 --hurry isolated deaf)
+set_tests_properties(system.cluster_partitions PROPERTIES SKIP_REGULAR_EXPRESSION "cluster_partitions: skipped")
 millrace_system_test(cluster_script cluster_script_test.py)
 millrace_system_test(compose compose_test.py)
 # The first run builds an image.
 set_tests_properties(system.compose PROPERTIES SKIP_REGULAR_EXPRESSION "compose_test.py: skipped" TIMEOUT 1200)
-set_property(TEST system.bookies system.cluster_script system.cluster system.cluster_kill_loop APPEND PROPERTY ENVIRONMENT
+set_property(TEST system.bookies system.cluster_script system.cluster system.cluster_log APPEND PROPERTY ENVIRONMENT
   "REAL_BOOKIES=$<TARGET_FILE:millrace_real_bookies>" "BOOKIES_BUILD=${CMAKE_BINARY_DIR}/bookies")
 millrace_system_test(python python_test.py)
 set_tests_properties(system.python PROPERTIES SKIP_REGULAR_EXPRESSION "OK .skipped=")
 millrace_system_test(java java_test.py)
 set_tests_properties(system.java system.cluster PROPERTIES TIMEOUT 1200)
-set_property(TEST system.java system.cluster APPEND PROPERTY ENVIRONMENT
+set_property(TEST system.java system.cluster system.cluster_partitions APPEND PROPERTY ENVIRONMENT
   "CHECK_HISTORY=$<TARGET_FILE:millrace_check_history>" "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 # They keep all processors busy, and would disturb the others' waits.
 set_tests_properties(system.kill_loop system.raw_kill_loop system.java system.bookies system.cluster_kill_loop system.cluster
-  system.cluster_script system.compose PROPERTIES PROCESSORS 2)
+  system.cluster_script system.cluster_log system.compose PROPERTIES PROCESSORS 2)
 millrace_system_test(controllers controllers_test.py)
 set_property(TEST system.controllers APPEND PROPERTY ENVIRONMENT "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 set_tests_properties(system.controllers PROPERTIES PROCESSORS 2)

@@ -72,7 +72,7 @@ class ClusterScriptTest(SystemTest):
         self.assertEqual(self.done(self.cluster("start")).out, ready)
         self.refused(self.cluster("start", "--log-level", "debug"), 1, "other options")
         self.assertEqual(self.running(), everything)
-        controllers = ready.strip().partition("=")[2]
+        controllers: str = ready.strip().partition("=")[2]
         self.done(run("scope", "create", "a", controller=controllers))
         self.done(run("stream", "create", "a/b", controller=controllers))
         self.done(run("write", "a/b", stdin=b"one\n", controller=controllers))

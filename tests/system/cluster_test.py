@@ -276,7 +276,7 @@ class ClusterTest(ClusterCase):
         self.write(nodes[1], 0, 100)
         os.rename(self.path("cluster/storage"), self.path("unmounted"))
         nodes.kill(1)
-        self.waits_for(nodes[2], "does not open", "Is it mounted")
+        self.waits_for(nodes[2], "does not open", "is it mounted")
         os.rename(self.path("unmounted"), self.path("cluster/storage"))
         self.expect_events(nodes[2], 100)
 
