@@ -145,8 +145,8 @@ class Faults:
         earlier = self.appends(NUMBERS)
         self.load.wait_for_every_key()
         loaded = self.appends(NUMBERS) - earlier
-        begin = time.monotonic()
         yield
+        begin = time.monotonic()
         before = self.appends(others)
 
         def append_everywhere():

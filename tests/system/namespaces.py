@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 INSIDE = "TEST_IS_ISOLATED"
 # The clients and ZooKeeper run beside the bridge, each with an address of its own.
@@ -94,9 +95,14 @@ class Network:
         """
         rules = "".join(f"{match} counter drop\n" for match in matches)
         chain = f"chain input {{ type filter hook input priority 0\niif lo accept\n{rules}}}"
-        for prefix in self.prefixes():
-            script = f"flush ruleset\ntable ip faults {{\n{chain}\n}}\n"
+        script = f"flush ruleset\ntable ip faults {{\n{chain}\n}}\n"
+
+        def apply(prefix):
             subprocess.run([*prefix, "nft", "-f", "-"], input=script, text=True, check=True)
+
+        # All hosts at once, so that the fault has one beginning.
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(apply, self.prefixes()))
 
     def dropped(self):
         """Returns how many packets were lost since the last drop()."""
