@@ -13,9 +13,8 @@ typed=({cli,client,cmake,common,controller,docker,proto,scripts,segmentstore}/**
 # The other tests and benchmarks need no type annotations.
 untyped=(tests/**/*.py)
 # These files are not formatted yet, so ruff only looks for errors in them. Do not add to the list.
-unformatted=(tests/rooms/rooms_test.py tests/system/{bookies,cluster_test,harness}.py
-    tests/bench/{bench_server,figures,plots,process,report,report_test,soak}.py
-    tests/bench/{catch_up,client,cluster,java,kills}_bench.py)
+unformatted=(tests/rooms/rooms_test.py tests/bench/{report,report_test,soak}.py
+    tests/bench/{catch_up,client,java,kills}_bench.py)
 mapfile -t untyped < <(printf '%s\n' "${untyped[@]}" | grep -vxFf <(printf '%s\n' "${unformatted[@]}"))
 shell=({scripts,docker,tests}/**/*.sh)
 # The programs in tests/released stay as they were released.

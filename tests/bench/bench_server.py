@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system"))
-from harness import MILLRACE, Server, run  # noqa: E402
+from harness import MILLRACE, Server, run
 
 COMMAND_S = 1800
 
@@ -46,7 +46,9 @@ class NullServer:
     """Takes what writers write and stores nothing: every stream exists, with one segment."""
 
     def __init__(self):
-        self.process = subprocess.Popen([MILLRACE, "bench", "null-server", "--controller-port", "0"], stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(
+            [MILLRACE, "bench", "null-server", "--controller-port", "0"], stdout=subprocess.PIPE, text=True
+        )
         self.controller = self.process.stdout.readline().split("controller=")[1].split()[0]
 
     def stream(self, name, _segments):

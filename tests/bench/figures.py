@@ -23,7 +23,7 @@ def verdict(met):
 
 
 class Figures:
-    """Samples by scenario and name, printed as they come; a line of JSON for each goes to the end of the file `path`, if there is one."""
+    """Samples by scenario and name, printed as they come. With a `path`, each is also appended there as JSON."""
 
     def __init__(self, path=None):
         self.path = path
@@ -60,8 +60,18 @@ def summed_up(samples):
         values = [sample["value"] for sample in group]
         median = statistics.median(values)
         target = target_of(group[-1])
-        records.append({"scenario": scenario, "figure": figure, "median": median, "least": min(values), "most": max(values),
-                        "rounds": len(values), "target": target, "met": judge(median, target)})
+        records.append(
+            {
+                "scenario": scenario,
+                "figure": figure,
+                "median": median,
+                "least": min(values),
+                "most": max(values),
+                "rounds": len(values),
+                "target": target,
+                "met": judge(median, target),
+            }
+        )
     return sorted(records, key=lambda record: scenario_order(record["scenario"]))
 
 

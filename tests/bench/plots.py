@@ -19,8 +19,13 @@ def gnuplot(path, script, width=900, height=500):
     """Draws into the file `path`. False when there is no gnuplot."""
     if not shutil.which("gnuplot"):
         return False
-    done = subprocess.run(["gnuplot"], input=HEAD.format(width=width, height=height, path=path) + script, capture_output=True, text=True,
-                          check=False)
+    done = subprocess.run(
+        ["gnuplot"],
+        input=HEAD.format(width=width, height=height, path=path) + script,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     if done.returncode != 0:
         raise SystemExit(f"gnuplot could not draw {path}: {done.stderr[-2000:]}")
     return True
@@ -56,11 +61,16 @@ def plot_targets(report, directory):
         # Of a target of 0 nothing is a multiple.
         if not value or not figure["least"]:
             continue
-        shares = [figure[name] / value if bound == "at_least" else value / figure[name] for name in ("median", "least", "most")]
+        shares = [
+            figure[name] / value if bound == "at_least" else value / figure[name]
+            for name in ("median", "least", "most")
+        ]
         rows.append([len(rows), *shares[:1], *sorted(shares[1:]), quoted(f"{figure['scenario']} {figure['figure']}")])
     if not rows:
         return
-    script = block("targets", rows) + f"""
+    script = (
+        block("targets", rows)
+        + f"""
 set title "In multiples of the target"
 set logscale x 2
 set yrange [{len(rows) - 0.5}:-0.5]
@@ -71,16 +81,23 @@ set arrow from 1, graph 0 to 1, graph 1 nohead lw 2 lc rgb "{COLOURS[1]}"
 set ytics font "sans,10"
 plot $targets using 2:1:3:4:ytic(5) with xerrorbars pt 7 ps 0.8 lw 1.5 lc rgb "{COLOURS[0]}"
 """
+    )
     gnuplot(os.path.join(directory, "targets.svg"), script, width=1300, height=120 + 22 * len(rows))
 
 
 def plot_rates(report, directory):
     """B1 in events a second, by client and server."""
     of_b1 = by_name(report, "B1")
-    servers = {"Millrace": "million e/s", "null server": "million e/s of the null server", "Redis": "million e/s of Redis"}
+    servers = {
+        "Millrace": "million e/s",
+        "null server": "million e/s of the null server",
+        "Redis": "million e/s of Redis",
+    }
     clients = [name.split(", ", 1)[1] for name in of_b1 if name.startswith("million e/s, ")]
     # What a column has no figure for gnuplot leaves out; a column without any it refuses.
-    servers = {name: prefix for name, prefix in servers.items() if any(f"{prefix}, {client}" in of_b1 for client in clients)}
+    servers = {
+        name: prefix for name, prefix in servers.items() if any(f"{prefix}, {client}" in of_b1 for client in clients)
+    }
     if not servers:
         return
     rows = []
@@ -90,9 +107,13 @@ def plot_rates(report, directory):
             figure = of_b1.get(f"{prefix}, {client}")
             cells += [figure["median"], figure["least"], figure["most"]] if figure else ["NaN"] * 3
         rows.append(cells)
-    parts = [f"$rates using {2 + 3 * i}:{3 + 3 * i}:{4 + 3 * i}:xtic(1) title {quoted(name)} lc rgb {quoted(COLOURS[i])}"
-             for i, name in enumerate(servers)]
-    script = block("rates", rows) + f"""
+    parts = [
+        f"$rates using {2 + 3 * i}:{3 + 3 * i}:{4 + 3 * i}:xtic(1) title {quoted(name)} lc rgb {quoted(COLOURS[i])}"
+        for i, name in enumerate(servers)
+    ]
+    script = (
+        block("rates", rows)
+        + f"""
 set title "B1: events of 100 B a second, one writer, one segment, durable; median and spread"
 set ylabel "million events a second"
 set logscale y
@@ -103,6 +124,7 @@ set style fill solid 0.9
 set key top left
 plot {", ".join(parts)}
 """
+    )
     gnuplot(os.path.join(directory, "rates.svg"), script, width=1100)
 
 
@@ -119,7 +141,9 @@ def plot_connections(report, directory):
             figure = of_b7[f"append {quantile}, us, {count} connection{'s' if count > 1 else ''}"]
             row += [figure["median"], figure["least"], figure["most"]]
         rows.append(row)
-    script = block("times", rows) + f"""
+    script = (
+        block("times", rows)
+        + f"""
 set title "B7: appends of 1 KB at 25 MB/s over so many connections, open loop; median and spread"
 set xlabel "connections"
 set ylabel "us"
@@ -129,4 +153,5 @@ set key top left
 plot $times using 1:5:6:7 with yerrorlines title "p99" pt 7 lw 1.5 lc rgb "{COLOURS[1]}", \\
      $times using 1:2:3:4 with yerrorlines title "p50" pt 7 lw 1.5 lc rgb "{COLOURS[0]}"
 """
+    )
     gnuplot(os.path.join(directory, "connections.svg"), script)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the kernel tells of a process."""
 
+import contextlib
 import os
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
@@ -17,8 +18,11 @@ def status(pid):
     """Resident bytes, threads and open descriptors."""
     with open(f"/proc/{pid}/status", encoding="utf-8") as file:
         words = dict(line.split(":", 1) for line in file)
-    return {"resident_bytes": int(words["VmRSS"].split()[0]) * 1024, "threads": int(words["Threads"]),
-            "descriptors": len(os.listdir(f"/proc/{pid}/fd"))}
+    return {
+        "resident_bytes": int(words["VmRSS"].split()[0]) * 1024,
+        "threads": int(words["Threads"]),
+        "descriptors": len(os.listdir(f"/proc/{pid}/fd")),
+    }
 
 
 def disk_bytes(directory):
@@ -26,10 +30,8 @@ def disk_bytes(directory):
     total = 0
     for path, _, names in os.walk(directory):
         for name in names:
-            try:
+            with contextlib.suppress(FileNotFoundError):
                 total += os.lstat(os.path.join(path, name)).st_blocks * 512
-            except FileNotFoundError:
-                pass
     return total
 
 

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Apache's own bookies and ZooKeeper on loopback, for tests that kill them.
 
-bookies.py DIRECTORY starts ZooKeeper and three bookies there, prints ZooKeeper's address, and ends them when its standard
-input ends. Tests use the class Ensemble, which is ZooKeeper alone when it has no bookies.
+bookies.py DIRECTORY starts ZooKeeper and three bookies there, prints ZooKeeper's address, and ends them when its
+standard input ends. Tests use the class Ensemble, which is ZooKeeper alone when it has no bookies.
 """
 
 import itertools
@@ -46,7 +46,8 @@ class Java:
     def __init__(self, ensemble, name, java, *arguments):
         self.name = name
         self.log_path = os.path.join(ensemble.directory, f"{name}.log")
-        # setpriv ends the program with a test that is killed itself. ZooKeeper need not sync, because no test cuts the power.
+        # setpriv ends the program with a test that is killed itself.
+        # ZooKeeper need not sync, because no test cuts the power.
         self.command = ["setpriv", "--pdeathsig", "KILL", *java, "-Dzookeeper.forceSync=no", *arguments]
         self.directory = ensemble.directory
         self.process = None
@@ -57,7 +58,9 @@ class Java:
         with self.lock, open(self.log_path, "ab") as log:
             self.stopped = False
             self.begin = log.tell()
-            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory)
+            self.process = subprocess.Popen(
+                self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory
+            )
 
     def log(self):
         """Of the last start."""
@@ -70,6 +73,7 @@ class Java:
             if self.process.poll() is not None:
                 raise AssertionError(f"{self.name} ended with {self.process.returncode}: {self.log()[-3000:]}")
             return is_ready()
+
         wait_for(looked, f"{self.name} to start: {self.log_path}")
 
     def stop(self):
@@ -106,8 +110,9 @@ class Ensemble:
             self.bookies[f"{self.hosts[number]}:{BOOKIE_PORT}"] = bookie
 
     def configure(self, number, *more):
-        settings = apache.bookie_settings(f"bookie{number}", self.hosts[number], BOOKIE_PORT, self.zookeeper_at,
-                                          f"zkTimeout={SESSION_MS}", *more)
+        settings = apache.bookie_settings(
+            f"bookie{number}", self.hosts[number], BOOKIE_PORT, self.zookeeper_at, f"zkTimeout={SESSION_MS}", *more
+        )
         with open(os.path.join(self.directory, f"bookie{number}.conf"), "w") as config:
             config.write(settings)
 
@@ -132,8 +137,14 @@ class Ensemble:
     def shell(self, *arguments):
         """Runs BookKeeper's own shell; returns what it says."""
         first = next(iter(self.bookies.values()))
-        done = subprocess.run([*first.command[:-3], apache.SHELL, "-conf", first.command[-1], *arguments],
-                              cwd=self.directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        done = subprocess.run(
+            [*first.command[:-3], apache.SHELL, "-conf", first.command[-1], *arguments],
+            cwd=self.directory,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
         if done.returncode != 0:
             raise AssertionError(f"BookKeeper's shell failed in {arguments}: {done.stdout[-4000:]}")
         return done.stdout
@@ -143,7 +154,10 @@ class Ensemble:
         self.zookeeper.wait_until_ready(lambda: listens(self.address, ZOOKEEPER_PORT))
 
     def count_znodes(self):
-        with socket.create_connection((self.address, ZOOKEEPER_PORT), timeout=30) as server, server.makefile() as answer:
+        with (
+            socket.create_connection((self.address, ZOOKEEPER_PORT), timeout=30) as server,
+            server.makefile() as answer,
+        ):
             server.sendall(b"srvr")
             return int(re.search(r"Node count: (\d+)", answer.read())[1])
 
@@ -157,6 +171,7 @@ class Ensemble:
         def is_ready():
             bookie.revive()
             return apache.BOOKIE_READY in bookie.log()
+
         wait_for(is_ready, f"{bookie.name} to start: {bookie.log_path}")
 
     def set_read_only(self, name, value):

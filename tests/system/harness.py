@@ -16,7 +16,8 @@ import urllib.error
 import urllib.request
 
 MILLRACE = os.environ.get(
-    "MILLRACE", os.path.join(os.path.dirname(__file__), "..", "..", "build", "release", "bin", "millrace"))
+    "MILLRACE", os.path.join(os.path.dirname(__file__), "..", "..", "build", "release", "bin", "millrace")
+)
 
 # Generous: a machine under load is no failure. A wait ends as soon as its condition holds.
 PATIENCE_S = 120
@@ -86,9 +87,23 @@ class Server:
         """Starts the process and does not wait until it is ready."""
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
-                [*self.prefix, self.executable, *self.COMMAND, *self.store_options(), "--controller-port", str(self.ports[0]),
-                 "--http-port", str(self.ports[2]), *self.options],
-                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, text=True, env={**os.environ, **self.environment})
+                [
+                    *self.prefix,
+                    self.executable,
+                    *self.COMMAND,
+                    *self.store_options(),
+                    "--controller-port",
+                    str(self.ports[0]),
+                    "--http-port",
+                    str(self.ports[2]),
+                    *self.options,
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                text=True,
+                env={**os.environ, **self.environment},
+            )
 
     def start(self):
         self.launch()
@@ -193,7 +208,9 @@ def run(*arguments, controller=None, stdin=b"", timeout=PATIENCE_S, environment=
     if controller:
         env["MILLRACE_CONTROLLER"] = controller
     env.update(environment or {})
-    done = subprocess.run(with_shell(redirections, MILLRACE, *arguments), input=stdin, capture_output=True, timeout=timeout, env=env)
+    done = subprocess.run(
+        with_shell(redirections, MILLRACE, *arguments), input=stdin, capture_output=True, timeout=timeout, env=env
+    )
     return Result(done.returncode, done.stdout, done.stderr.decode(errors="replace"))
 
 
