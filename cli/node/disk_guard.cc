@@ -234,13 +234,28 @@ Task<Result<void>> DiskGuard::update_record() {
                               ", with another data directory than '" + options_.directory +
                               "'. Run only one of the two");
     }
+    if (found.record.sequence() > std::max(sent_sequence_, stored_.record.sequence()))
+        co_return co_await give_up_record(store, found);
     stored_ = found;
     if (bookie_->written() == found.record.written() && !journal_closed_) co_return ok();
     records::DiskRecord next = found.record;
     next.set_written(bookie_->written());
     next.set_stopped(journal_closed_);
+    sent_sequence_ = found.record.sequence() + 1;
     MR_CO_TRY(stored_, co_await write_disk_record(store, options_.node, found, std::move(next)));
     co_return ok();
+}
+
+// This process has written a record that it does not remember, so its machine has resumed from a snapshot with memory.
+// Its journal may catch up with the recorded count, so only another incarnation tells the next start of the rollback.
+Task<Result<void>> DiskGuard::give_up_record(metadata::SettledStore& store, StoredDisk found) {
+    const std::string why = "this node has gone back in time, probably to a snapshot of its virtual machine";
+    // If this fails, the next start repeats it.
+    (void)co_await bookie_->distrust(why);
+    records::DiskRecord next = found.record;
+    next.set_incarnation(runtime_.random.next() | 1);
+    MR_CO_TRY_VOID(co_await write_disk_record(store, options_.node, std::move(found), std::move(next)));
+    co_return refuse_disk(why + ". Start it again; it then repairs " + named_directory());
 }
 
 // Logs leave a slow bookie, which then has no syncs to measure. So each save here also tests the disk's speed.

@@ -36,7 +36,7 @@ struct DiskGuardOptions {
     std::chrono::nanoseconds session_timeout = std::chrono::seconds{10};
     // See DiskRecord::birth. A copy made file by file has another one.
     std::function<std::uint64_t()> birth = [] { return std::uint64_t{0}; };
-    // Called once if the node must end, because a copy has taken its place or ZooKeeper has lost writes.
+    // Called once if the node must end, because a copy has taken its place, or it or ZooKeeper has gone back in time.
     std::function<void(const Error&)> on_lost = [](const Error&) {};
 };
 
@@ -91,6 +91,7 @@ private:
     Task<bool> pause();
     Task<void> keep_record();
     Task<Result<void>> update_record();
+    Task<Result<void>> give_up_record(metadata::SettledStore& store, StoredDisk found);
     Task<void> watch_disk();
 
     const Runtime runtime_;
@@ -99,6 +100,8 @@ private:
     DiskStateFile file_;
     DiskState state_;
     StoredDisk stored_;  // as last read or written
+    // The sequence of the newest update, whose answer may have been lost.
+    std::uint64_t sent_sequence_ = 0;
     bookie::Bookie* bookie_ = nullptr;
     std::string waiting_;
     std::string doubt_;  // reason_to_doubt() at this start

@@ -300,6 +300,37 @@ TEST_F(DiskGuardTest, ANodeEndsWhenACopyHasTakenItsPlace) {
     EXPECT_EQ(copy.refusal + copy.lost, "");
 }
 
+TEST_F(DiskGuardTest, ANodeEndsWhenItsMachineResumesFromASnapshot) {
+    GuardedProcess& process = start(a_);
+    add(process);
+    world_.run_for(2s);
+    // The same process had run on after the snapshot. Its journal has caught up with the record since.
+    records::DiskRecord later;
+    ASSERT_TRUE(later.ParseFromString(ensemble_.peek(kRecordPath)->value));
+    later.set_sequence(later.sequence() + 1);
+    set_record(later.SerializeAsString());
+    world_.run_for(DiskGuard::kCompareEvery + 2s);
+    EXPECT_TRUE(has(process.lost, "has gone back in time"));
+    EXPECT_EQ(says(process, 1), "unsure");
+    stop(process);
+    GuardedProcess& restarted = start(a_);
+    EXPECT_EQ(says(restarted, 0), "yes");
+    EXPECT_EQ(says(restarted, 1), "unsure");
+    EXPECT_TRUE(has(restarted.trouble("disk"), "(doubt "));
+}
+
+TEST_F(DiskGuardTest, LostAnswersOfZooKeeperDoNotEndTheNode) {
+    GuardedProcess& process = start(a_);
+    ensemble_.options().break_one_in = 4;
+    for (int round = 0; round < 200; ++round) {
+        add(process);
+        world_.run_for(DiskGuard::kRecordEvery);
+    }
+    ensemble_.options().break_one_in = 0;
+    EXPECT_EQ(process.lost, "");
+    EXPECT_EQ(says(process, entries_), "no");
+}
+
 TEST_F(DiskGuardTest, TheOperatorLiftsOneDoubtByItsNumber) {
     run_once();
     const Image copy = a_.disk().image();
