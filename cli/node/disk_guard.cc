@@ -74,7 +74,7 @@ Task<Result<void>> DiskGuard::read_record(metadata::SettledStore& store) {
 Task<Result<void>> DiskGuard::admit() {
     MR_CO_TRY(state_, co_await file_.load());
     MR_CO_TRY(const bool journal, co_await has_journal(runtime_.disk, options_.directory));
-    co_return co_await insist<void>(runtime_, sessions_, [&](metadata::MetadataStore& session) -> Task<Result<void>> {
+    const auto attempt = [&](metadata::MetadataStore& session) -> Task<Result<void>> {
         metadata::SettledStore store{session, runtime_.clock};
         MR_CO_TRY_VOID(co_await read_record(store));
         if (stored_.exists() && !journal && !may_replace()) {
@@ -87,7 +87,8 @@ Task<Result<void>> DiskGuard::admit() {
                                   ". 'millrace cluster status' lists the nodes");
         }
         co_return co_await wait_until_alone(store);
-    });
+    };
+    co_return co_await insist<void>(runtime_, sessions_, attempt, &interrupted_);
 }
 
 // A registration from another place belongs to a running copy, or to this node before its machine restarted.
@@ -112,6 +113,7 @@ Task<Result<void>> DiskGuard::wait_until_alone(metadata::SettledStore& store) {
         if (waiting_.empty()) MR_LOG_WARN("this node waits before it opens its journal", {"reason", rival});
         waiting_ = rival + ". This one waits until it is gone";
         co_await sleep_for(runtime_.clock, kPredecessorPoll);
+        if (interrupted_) co_return Error{ErrorCode::kClosed, "the node stops"};
         MR_CO_TRY_VOID(co_await read_record(store));
     }
     waiting_.clear();
@@ -136,13 +138,11 @@ Task<Result<void>> DiskGuard::claim(bookie::Bookie& bookie) {
     if (claimed_) co_return ok();
     bookie_ = &bookie;
     const std::uint64_t incarnation = runtime_.random.next() | 1;
-    const Result<void> taken =
-        co_await insist<void>(runtime_, sessions_, [&](metadata::MetadataStore& session) -> Task<Result<void>> {
-            if (interrupted_) co_return Error{ErrorCode::kCancelled, "the node stops"};
-            metadata::SettledStore store{session, runtime_.clock};
-            co_return co_await take_record(store, incarnation);
-        });
-    if (!taken) co_return interrupted_ ? Error{ErrorCode::kClosed, "the node stops"} : taken.error();
+    const auto attempt = [&](metadata::MetadataStore& session) -> Task<Result<void>> {
+        metadata::SettledStore store{session, runtime_.clock};
+        co_return co_await take_record(store, incarnation);
+    };
+    MR_CO_TRY_VOID(co_await insist<void>(runtime_, sessions_, attempt, &interrupted_));
     state_ = {.incarnation = incarnation, .sequence = stored_.record.sequence()};
     MR_CO_TRY_VOID(co_await file_.save(state_));
     claimed_ = keeping_ = true;

@@ -64,7 +64,7 @@ public:
     // recorded one, which locks every copy of it out. Errors: as admit().
     Task<Result<void>> claim(bookie::Bookie& bookie);
 
-    // Ends a claim() that waits for ZooKeeper, with kClosed.
+    // Ends an admit() or claim() that waits for ZooKeeper, with kClosed.
     void interrupt() { interrupted_ = true; }
 
     // One for each part of /health that concerns the disk; without a sentence if all is well.

@@ -13,9 +13,11 @@
 namespace millrace::cli {
 
 // Runs `attempt` in the current session. Retries if the session ends or ZooKeeper does not answer.
+// kClosed: the sessions were closed, or `*stop` became true.
 template <class T, class Attempt>
-Task<Result<T>> insist(Runtime runtime, metadata::Sessions& sessions, Attempt attempt) {
-    for (;;) {
+Task<Result<T>> insist(Runtime runtime, metadata::Sessions& sessions, Attempt attempt, const bool* stop = nullptr) {
+    constexpr std::chrono::milliseconds kPause{200};
+    while (stop == nullptr || !*stop) {
         const std::shared_ptr<metadata::MetadataStore> session = sessions.current();
         Result<T> done = co_await attempt(*session);
         if (done) co_return done;
@@ -24,12 +26,14 @@ Task<Result<T>> insist(Runtime runtime, metadata::Sessions& sessions, Attempt at
             error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut);
         if (!again) co_return done;
         if (session->state() != metadata::SessionState::kExpired) {
-            co_await sleep_for(runtime.clock, std::chrono::milliseconds{200});
+            co_await sleep_for(runtime.clock, kPause);
             continue;
         }
-        const auto next = co_await sessions.after(session, Deadline::never());
-        if (!next) co_return Error{ErrorCode::kClosed, "the node stops"};
+        const Deadline pause = stop != nullptr ? Deadline::after(runtime.clock, kPause) : Deadline::never();
+        const auto next = co_await sessions.after(session, pause);
+        if (!next && !pause.passed(runtime.clock)) break;
     }
+    co_return Error{ErrorCode::kClosed, "the node stops"};
 }
 
 }  // namespace millrace::cli
