@@ -30,4 +30,9 @@ DiskGuardOptions disk_options(const NodeSettings& settings) {
             .birth = [directory] { return birth_of(directory + "/journal"); }};
 }
 
+Error damaged_journal(const Error& error, std::uint32_t node) {
+    return {error.code(), error.detail() + ". Move the journal aside and add --replace-node " + std::to_string(node) +
+                              "; the other nodes have copies of its events"};
+}
+
 }  // namespace millrace::cli

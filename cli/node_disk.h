@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Turns a node's settings into the options that guard its data directory.
+// The command line's side of guarding a node's data directory: options and advice.
 #pragma once
 
 #include "cli/node/disk_guard.h"
@@ -10,5 +10,8 @@ namespace millrace::cli {
 
 // Leaves `node`, `place` and `on_lost` to the caller.
 DiskGuardOptions disk_options(const NodeSettings& settings);
+
+// Adds what to do to the error of a journal that cannot be opened.
+Error damaged_journal(const Error& error, std::uint32_t node);
 
 }  // namespace millrace::cli

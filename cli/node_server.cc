@@ -170,6 +170,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
             co_await node_->start_store(store_options(settings_, std::move(joined), id), std::move(bookie));
         if (!started) co_return port_error("segment store", settings_.segmentstore_port, started.error());
         started = co_await node_->start_bookie();
+        if (!started && started.error().is(ErrorCode::kCorrupt)) co_return damaged_journal(started.error(), id);
         if (!started) co_return port_error("built-in bookie", settings_.ledger_port, started.error());
     }
     if (settings_.is_controller) {

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Disks of a cluster's nodes that are lost, copied, rolled back, full or slow, handled as docs/operate/repair.md says.
 
-The cases that wait for a bookie's probation or for a session to end run only with REPAIR_ALL=1.
+The cases that wait for a bookie's probation or for a session to end run only with REPAIR_ALL=1. REPAIR_MIB sets how
+much data must get its copies back after the loss of a node.
 """
 
 import contextlib
@@ -96,7 +97,11 @@ class RepairTest(ClusterCase):
         self.prepare()
         nodes = self.start()
         nodes.kill(2)
-        shutil.rmtree(os.path.join(nodes[2].directory, "journal"))
+        journal = Path(nodes[2].directory, "journal")
+        for file in journal.glob("*.wal"):
+            file.write_bytes(b"x" * file.stat().st_size)
+        self.expect_refusal(nodes[2], "Move the journal aside", "--replace-node 2")
+        shutil.rmtree(journal)
         self.expect_refusal(nodes[2], "has no journal", "--replace-node 2")
         shutil.rmtree(nodes[2].directory)
         self.expect_refusal(nodes[2], "Mount the node's disk", "--replace-node 2")
@@ -187,9 +192,9 @@ class RepairTest(ClusterCase):
     def test_copies_return_after_a_node_is_gone_but_not_while_storage_is_away(self):
         self.prepare(count=4, containers=8)
         nodes = self.start()
-        self.write(int(os.environ.get("REPAIR_MIB", 8)) * 16, MIB // 16)
         storage = nodes.storage.removeprefix("file:")
         os.rename(storage, storage + ".away")
+        self.write(int(os.environ.get("REPAIR_MIB", 8)) * 16, MIB // 16)
         nodes.kill(4)
         nodes.wait_for_status(
             lambda status: any("long-term storage" in troubles(status, one).get("copies", "") for one in (1, 2, 3)),
@@ -239,7 +244,7 @@ class RepairTest(ClusterCase):
             while True:
                 others.write(bytes(MIB))
         self.write(24 * 16, MIB // 16)
-        self.wait_for_trouble(2, "disk space", "full")
+        self.wait_for_trouble(2, "disk space", "the disk is full")
         # It must also start like this.
         nodes.kill(2)
         nodes.restart(2)
