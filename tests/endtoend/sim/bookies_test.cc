@@ -139,6 +139,30 @@ TEST_F(BuiltInBookies, EndTheirNodeWhenASyncFails) {
     EXPECT_TRUE(writes_until(2s, 120s, [this] { return nodes_->runs(2) && nodes_->at_rest(); }));
 }
 
+TEST_F(BuiltInBookies, GetAllCopiesBackAfterARollbackAndAfterTheLossOfADisk) {
+    start();
+    const auto old_disk = nodes_->machine(2).disk().image();
+    const auto empty_disk = world_.add_node("spare").disk().image();
+    for (const auto& image : {old_disk, empty_disk}) {
+        ASSERT_TRUE(writes_within(1s));
+        world_.run_for(2s);
+        nodes_->kill(2, sim::Death::kPowerCut);
+        nodes_->machine(2).disk().load(*image);
+        nodes_->start(2);
+        world_.run_for(1s);
+        if (image == old_disk) EXPECT_THAT(nodes_->health(2), HasSubstr("is an older copy"));
+        ASSERT_TRUE(within(10s, [this] { return nodes_->status().under_replicated > 0; }));
+        ASSERT_TRUE(within(45s, [this] { return nodes_->at_rest(); }));
+        world_.run_for(15s);
+        EXPECT_EQ(nodes_->built_in(2)->status().damaged_ledgers, 0u);
+        for (std::uint32_t log = 0; log < nodes_->state().containers(); ++log) {
+            const ledger::LogRecord record = nodes_->log_record(ContainerId{log}).value();
+            for (const ledger::LedgerRun& run : record.ledgers) EXPECT_THAT(held_by(2), Contains(run.id));
+        }
+    }
+    expect_every_event_after_a_power_cut();
+}
+
 TEST_F(BuiltInBookies, KeepTheirDisksFlatUnderLoad) {
     start({.tiering_window_bytes = kMiB / 2, .log = LogKind::kBuiltIn, .ledger_bytes_max = kMiB / 2});
     std::uint64_t most = 0;

@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <set>
 
+#include "cli/node/disk_guard.h"
 #include "common/cluster/records.h"
 #include "common/model/segment_name.h"
 #include "segmentstore/log/ledger/log_record_format.h"
@@ -40,12 +41,14 @@ struct SimNodes::Process {
 
     void end() {
         ending = true;
+        if (disk) disk->interrupt();
         if (node) node->end();
     }
 
     const Runtime runtime;
     Sessions sessions;
     sim::SimRpc rpc;
+    std::optional<cli::DiskGuard> disk;
     std::optional<cli::ClusterNode> node;
     storage::SharedStorage::Client* storage = nullptr;  // the node owns it
     bool ready = false;
@@ -264,6 +267,7 @@ Task<void> SimNodes::live(std::uint32_t node, std::shared_ptr<Process> process) 
     }
     if (process->node) co_await process->node->close();
     co_await process->sessions.kept.close();
+    if (process->disk) co_await process->disk->close();
     process->node.reset();
     Machine& machine = machines_[node - 1];
     if (machine.process == process) {
@@ -279,13 +283,24 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
     const std::string host = machine.host->name();
     MR_CO_TRY_VOID(co_await process.sessions.kept.start());
     if (process.ending) co_return ok();
+    if (machine.roles.store && (options_.log != cluster::LogKind::kBookKeeper || options_.changes_log)) {
+        process.disk.emplace(process.runtime, process.sessions.kept,
+                             cli::DiskGuardOptions{
+                                 .directory = "/data",
+                                 .node = machine.roles.id,
+                                 .place = node,
+                                 .is_dispensable = true,
+                                 .on_lost = [this](const Error& error) { broken_promises_ += error.detail() + "; "; }});
+    }
     process.node.emplace(process.runtime, process.sessions.kept, process.rpc,
                          cli::ClusterNodeOptions{.id = machine.roles.id,
                                                  .place = node,
                                                  .containers = options_.containers,
                                                  .advertise = host,
                                                  .advertise_inside = host,
-                                                 .times = {kSessionTimeout, options_.rebalance_after}});
+                                                 .times = {kSessionTimeout, options_.rebalance_after},
+                                                 .disk = process.disk ? &*process.disk : nullptr});
+    if (process.disk) MR_CO_TRY_VOID(co_await process.disk->admit());
     if (machine.roles.store) {
         segmentstore::ClusterStoreOptions options;
         options.store.listen = {host, kStorePort};
@@ -305,8 +320,9 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         cli::NodeBookieOptions bookie = options_.bookie;
         bookie.listen = {host, 3181};
         bookie.log = state().settings.log;
-        bookie.before_serving = [this, node](bookie::Bookie& opened) -> Task<Result<void>> {
+        bookie.before_serving = [this, node, &process](bookie::Bookie& opened) -> Task<Result<void>> {
             check_fences(node, opened);
+            if (process.disk) MR_CO_TRY_VOID(co_await process.disk->claim(opened));
             if (!options_.bookie.before_serving) co_return ok();
             co_return co_await options_.bookie.before_serving(opened);
         };
@@ -410,6 +426,14 @@ std::optional<ledger::LogRecord> SimNodes::log_record(ContainerId log) const {
 
 std::string SimNodes::audit() const {
     std::string text = broken_promises_;
+    // No seed rolls a disk back, so a doubt is a false alarm.
+    for (const Machine& machine : machines_) {
+        const metadata::Node* const node = ensemble_.peek(cli::disk_path(machine.roles.id));
+        records::DiskRecord disk;
+        if (node != nullptr && disk.ParseFromString(node->value) && disk.doubt() != 0) {
+            text += machine.host->name() + " has doubted its disk; ";
+        }
+    }
     std::set<ledger::LedgerId> named;
     const cluster::LogKind log = state().settings.log;
     for (std::uint32_t number = 0; number < options_.containers; ++number) {
