@@ -120,6 +120,19 @@ TEST_F(LedgerLogsTest, AReplacedOwnerNeitherWritesNorProvesNorDeletes) {
     append_all(successor, 13, 13);
 }
 
+TEST_F(LedgerLogsTest, AReplacedOwnerDoesNotBlameBookiesForADeletedLedger) {
+    LogProcess& old = start_owner();
+    append_all(old, 1, 10);
+    const LedgerId ledger = record().ledgers.back().id;
+    start_owner();
+    bookies_[0]->forget(ledger);
+    bookies_[0]->restart();
+    world_.run_for(5s);
+    world_.run([&] { return old.log->close(); });
+    take_over(old);
+    EXPECT_EQ(record().ledgers.back().members.size(), 3u);
+}
+
 TEST_F(LedgerLogsTest, AppendsWaitForASecondBookie) {
     LogProcess& owner = start_owner();
     append_all(owner, 1, 5);

@@ -112,6 +112,8 @@ Task<void> LedgerWriter::connect_loop(std::size_t member) {
                 co_return;
             }
             if (outcome == Check::kLost) {
+                // A successor may have deleted the ledger. That ends the log, and is not the bookie's fault.
+                co_await events_.still_owner();
                 give_up(member, "it lost entries of ledger " + to_string(run_.id), true);
                 break;
             }
