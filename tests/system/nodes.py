@@ -181,15 +181,14 @@ class Nodes:
             if node.process and node.process.poll() not in (None, 0, -signal.SIGKILL):
                 raise AssertionError(f"{node.directory} ended with {node.process.returncode}: {node.log_tail()}")
 
-    def wait_for_status(self, condition, what, asking=()):
-        """Returns the first status that meets the condition. `asking` names the nodes to ask; by default any."""
-        controllers = ",".join(self.nodes[number].controller for number in asking) or self.controllers
+    def wait_for_status(self, condition, what):
+        """Returns the first status that meets the condition."""
         answer = None
 
         def look():
             nonlocal answer
             self.check_exits()
-            answer = run("cluster", "status", "--output", "json", controller=controllers)
+            answer = self.run("cluster", "status", "--output", "json")
             status = answer.code == 0 and json.loads(answer.out)
             return status and condition(status) and status
 
