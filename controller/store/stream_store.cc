@@ -118,7 +118,10 @@ Task<Result<void>> StreamStore::open() {
         format.set_version(kFormatVersion);
         std::vector<Operation> operations;
         operations.emplace_back(Set{root, format.SerializeAsString(), found->stat.version});
-        MR_CO_TRY_VOID(co_await change(std::move(operations), Purpose::kMakesRoom));
+        const Result<void> upgraded = co_await change(std::move(operations), Purpose::kMakesRoom);
+        // After an import, all controllers of the cluster upgrade at once.
+        if (!upgraded && upgraded.error().is(ErrorCode::kVersionMismatch)) co_return co_await open();
+        co_return upgraded;
     }
     co_return ok();
 }

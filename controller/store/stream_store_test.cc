@@ -263,5 +263,21 @@ TEST(StreamStore, MakesTheListsThatAnOlderFormatLacksOnAFullDiskToo) {
     });
 }
 
+TEST(StreamStore, OpensWhenAnotherControllerUpgradesTheFormatFirst) {
+    sim::World world{1};
+    metadata::MemoryMetadataStore memory{world.clock()};
+    Interrupted slow{memory};
+    StreamStore first{memory, world.clock()};
+    StreamStore second{slow, world.clock()};
+    world.run([&]() -> Task<void> {
+        records::FormatRecord format;
+        format.set_version(2);
+        EXPECT_TRUE((co_await memory.create(std::string{kRoot}, format.SerializeAsString())).ok());
+        slow.after_get(std::string{kRoot}, [&]() -> Task<void> { EXPECT_TRUE((co_await first.open()).ok()); });
+        EXPECT_TRUE((co_await second.open()).ok());
+    });
+    EXPECT_TRUE(slow.interrupted());
+}
+
 }  // namespace
 }  // namespace millrace::controller::store
