@@ -40,3 +40,6 @@ millrace_test(controller_segments SOURCES segments/wire_segments_test.cc USES co
 millrace_test(controller_server SOURCES server/controller_test.cc
   USES controller metadata_embedded keyvalue_rocksdb rpc_grpc runtime_asio)
 millrace_test(controller_transactions SOURCES transactions/book_test.cc USES controller)
+add_subdirectory(backup)
+millrace_test(controller_backup SOURCES backup/reconcile_test.cc testing/audit.cc
+  USES backup controller metadata_testing sim LABELS sim)

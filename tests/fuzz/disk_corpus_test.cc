@@ -11,11 +11,10 @@ namespace millrace::fuzz {
 namespace {
 
 const Entries& decoders() {
-    static const Entries kEntries{{"container_entries", container_entries},
-                                  {"container_operation", container_operation},
-                                  {"journal_records", journal_records},
-                                  {"marks", marks},
-                                  {"snapshot", snapshot}};
+    static const Entries kEntries{
+        {"container_entries", container_entries}, {"container_operation", container_operation},
+        {"journal_records", journal_records},     {"marks", marks},
+        {"metadata_copy", metadata_copy},         {"snapshot", snapshot}};
     return kEntries;
 }
 

@@ -5,10 +5,14 @@
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/metadata/embedded/rows.h"
+#include "controller/backup/metadata_copy.h"
+#include "controller/store/paths.h"
 #include "controller/store/records.h"
+#include "controller/store/values.h"
 #include "controller/stream/scale_rules.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
+#include "proto/records/tables.pb.h"
 #include "segmentstore/container/entry.h"
 #include "segmentstore/container/snapshot.h"
 #include "segmentstore/log/journal/batch.h"
@@ -383,6 +387,38 @@ void add_controller_requests(std::vector<Seed>& seeds) {
     add("deleteReaderGroup", info);
 }
 
+// A stream in its second scale, with a truncated history, and a table.
+void add_metadata_copy(std::vector<Seed>& seeds) {
+    namespace store = controller::store;
+    namespace stream = controller::stream;
+    const StreamName name{"s", "t"};
+    const stream::Epoch first = stream::first_epoch(1, 0, 5);
+    const auto split = [](const stream::Epoch& epoch, std::uint32_t next_number) {
+        const stream::Segment& one = epoch.segments.front();
+        const stream::ScaleRequest request{{one.id}, {{0, one.range.high / 2}, {one.range.high / 2, one.range.high}}};
+        return std::get<stream::ScalePlan>(stream::plan_scale(epoch, request, 1, next_number, 5));
+    };
+    const stream::ScalePlan second = split(first, 1);
+    records::StreamRecord record;
+    record.set_state(records::StreamRecord::ACTIVE);
+    record.mutable_config()->set_min_segments(1);
+    *record.mutable_current() = store::to_record(second.next, second.sealed);
+    record.mutable_head()->add_segments(0);
+    record.mutable_head()->add_offsets(4);
+    store::begin_scale(record, split(second.next, 3));
+    records::KeyValueTableRecord table;
+    table.set_first_number(1);
+    table.set_partitions(2);
+    table.set_primary_key_bytes(8);
+
+    controller::backup::MetadataCopy copy{5, "settings", {}};
+    copy.nodes[store::scope_path("s").node].value = store::stored(records::ScopeRecord{});
+    copy.nodes[store::stream_path(name).node] = {store::stored(record), true};
+    copy.nodes[store::epoch_path(name, 0).node].value = store::stored(store::to_record(first, {}));
+    copy.nodes[store::table_path(name).node].value = store::stored(table);
+    seeds.push_back({"metadata_copy", "stream-and-table", encode_copy(copy)});
+}
+
 }  // namespace
 
 std::vector<Seed> disk_seeds() {
@@ -393,6 +429,7 @@ std::vector<Seed> disk_seeds() {
     add_journal_records(all);
     add_journal_directories(all);
     add_metadata(all);
+    add_metadata_copy(all);
     add_controller(all);
     add_controller_requests(all);
     return all;

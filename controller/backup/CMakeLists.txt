@@ -1,0 +1,6 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# backup: copies of the controller's metadata, and the rules that fit such a copy to the segments in long-term storage.
+millrace_library(backup
+  SOURCES metadata_copy.cc reconcile.cc stream_history.cc tree.cc
+  USES controller proto metadata model runtime base)

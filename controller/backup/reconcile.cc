@@ -1,0 +1,412 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/backup/reconcile.h"
+
+#include <algorithm>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "controller/backup/stream_history.h"
+#include "controller/store/paths.h"
+#include "controller/store/records.h"
+#include "controller/store/values.h"
+#include "controller/stream/companions.h"
+#include "controller/tables/table_store.h"
+#include "proto/records/tables.pb.h"
+
+namespace millrace::controller::backup {
+
+namespace {
+
+constexpr std::string_view kTableSuffix = "_kvtable";
+constexpr std::string_view kTransactionMark = "#transaction.";
+
+std::string counted(std::size_t count, const std::string& what) {
+    return std::to_string(count) + " " + what + (count == 1 ? "" : "s");
+}
+
+// Also for the partitions of tables. Empty for a name that no controller would give.
+std::optional<ParsedSegmentName> parse_owned_name(std::string name, bool is_table) {
+    if (is_table) {
+        const std::size_t suffix = name.rfind(std::string{kTableSuffix} + "/");
+        if (suffix == std::string::npos) return std::nullopt;
+        name.erase(suffix, kTableSuffix.size());
+    }
+    Result<ParsedSegmentName> parsed = parse_segment_name(name);
+    if (!parsed || segment_name(parsed->stream, parsed->segment) != name) return std::nullopt;
+    if (parsed->segment.epoch().number() > stream::kMaxEpoch || parsed->segment.number() > kSegmentNumberMax)
+        return std::nullopt;
+    return std::move(*parsed);
+}
+
+std::string partition_name(const StreamName& table, std::int32_t number) {
+    return segment_name({table.scope, table.stream + std::string{kTableSuffix}}, SegmentId::of(number, StreamEpoch{0}));
+}
+
+class Reconciliation {
+public:
+    Reconciliation(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms)
+        : copy_{copy}, segments_{segments}, random_{random}, now_ms_{now_ms} {}
+
+    Result<Reconciled> run() {
+        sort_segments();
+        sort_nodes();
+        for (const auto& [name, found] : streams_) MR_TRY_VOID(recover_stream(name, found));
+        MR_TRY_VOID(recover_tables());
+        return std::move(result_);
+    }
+
+private:
+    void note(const char* kind, const StreamName& name, std::string text) {
+        result_.findings.push_back({kind + (" " + name.to_string()), std::move(text)});
+    }
+
+    // Empty: the copy lacks the record, or it cannot be read.
+    template <class Record>
+    Result<std::optional<Record>> record_at(const std::string& path) {
+        const auto node = copy_.find(path);
+        if (node == copy_.end()) return std::optional<Record>{};
+        Result<Record> record = store::parsed<Record>(path, node->second.value);
+        if (record) return std::optional{std::move(*record)};
+        if (record.error().is(ErrorCode::kUnsupported)) return record.error();
+        result_.findings.push_back({"metadata", record.error().detail()});
+        return std::optional<Record>{};
+    }
+
+    void sort_segments() {
+        std::map<std::string, std::set<std::string>> transactions;  // ids, by stream
+        for (auto at = segments_.begin(); at != segments_.end();) {
+            const auto& [name, state] = *at;
+            if (const std::size_t mark = name.find(kTransactionMark); mark != std::string::npos) {
+                transactions[name.substr(0, name.rfind('/', mark))].insert(name.substr(mark));
+                at = segments_.erase(at);
+                continue;
+            }
+            const bool is_table = state.table_key_bytes >= 0;
+            if (const auto owned = parse_owned_name(name, is_table)) {
+                (is_table ? tables_ : streams_)[owned->stream].insert(owned->segment);
+            }
+            ++at;
+        }
+        for (const auto& [stream, ids] : transactions) {
+            result_.findings.push_back(
+                {"stream " + stream,
+                 "the events of " + counted(ids.size(), "unfinished transaction") + " are lost, in whole or in part"});
+        }
+    }
+
+    void sort_nodes() {
+        // A copy can be older than the first controller. The next one upgrades the first format.
+        records::FormatRecord format;
+        format.set_version(1);
+        result_.nodes[std::string{store::kRoot}].value = format.SerializeAsString();
+        for (const auto& [path, node] : copy_) {
+            const Listed listed = classify(path);
+            if (listed.kind == Listed::Kind::kStream) streams_.try_emplace(listed.name);
+            if (listed.kind == Listed::Kind::kTable) tables_.try_emplace(listed.name);
+            if (listed.kind == Listed::Kind::kReaderGroup) {
+                streams_.try_emplace(stream::state_of({listed.name.scope, listed.name.stream}));
+            }
+            if (listed.kind == Listed::Kind::kScope && node.rewritten) {
+                deleted_scopes_.insert(listed.name.scope);
+            } else if (listed.kind == Listed::Kind::kScope || path == store::kRoot ||
+                       path.starts_with(store::kRetired)) {
+                result_.nodes[path].value = node.value;
+            }
+        }
+    }
+
+    // ---- Streams ----
+
+    Result<void> recover_stream(const StreamName& name, const std::set<SegmentId>& found) {
+        MR_TRY(const auto record, record_at<records::StreamRecord>(store::stream_path(name).node));
+        MR_TRY(const auto retired, record_at<records::RetiredStreamRecord>(store::retired_path(name).node));
+        // Segments with lower numbers belong to streams that users have deleted.
+        std::uint32_t alive_from = retired ? retired->next_number() : 0;
+        std::optional<StreamHistory> history;
+        std::string why_rebuilt = "it was created after the copy of the metadata";
+        if (record &&
+            (record->has_remove() || deleted_scopes_.contains(name.scope) || record->next_number() <= alive_from)) {
+            alive_from = std::max(alive_from, record->next_number());
+        } else if (record) {
+            Result<StreamHistory> read = StreamHistory::read(copy_, name, *record);
+            if (!read && read.error().is(ErrorCode::kUnsupported)) return read.error();
+            if (!read) {
+                why_rebuilt = "its metadata is unusable (" + read.error().detail() + ")";
+            } else if (const auto first = first_number_of_successor(*read, found)) {
+                why_rebuilt = "it was deleted and created again after the copy of the metadata";
+                alive_from = *first;
+            } else {
+                history = std::move(*read);
+                alive_from = static_cast<std::uint32_t>(history->first_number());
+            }
+        }
+        std::set<SegmentId> unknown;
+        for (const SegmentId id : found) {
+            if (std::cmp_greater_equal(id.number(), alive_from) && (!history || id.epoch() > history->epoch())) {
+                unknown.insert(id);
+            }
+        }
+        MR_TRY(const bool wanted, recover_companion(name, history, unknown));
+        // Segments of epochs up to this one may be missing. Those of later ones are found or added.
+        const StreamEpoch copied_epoch = history ? history->epoch() : StreamEpoch{-1};
+        if (!wanted) {
+            history.reset();
+            unknown.clear();
+        } else if (history && !unknown.empty()) {
+            note("stream", name,
+                 "it was scaled after the copy of the metadata. Its later epochs may lack segments, and have new "
+                 "numbers and key ranges");
+        } else if (!unknown.empty()) {
+            history = StreamHistory::blank(guess_config(name, unknown), now_ms_);
+            note("stream", name,
+                 why_rebuilt + ". It is rebuilt from the " + counted(unknown.size(), "segment") +
+                     " in the storage, and may have had more. Its retention policy and tags are lost; check its "
+                     "scaling policy");
+        } else if (!history && record && alive_from < record->next_number()) {
+            note("stream", name, "it is lost: " + why_rebuilt + ", and the storage has none of its segments");
+        }
+
+        const std::map<SegmentId, std::int64_t> readable =
+            history ? history->readable() : std::map<SegmentId, std::int64_t>{};
+        records::RetiredStreamRecord used;
+        used.set_next_number(std::max(alive_from, record ? record->next_number() : 0));
+        for (const SegmentId id : found) {
+            used.set_next_number(std::max(used.next_number(), static_cast<std::uint32_t>(id.number()) + 1));
+            if (!readable.contains(id) && !unknown.contains(id)) segments_.erase(segment_name(name, id));
+        }
+        if (!unknown.empty()) MR_TRY_VOID(adopt_segments(name, *history, unknown));
+        if (history) {
+            keep_stream(name, *history, copied_epoch);
+        } else {
+            result_.nodes[store::retired_path(name).node].value = store::stored(used);
+        }
+        return ok();
+    }
+
+    // A segment's epoch does not decide its container, so a new name needs no move.
+    Result<void> adopt_segments(const StreamName& name, StreamHistory& history, const std::set<SegmentId>& unknown) {
+        auto renamed = history.extend(unknown, now_ms_);
+        if (!renamed) return std::move(renamed).error().while_doing("stream " + name.to_string());
+        SegmentStates adopted;
+        for (const auto& [old_id, new_id] : *renamed) {
+            auto segment = segments_.extract(segment_name(name, old_id));
+            segment.mapped().stored_as = std::exchange(segment.key(), segment_name(name, new_id));
+            adopted.insert(std::move(segment));
+        }
+        segments_.merge(adopted);
+        return ok();
+    }
+
+    // A stream never gives a new number to a segment of an epoch that it has passed, and a sealed one gives none at
+    // all. Such a segment belongs to a later stream of the same name.
+    static std::optional<std::uint32_t> first_number_of_successor(const StreamHistory& history,
+                                                                  const std::set<SegmentId>& found) {
+        const bool sealed = history.record().state() == records::StreamRecord::SEALED;
+        std::optional<std::uint32_t> first;
+        for (const SegmentId id : found) {
+            const auto number = static_cast<std::uint32_t>(id.number());
+            if (number >= history.record().next_number() && (sealed || id.epoch() <= history.epoch())) {
+                first = std::min(number, first.value_or(number));
+            }
+        }
+        return first;
+    }
+
+    records::ConfigRecord guess_config(const StreamName& name, const std::set<SegmentId>& found) const {
+        const auto state_of = [&](SegmentId id) -> const SegmentState& { return segments_.at(segment_name(name, id)); };
+        const segments::CreateOptions& policy = state_of(*found.rbegin()).policy;
+        const auto open = std::ranges::count_if(found, [&](SegmentId id) { return !state_of(id).sealed; });
+        records::ConfigRecord config;
+        config.set_scale_type(static_cast<std::uint32_t>(policy.scale_type));
+        config.set_target_rate(policy.target_rate);
+        config.set_scale_factor(policy.scale_type == 0 ? 0 : 2);
+        config.set_min_segments(static_cast<std::int32_t>(std::clamp<std::int64_t>(open, 1, stream::kMaxSegments)));
+        config.set_rollover_bytes(policy.rollover_bytes);
+        return config;
+    }
+
+    // Returns whether the stream should stay. Every stream does that is neither a group's state nor watermarks.
+    Result<bool> recover_companion(const StreamName& name, const std::optional<StreamHistory>& history,
+                                   const std::set<SegmentId>& unknown) {
+        bool has_bytes = false;
+        if (history) {
+            for (const auto& [id, start] : history->readable()) {
+                const auto segment = segments_.find(segment_name(name, id));
+                has_bytes |= segment != segments_.end() && segment->second.length > segment->second.start;
+            }
+        }
+        if (const auto owner = stream::marked_by(name)) {
+            if (has_bytes || !unknown.empty()) {
+                note("stream", *owner, "its watermarks are removed, because they may point at lost events");
+            }
+            return false;
+        }
+        const auto group = stream::group_of(name);
+        if (!group) return true;
+        const StreamName group_name{group->scope, group->group};
+        MR_TRY(const auto record, record_at<records::ReaderGroupRecord>(store::reader_group_path(*group).node));
+        if (!has_bytes) {
+            if (history || !unknown.empty()) {
+                note("group", group_name,
+                     std::string{"it is lost, because "} +
+                         (history ? "its state was never tiered" : "it was created after the copy of the metadata") +
+                         ". Create it again");
+            }
+            return false;
+        }
+        note("group", group_name, "its position may lie beyond the recovered events. Reset it before writers start");
+        if (!record) return true;
+        result_.nodes[store::reader_group_path(*group).node].value = store::stored(*record);
+        if (store::is_subscriber(*record)) result_.nodes.try_emplace(store::subscriber_path(*group).node);
+        return true;
+    }
+
+    void keep_scope(const std::string& scope) {
+        const auto [node, is_new] = result_.nodes.try_emplace(store::scope_path(scope).node);
+        if (!is_new) return;
+        records::ScopeRecord record;
+        record.set_created_ms(now_ms_);
+        record.set_nonce(random_.next());
+        node->second.value = store::stored(record);
+    }
+
+    void follow_truncations(const StreamName& name, StreamHistory& history) {
+        std::map<SegmentId, std::int64_t> starts = history.readable();
+        std::set<SegmentId> filled;
+        for (auto& [id, start] : starts) {
+            const SegmentState& segment = segments_.at(segment_name(name, id));
+            start = segment.start;
+            if (segment.length > start) filled.insert(id);
+        }
+        history.raise_head(starts, filled);
+        const std::map<SegmentId, std::int64_t> readable = history.readable();
+        bool has_gap = false;
+        for (const auto& [id, start] : starts) {
+            const auto kept = readable.find(id);
+            if (kept == readable.end()) segments_.erase(segment_name(name, id));
+            has_gap = has_gap || (kept != readable.end() && kept->second != start);
+        }
+        if (has_gap) {
+            note("stream", name, "a truncation is recovered only in part, so readers will be told of truncated events");
+        }
+    }
+
+    void keep_stream(const StreamName& name, StreamHistory& history, StreamEpoch copied_epoch) {
+        const bool is_guessed = history.epoch() > copied_epoch;
+        const records::StreamRecord& record = history.record();
+        const records::ConfigRecord& config = record.config();
+        RecoveredStream recovered{name, is_guessed ? 0 : kCompleteForGood, 0, {}};
+        for (const auto& segment : record.current().segments()) recovered.end[store::to_segment(segment).id] = 0;
+        std::size_t missing = 0;
+        std::size_t unsealed = 0;
+        for (const auto& [id, start] : history.readable()) {
+            const auto [at, is_new] = segments_.try_emplace(segment_name(name, id));
+            SegmentState& segment = at->second;
+            const bool is_current = recovered.end.contains(id);
+            const bool sealed = !is_current || record.state() == records::StreamRecord::SEALED;
+            missing += is_new && id.epoch() <= copied_epoch ? 1 : 0;
+            unsealed += segment.sealed && !sealed ? 1 : 0;
+            segment.is_new = is_new;
+            segment.sealed = sealed;
+            segment.start = std::max(segment.start, start);
+            segment.length = std::max(segment.length, start);
+            segment.policy = {static_cast<std::int8_t>(config.scale_type()), config.target_rate(),
+                              config.rollover_bytes()};
+            if (is_current) recovered.end[id] = segment.length;
+            recovered.complete_ms = std::min(recovered.complete_ms, segment.complete_ms);
+            recovered.bytes += segment.length - segment.start;
+        }
+        if (missing > 0) {
+            note("stream", name,
+                 "the storage lacks " + counted(missing, "segment") +
+                     " (never tiered, or deleted after the copy of the metadata); empty ones take their place");
+        }
+        if (unsealed > 0) {
+            // The events that followed in their successors are lost, and nothing tells when the seal happened.
+            recovered.complete_ms = 0;
+            note("stream", name,
+                 "a seal or scale after the copy of the metadata is undone, in " + counted(unsealed, "segment"));
+        }
+        follow_truncations(name, history);
+        keep_scope(name.scope);
+        result_.nodes.erase(store::retired_path(name).node);
+        // With a new nonce, the ids of earlier transactions are unknown. Their recorded outcomes may no longer be true.
+        history.write(name, random_.next(), result_.nodes);
+        result_.streams.push_back(std::move(recovered));
+    }
+
+    // ---- Key-value tables ----
+
+    Result<void> recover_tables() {
+        const std::string counter{store::kTables};
+        MR_TRY(const auto copied, record_at<records::TableNumbersRecord>(counter));
+        const std::int32_t last_copied = copied ? copied->last_number() : 0;
+        std::int32_t last = last_copied;
+        for (const auto& [name, found] : tables_) {
+            MR_TRY(auto record, record_at<records::KeyValueTableRecord>(store::table_path(name).node));
+            const bool stays = record && !record->deleting() && !deleted_scopes_.contains(name.scope) &&
+                               tables::check_config(*record) && record->first_number() <= kSegmentNumberMax;
+            const std::int32_t first = stays ? record->first_number() : 0;
+            const std::int32_t end = stays ? first + record->partitions() : 0;
+            std::size_t newer = 0;
+            for (const SegmentId id : found) {
+                last = std::max(last, id.number());
+                // Number 0 belongs to a client that keeps a table without a controller.
+                if (id.number() == 0 || (id.number() >= first && id.number() < end)) continue;
+                if (id.number() > last_copied) {
+                    ++newer;
+                } else {
+                    segments_.erase(partition_name(name, id.number()));
+                }
+            }
+            if (newer > 0) {
+                note("table", name,
+                     "a table of this name was created after the copy of the metadata, and is lost. Its " +
+                         counted(newer, "partition") + " will stay in the storage, unused");
+            }
+            if (stays) keep_table(name, std::move(*record));
+        }
+        records::TableNumbersRecord numbers;
+        numbers.set_last_number(last);
+        result_.nodes[counter].value = store::stored(numbers);
+        return ok();
+    }
+
+    void keep_table(const StreamName& name, records::KeyValueTableRecord record) {
+        std::size_t missing = 0;
+        for (std::int32_t i = 0; i < record.partitions(); ++i) {
+            const SegmentState empty{.table_key_bytes = record.primary_key_bytes() + record.secondary_key_bytes(),
+                                     .is_new = true};
+            missing += segments_.try_emplace(partition_name(name, record.first_number() + i), empty).second ? 1 : 0;
+        }
+        if (missing > 0) {
+            note("table", name,
+                 "the storage lacks " + counted(missing, "partition") +
+                     " (never tiered, or deleted after the copy of the metadata); empty ones take their place");
+        }
+        keep_scope(name.scope);
+        record.set_creating(false);
+        const std::string path = store::table_path(name).node;
+        result_.nodes.try_emplace(path + "/" + std::to_string(record.first_number()));
+        result_.nodes[path].value = store::stored(std::move(record));
+    }
+
+    const Tree& copy_;
+    SegmentStates& segments_;
+    Random& random_;
+    const std::int64_t now_ms_;
+    // Every name that the copy or a segment has, with the segments that the storage has for it.
+    std::map<StreamName, std::set<SegmentId>> streams_;
+    std::map<StreamName, std::set<SegmentId>> tables_;
+    std::set<std::string> deleted_scopes_;
+    Reconciled result_;
+};
+
+}  // namespace
+
+Result<Reconciled> reconcile(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms) {
+    return Reconciliation{copy, segments, random, now_ms}.run();
+}
+
+}  // namespace millrace::controller::backup

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Makes a copy of the metadata and the segments of the containers' snapshots agree. They are of different moments, so
+// each may know of changes that the other lacks (docs/internals/decisions/recovery.md). Pure; any thread.
+#pragma once
+
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "common/runtime/random.h"
+#include "controller/backup/tree.h"
+#include "controller/segments/segments.h"
+
+namespace millrace::controller::backup {
+
+// The value of `complete_ms` for a segment that is sealed and has all its bytes.
+inline constexpr std::int64_t kCompleteForGood = std::numeric_limits<std::int64_t>::max();
+
+struct SegmentState {
+    std::int64_t start = 0;
+    std::int64_t length = 0;
+    bool sealed = false;
+    segments::CreateOptions policy{};
+    std::int32_t table_key_bytes = -1;  // -1: it is not a table
+    std::int64_t complete_ms = 0;       // it has all bytes stored before this wall time; 0: unknown
+    bool is_new = false;                // the storage does not have it
+    std::string stored_as{};            // its name in the storage, if reconcile() has adopted it under a new one
+};
+// By name.
+using SegmentStates = std::map<std::string, SegmentState>;
+
+// A loss or a change that the operator should know of.
+struct Finding {
+    std::string subject;  // such as "stream logs/app"
+    std::string text;
+};
+
+struct RecoveredStream {
+    StreamName name;
+    std::int64_t complete_ms = 0;  // the earliest of its segments
+    std::int64_t bytes = 0;
+    std::map<SegmentId, std::int64_t> end;  // the lengths of its current segments
+};
+
+struct Reconciled {
+    Tree nodes;  // everything below /controller
+    std::vector<RecoveredStream> streams;
+    std::vector<Finding> findings;
+};
+
+// Removes, adds and changes `segments` until they fit the result. kUnsupported: a newer version wrote a record.
+Result<Reconciled> reconcile(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms);
+
+}  // namespace millrace::controller::backup

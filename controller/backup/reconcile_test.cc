@@ -1,0 +1,381 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A controller changes streams, and the tests keep its metadata and its segments as they were at different moments.
+// A second controller then starts on the reconciled state.
+#include "controller/backup/reconcile.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "common/telemetry/log.h"
+#include "controller/backup/metadata_copy.h"
+#include "controller/store/values.h"
+#include "controller/testing/audit.h"
+#include "controller/testing/cluster.h"
+#include "proto/records/tables.pb.h"
+
+namespace millrace::controller::backup {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+const StreamName kName{"s", "t"};
+
+Tree nodes_of(const Cluster& cluster) {
+    Tree nodes;
+    for (const std::string& path : cluster.metadata.paths()) {
+        if (path.starts_with(store::kRoot)) nodes[path].value = cluster.metadata.peek(path)->value;
+    }
+    return nodes;
+}
+
+SegmentStates states_of(const Cluster& cluster) {
+    SegmentStates states;
+    for (const auto& [name, segment] : cluster.segments.segments) {
+        states[name] = {segment.start, segment.length, segment.sealed, segment.options};
+    }
+    return states;
+}
+
+void write_everywhere(Cluster& cluster) {
+    for (auto& [name, segment] : cluster.segments.segments) segment.length += segment.sealed ? 0 : 100;
+}
+
+// Splits one current segment, or merges it with the next one.
+void scale(Cluster& cluster, const StreamName& name, std::size_t place, bool merge) {
+    const auto segments = store::to_segments(cluster.record(name)->current().segments());
+    const stream::Segment& one = segments.at(place % segments.size());
+    const double middle = (one.range.low + one.range.high) / 2;
+    if (merge && one.range.high < 1.0) {
+        const stream::Segment& other = *(&one + 1);
+        (void)cluster.scale(name, {one.id.value, other.id.value}, {{one.range.low, other.range.high}});
+    } else {
+        (void)cluster.scale(name, {one.id.value}, {{one.range.low, middle}, {middle, one.range.high}});
+    }
+    ASSERT_TRUE(cluster.settle());
+}
+
+void truncate_all(Cluster& cluster, const StreamName& name) {
+    Cluster::Offsets tail;
+    for (const std::int64_t id : cluster.current(name)) {
+        tail[id] = cluster.segments.segments.at(segment_name(name, SegmentId{id})).length;
+    }
+    EXPECT_EQ(cluster.truncate(name, tail), pb::UpdateStreamStatus::SUCCESS);
+}
+
+void delete_stream(Cluster& cluster, const StreamName& name) {
+    EXPECT_EQ(cluster.seal(name), pb::UpdateStreamStatus::SUCCESS);
+    EXPECT_EQ(cluster.remove(name), pb::DeleteStreamStatus::SUCCESS);
+}
+
+// A controller on the reconciled state.
+struct Recovered {
+    Recovered(const Tree& copy, SegmentStates tiered) : states{std::move(tiered)} {
+        result = reconcile(copy, states, cluster.node().runtime().random, 1'000).value();
+        cluster.world().run([this]() -> Task<void> {
+            metadata::SettledStore store{cluster.metadata, cluster.world().clock()};
+            const metadata::Check anything{"/"};
+            EXPECT_TRUE((co_await remove_tree(store, std::string{store::kRoot}, anything)).ok());
+            EXPECT_TRUE((co_await write_tree(store, result.nodes, anything)).ok());
+        });
+        for (const auto& [name, state] : states) {
+            cluster.segments.segments[name] = {state.policy, state.sealed, state.start, state.length};
+        }
+        cluster.restart();
+        EXPECT_TRUE(cluster.settle());
+    }
+
+    std::string findings() const {
+        std::string text;
+        for (const Finding& finding : result.findings) text += finding.subject + ": " + finding.text + "\n";
+        return text;
+    }
+
+    // The segments that a reader begins only after this one, and the segment itself.
+    std::set<SegmentId> reached_from(SegmentId first) {
+        std::set<SegmentId> reached{first};
+        for (const SegmentId id : reached) {
+            pb::SegmentId request;
+            *request.mutable_streaminfo() = Cluster::info(kName);
+            request.set_segmentid(id.value);
+            const auto reply = cluster.ask(&service::Service::get_successors, request);
+            for (const auto& one : reply.segments()) reached.insert({one.segment().segmentid().segmentid()});
+        }
+        return reached;
+    }
+
+    // The id that a segment of the old cluster has now.
+    std::optional<SegmentId> find(const std::string& old_name) const {
+        for (const auto& [name, state] : states) {
+            if (!state.is_new && (state.stored_as.empty() ? name : state.stored_as) == old_name)
+                return parse_segment_name(name)->segment;
+        }
+        return std::nullopt;
+    }
+
+    SegmentStates states;
+    Reconciled result;
+    Cluster cluster;
+};
+
+class ReconcileTest : public ::testing::Test {
+protected:
+    ReconcileTest() {
+        log_line::set_level(log_line::Level::kWarn);
+        old_.make_scope("s");
+        before_stream_ = nodes_of(old_);
+        EXPECT_EQ(old_.create(kName, 2), pb::CreateStreamStatus::SUCCESS);
+        write_everywhere(old_);
+    }
+
+    Cluster old_;
+    Tree before_stream_;
+};
+
+TEST_F(ReconcileTest, StateOfOneMomentHasNoFindings) {
+    scale(old_, kName, 0, false);
+    write_everywhere(old_);
+    Recovered recovered{nodes_of(old_), states_of(old_)};
+    EXPECT_EQ(recovered.findings(), "");
+    EXPECT_EQ(recovered.cluster.current(kName), old_.current(kName));
+    EXPECT_EQ(recovered.result.streams.at(0).bytes, 500);
+    EXPECT_NE(recovered.cluster.record(kName)->nonce(), old_.record(kName)->nonce());
+    EXPECT_THAT(audit(recovered.cluster), IsEmpty());
+}
+
+TEST_F(ReconcileTest, SegmentsOfALaterScaleFollowAllEarlierOnes) {
+    const Tree copy = nodes_of(old_);
+    scale(old_, kName, 0, false);
+    write_everywhere(old_);
+    Recovered recovered{copy, states_of(old_)};
+    EXPECT_THAT(recovered.findings(), HasSubstr("stream s/t: it was scaled after"));
+    EXPECT_EQ(recovered.result.streams.at(0).bytes, 500);
+    EXPECT_EQ(recovered.states.at("s/t/3.#epoch.2").stored_as, "s/t/3.#epoch.1");
+    EXPECT_TRUE(recovered.reached_from(SegmentId{0}).contains(SegmentId::of(3, StreamEpoch{2})));
+    EXPECT_THAT(audit(recovered.cluster), IsEmpty());
+}
+
+TEST_F(ReconcileTest, AScaleWhoseSuccessorsWereNeverTieredIsUndone) {
+    const Tree copy = nodes_of(old_);
+    scale(old_, kName, 0, false);
+    SegmentStates states = states_of(old_);
+    std::erase_if(states, [](const auto& one) { return one.first.ends_with(".1"); });
+    Recovered recovered{copy, states};
+    EXPECT_THAT(recovered.findings(), HasSubstr("is undone, in 1 segment"));
+    EXPECT_THAT(audit(recovered.cluster), IsEmpty());
+}
+
+TEST_F(ReconcileTest, TheHeadFollowsALaterTruncation) {
+    scale(old_, kName, 0, false);
+    const Tree copy = nodes_of(old_);
+    write_everywhere(old_);
+    truncate_all(old_, kName);
+    Recovered recovered{copy, states_of(old_)};
+    EXPECT_EQ(recovered.cluster.head(kName), old_.head(kName));
+    EXPECT_THAT(audit(recovered.cluster), IsEmpty());
+}
+
+TEST_F(ReconcileTest, AStreamThatIsNewerThanTheCopyIsRebuilt) {
+    Recovered recovered{{}, states_of(old_)};
+    EXPECT_THAT(recovered.findings(), HasSubstr("stream s/t: it was created after"));
+    EXPECT_EQ(recovered.result.streams.at(0).bytes, 200);
+    EXPECT_THAT(audit(recovered.cluster), IsEmpty());
+}
+
+TEST_F(ReconcileTest, ARebuiltStreamOfOneSegmentKeepsIt) {
+    Recovered recovered{before_stream_, {{"s/bytes/0.#epoch.0", {.length = 7}}}};
+    EXPECT_THAT(recovered.cluster.current({"s", "bytes"}), ElementsAre(0));
+    EXPECT_THAT(audit(recovered.cluster), IsEmpty());
+}
+
+TEST_F(ReconcileTest, ADeletedStreamDoesNotReturnInItsSuccessor) {
+    const Tree first_copy = nodes_of(old_);
+    SegmentStates both = states_of(old_);
+    delete_stream(old_, kName);
+    EXPECT_THAT(Recovered(nodes_of(old_), both).states, IsEmpty());
+    EXPECT_EQ(old_.create(kName, 1), pb::CreateStreamStatus::SUCCESS);
+    write_everywhere(old_);
+    both.merge(states_of(old_));
+    for (const Tree& copy : {first_copy, nodes_of(old_)}) {
+        Recovered recovered{copy, both};
+        EXPECT_EQ(recovered.result.streams.at(0).bytes, 100);
+        EXPECT_THAT(recovered.cluster.current(kName), ElementsAre(2));
+    }
+}
+
+TEST_F(ReconcileTest, ARecordWithoutItsHistoryIsReplaced) {
+    scale(old_, kName, 0, false);
+    Tree copy = nodes_of(old_);
+    copy.erase(store::epoch_path(kName, 0).node);
+    Recovered recovered{copy, states_of(old_)};
+    EXPECT_THAT(recovered.findings(), HasSubstr("its metadata is unusable"));
+    EXPECT_EQ(recovered.result.streams.at(0).bytes, 200);
+    EXPECT_THAT(Recovered(copy, {}).findings(), HasSubstr("stream s/t: it is lost"));
+}
+
+TEST_F(ReconcileTest, GroupsAndTransactionsAreReported) {
+    for (const char* group : {"kept", "empty"}) {
+        old_.ask(&service::Service::create_reader_group, Cluster::group_config(group, {Cluster::cut(kName, {})}));
+    }
+    SegmentStates states = states_of(old_);
+    states.at("s/_RGkept/0.#epoch.0").length = 50;
+    states["s/t/0.#epoch.0#transaction." + std::string(32, 'a')].length = 9;
+    Recovered recovered{nodes_of(old_), states};
+    EXPECT_THAT(recovered.findings(), HasSubstr("group s/kept: its position may lie beyond"));
+    EXPECT_THAT(recovered.findings(), HasSubstr("group s/empty: it is lost"));
+    EXPECT_THAT(recovered.findings(), HasSubstr("stream s/t: the events of 1 unfinished transaction are lost"));
+    EXPECT_THAT(audit(recovered.cluster), IsEmpty());
+}
+
+TEST_F(ReconcileTest, TablesGetTheirPartitionsAndNumbersAreNotReused) {
+    Tree copy = before_stream_;
+    records::KeyValueTableRecord table;
+    table.set_first_number(3);
+    table.set_partitions(2);
+    table.set_primary_key_bytes(8);
+    copy[store::table_path(kName).node].value = store::stored(table);
+    records::TableNumbersRecord numbers;
+    numbers.set_last_number(4);
+    copy[std::string{store::kTables}].value = store::stored(numbers);
+    SegmentStates states;
+    for (const char* name : {"s/t_kvtable/1", "s/t_kvtable/3", "s/new_kvtable/9"}) {
+        states[name + std::string{".#epoch.0"}].table_key_bytes = 8;
+    }
+    Recovered recovered{copy, states};
+    EXPECT_THAT(recovered.findings(), HasSubstr("table s/t: the storage lacks 1 partition"));
+    EXPECT_THAT(recovered.findings(), HasSubstr("table s/new: a table of this name was created after"));
+    EXPECT_FALSE(recovered.states.contains("s/t_kvtable/1.#epoch.0"));
+    EXPECT_EQ(recovered.states.at("s/t_kvtable/4.#epoch.0").table_key_bytes, 8);
+    ASSERT_TRUE(numbers.ParseFromString(recovered.result.nodes.at(std::string{store::kTables}).value));
+    EXPECT_EQ(numbers.last_number(), 9);
+}
+
+// Readers must finish a segment before a later one that shared keys with it, or that takes some of its keys now.
+void expect_order_of_keys(Recovered& recovered, const std::map<SegmentId, stream::Segment>& kept) {
+    const auto overlap = [](KeyRange a, KeyRange b) { return a.low < b.high && b.low < a.high; };
+    for (const auto& [id, was] : kept) {
+        const std::set<SegmentId> reached = recovered.reached_from(id);
+        for (const auto& [other_id, other] : kept) {
+            EXPECT_TRUE(other.id <= was.id || !overlap(was.range, other.range) || reached.contains(other_id));
+        }
+        for (const auto& current : store::to_segments(recovered.cluster.record(kName)->current().segments())) {
+            EXPECT_TRUE(!overlap(was.range, current.range) || reached.contains(current.id));
+        }
+    }
+}
+
+// The moments include those in the middle of a workflow.
+TEST(Reconcile, AnyMomentsGiveStreamsThatWorkAndKeepTheirBytes) {
+    log_line::set_level(log_line::Level::kWarn);
+    constexpr std::uint32_t kContainers = 3;
+    for (std::uint64_t seed = 1; seed <= 100; ++seed) {
+        SCOPED_TRACE("seed " + std::to_string(seed));
+        Cluster old{seed};
+        Random& random = old.node().runtime().random;
+        std::vector<std::pair<Tree, SegmentStates>> moments;
+        old.segments.changed = [&](const std::string&) { moments.emplace_back(nodes_of(old), states_of(old)); };
+        std::map<std::string, stream::Segment> true_segments;
+        old.make_scope("s");
+        for (int step = 0; step < 12; ++step) {
+            const std::uint64_t choice = random.between(0, 10);
+            if (!old.record(kName)) {
+                EXPECT_EQ(old.create(kName, 1 + static_cast<int>(choice % 3)), pb::CreateStreamStatus::SUCCESS);
+            } else if (choice < 7) {
+                scale(old, kName, random.next(), choice % 2 == 0);
+            } else if (choice < 9) {
+                truncate_all(old, kName);
+            } else {
+                delete_stream(old, kName);
+            }
+            write_everywhere(old);
+            const records::StreamRecord record = old.record(kName).value_or(records::StreamRecord{});
+            for (const stream::Segment& one : store::to_segments(record.current().segments()))
+                true_segments[segment_name(kName, one.id)] = one;
+            moments.emplace_back(nodes_of(old), states_of(old));
+        }
+        const auto any_moment = [&]() -> const auto& { return moments[random.next() % moments.size()]; };
+        SegmentStates tiered;
+        for (std::uint32_t container = 0; container < kContainers; ++container) {
+            for (const auto& segment : any_moment().second) {
+                if (container_of(segment.first, kContainers).number() == container) tiered.insert(segment);
+            }
+        }
+        Recovered recovered{any_moment().first, tiered};
+        std::vector<std::string> wrong = audit(recovered.cluster);
+        if (recovered.findings().find("a truncation is recovered only in part") != std::string::npos) {
+            std::erase_if(wrong, [](const std::string& one) { return one.find(" begins at ") != std::string::npos; });
+        }
+        ASSERT_THAT(wrong, IsEmpty());
+        std::map<SegmentId, stream::Segment> kept;  // by the new id
+        for (const auto& [name, alive] : old.segments.segments) {
+            if (!tiered.contains(name) || tiered.at(name).length <= alive.start) continue;
+            const std::optional<SegmentId> id = recovered.find(name);
+            ASSERT_TRUE(id.has_value()) << name << "\n" << recovered.findings();
+            EXPECT_GE(recovered.states.at(segment_name(kName, *id)).length, tiered.at(name).length) << name;
+            EXPECT_LE(recovered.states.at(segment_name(kName, *id)).start, alive.start) << name;
+            kept[*id] = true_segments.at(name);
+        }
+        expect_order_of_keys(recovered, kept);
+        Cluster& cluster = recovered.cluster;
+        if (cluster.record(kName) && cluster.record(kName)->state() == records::StreamRecord::ACTIVE) {
+            EXPECT_TRUE(cluster.valid(kName, cluster.head(kName)));
+            scale(cluster, kName, 0, false);
+            truncate_all(cluster, kName);
+            ASSERT_THAT(audit(cluster), IsEmpty());
+        }
+        if (cluster.record(kName)) delete_stream(cluster, kName);
+        EXPECT_THAT(cluster.segments.segments, IsEmpty());
+    }
+}
+
+TEST_F(ReconcileTest, ACopiedTreeKeepsWhatVersionsAndChangeIdsMean) {
+    Tree tree;
+    records::RetentionSetRecord set;
+    records::ReaderGroupRecord subscriber;
+    subscriber.mutable_config()->set_retention_type(1);
+    for (const std::uint64_t id : {71, 72}) {
+        tree[store::reader_group_path({"s", std::to_string(id)}).node] = {store::stored(subscriber), true,
+                                                                          metadata::ChangeId{id}};
+        set.add_readers()->set_group(id);
+    }
+    set.add_readers()->set_group(1);  // of a deleted group
+    tree[store::retention_path(kName).node].value = store::stored(set);
+    tree[store::scope_path("going").node] = {"scope", true};
+    // More than one transaction holds.
+    for (int i = 0; i < 1500; ++i)
+        tree[store::stream_path({"s", std::to_string(i)}).node].value = std::string(800, 'x');
+
+    metadata::MemoryMetadataStore target{old_.world().clock()};
+    metadata::SettledStore store{target, old_.world().clock()};
+    ASSERT_TRUE(old_.world().run([&] { return write_tree(store, tree, {"/"}); }).ok());
+    ASSERT_TRUE(set.ParseFromString(target.peek(store::retention_path(kName).node)->value));
+    const auto created = [&](const char* group) {
+        return target.peek(store::reader_group_path({"s", group}).node)->stat.created.number();
+    };
+    ASSERT_EQ(set.readers_size(), 2);
+    EXPECT_EQ(set.readers(0).group(), created("71"));
+    EXPECT_EQ(set.readers(1).group(), created("72"));
+    EXPECT_NE(created("71"), created("72"));
+
+    const Tree copied = old_.world().run([&] { return read_nodes_to_copy(store); }).value();
+    EXPECT_EQ(copied.size(), 1503u);
+    EXPECT_TRUE(copied.at(store::scope_path("going").node).rewritten);
+}
+
+TEST(MetadataCopy, EveryDamagedByteIsNoticed) {
+    const ByteBuffer bytes = encode_copy({5, "settings", {{"/controller", {"root", true}}}});
+    EXPECT_EQ(decode_copy(bytes)->nodes.at("/controller").value, "root");
+    EXPECT_TRUE(has_same_metadata(bytes, encode_copy({6, "settings", {{"/controller", {"root", true}}}})));
+    for (std::size_t at = 0; at < bytes.size(); ++at) {
+        ByteBuffer damaged = bytes;
+        damaged[at] ^= std::byte{1};
+        EXPECT_TRUE(decode_copy(damaged).error().is(ErrorCode::kCorrupt));
+        EXPECT_FALSE(has_same_metadata(damaged, bytes));
+        EXPECT_FALSE(decode_copy(bytes.view().first(at)).ok());
+    }
+}
+
+}  // namespace
+}  // namespace millrace::controller::backup

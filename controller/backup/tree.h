@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Copies the controller's nodes between a metadata store and memory.
+// Thread rule: the store's executor. Lifetime: all arguments that are references outlive the call.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "common/metadata/settled_store.h"
+#include "common/model/segment_name.h"
+
+namespace millrace::controller::backup {
+
+struct TreeNode {
+    std::string value;
+    bool rewritten = false;        // its version is above 0, which marks a scope that is being deleted
+    metadata::ChangeId created{};  // in the store that it was read from
+};
+// By path, so a parent comes before its children.
+using Tree = std::map<std::string, TreeNode>;
+
+// What a path below /controller/scopes stands for.
+struct Listed {
+    enum class Kind : std::uint8_t { kOther, kScope, kStream, kReaderGroup, kTable };
+    Kind kind = Kind::kOther;
+    StreamName name;  // of a scope: only the first part
+};
+Listed classify(const std::string& path);
+
+// Adds `root`, if it exists, and everything below it. If the store changes meanwhile, the nodes are of different
+// moments.
+Task<Result<void>> read_tree(metadata::SettledStore& store, std::string root, Tree& into);
+
+// Each transaction of these two includes `guard`, so that they stop when the guarded node changes.
+
+// Creates the nodes, and empty ones for parents that the tree lacks. `guard` names the only parent that may exist.
+Task<Result<void>> write_tree(metadata::SettledStore& store, Tree tree, metadata::Check guard);
+// Removes `root`, if it exists, and everything below it.
+Task<Result<void>> remove_tree(metadata::SettledStore& store, std::string root, metadata::Check guard);
+
+}  // namespace millrace::controller::backup
