@@ -6,6 +6,8 @@
 #include <cstdlib>
 #include <utility>
 
+#include "segmentstore/container/time_marks.h"
+
 namespace millrace::container {
 
 namespace {
@@ -132,6 +134,14 @@ std::optional<TimeIndex> TimeIndex::decode(std::string_view bytes, std::int64_t 
         if (!take_mark(bytes, mark, length)) return std::nullopt;
     }
     return index;
+}
+
+std::vector<TimeIndex::Mark> marks_of(const TimeIndex& index) {
+    std::vector<TimeMark> marks;
+    const std::string bytes = index.encode();
+    std::string_view rest = bytes;
+    for (TimeMark mark; take_mark(rest, mark, INT64_MAX);) marks.push_back(mark);
+    return marks;
 }
 
 }  // namespace millrace::container

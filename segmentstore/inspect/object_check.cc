@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "common/base/crc32c.h"
-#include "segmentstore/container/snapshot.h"
 #include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::inspect {
@@ -19,7 +18,8 @@ Error damaged(storage::ObjectName name, std::uint64_t position, std::string_view
                                      ": " + std::string{what}};
 }
 
-Task<Result<void>> check_snapshot(storage::ObjectStorage& storage, storage::ObjectName name, std::uint64_t bytes) {
+Task<Result<container::Snapshot>> check_snapshot(storage::ObjectStorage& storage, storage::ObjectName name,
+                                                 std::uint64_t bytes) {
     if (bytes < tiering::kObjectHeaderBytes + container::kSnapshotEndBytes) {
         co_return damaged(name, bytes, "it ends before its snapshot does");
     }
@@ -40,9 +40,12 @@ Task<Result<void>> check_snapshot(storage::ObjectStorage& storage, storage::Obje
     }
     if (crc32c(body.view()) != body_crc)
         co_return damaged(name, tiering::kObjectHeaderBytes, "the snapshot fails its checksum");
-    const auto snapshot = container::decode_snapshot(body.view());
-    if (!snapshot) co_return damaged(name, tiering::kObjectHeaderBytes, snapshot.error().detail());
-    co_return ok();
+    Result<container::Snapshot> snapshot = container::decode_snapshot(body.view());
+    if (snapshot) co_return snapshot;
+    if (snapshot.error().is(ErrorCode::kUnsupported)) {
+        co_return std::move(snapshot).error().while_doing("object " + name.to_string());
+    }
+    co_return damaged(name, tiering::kObjectHeaderBytes, snapshot.error().detail());
 }
 
 }  // namespace
@@ -74,6 +77,14 @@ Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storag
         if (!bytes) co_return bytes.error();
     }
     co_return std::move(object);
+}
+
+Task<Result<std::optional<container::Snapshot>>> read_snapshot(storage::ObjectStorage& storage,
+                                                               storage::ObjectName name) {
+    MR_CO_TRY(const CheckedObject object, co_await look_at_object(storage, name));
+    if (object.kind != tiering::ObjectKind::kSnapshot) co_return std::optional<container::Snapshot>{};
+    MR_CO_TRY(container::Snapshot snapshot, co_await check_snapshot(storage, name, object.bytes));
+    co_return std::optional{std::move(snapshot)};
 }
 
 }  // namespace millrace::inspect

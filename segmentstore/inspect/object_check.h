@@ -4,9 +4,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "common/base/result.h"
 #include "common/runtime/task.h"
+#include "segmentstore/container/snapshot.h"
 #include "segmentstore/storage/object_storage.h"
 #include "segmentstore/tiering/object_format.h"
 
@@ -22,5 +24,8 @@ struct CheckedObject {
 Task<Result<CheckedObject>> look_at_object(storage::ObjectStorage& storage, storage::ObjectName name);
 // Like look_at_object(), but verifies every byte. kCorrupt and kUnsupported name the object.
 Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storage::ObjectName name);
+// Reads and verifies a snapshot without its anchor. Empty: the object has segment data.
+Task<Result<std::optional<container::Snapshot>>> read_snapshot(storage::ObjectStorage& storage,
+                                                               storage::ObjectName name);
 
 }  // namespace millrace::inspect

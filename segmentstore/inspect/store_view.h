@@ -44,6 +44,7 @@ public:
     std::uint32_t container_count() const { return static_cast<std::uint32_t>(slots_.size()); }
     // nullptr: it was never opened by a store, or has trouble.
     const container::Container* container(ContainerId id) const;
+    container::Container* container(ContainerId id) { return slots_.at(id.number()).container.get(); }
     const log::DurableLog* log(ContainerId id) const;
     const std::optional<Error>& trouble(ContainerId id) const { return slots_.at(id.number()).trouble; }
     storage::LongTermStorage& storage() { return *storage_; }

@@ -157,7 +157,9 @@ private:
 }  // namespace
 
 void VerifyReport::add(const Error& error, std::string_view where) {
-    std::vector<std::string>& list = error.is(ErrorCode::kPermissionDenied) ? unchecked : damage;
+    const bool unread = error.is(ErrorCode::kPermissionDenied) || error.is(ErrorCode::kUnauthenticated) ||
+                        error.is(ErrorCode::kUnavailable);
+    std::vector<std::string>& list = unread ? unchecked : damage;
     std::string text = std::string{where} + error.detail();
     // Skip duplicates: an error that stops the overall check recurs in the checks of the parts.
     if (std::ranges::find(list, text) == list.end()) list.push_back(std::move(text));

@@ -6,6 +6,7 @@
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/runtime/fresh_directory.h"
+#include "segmentstore/server/store_moved.h"
 
 namespace millrace::segmentstore {
 
@@ -15,6 +16,8 @@ constexpr std::string_view kFormatMagic = "mr-store";
 constexpr std::size_t kFormatBytes = 8 + 4 + 4 + 16 + 16 + 4;
 // The format version that did not yet record the journal.
 constexpr std::uint32_t kFormatWithoutJournal = 2;
+// The format of a directory that was imported into a cluster. Earlier programs refuse it as a newer one.
+constexpr std::uint32_t kFormatMoved = 4;
 constexpr const char* kFormatName = "segmentstore.format";
 
 // Empty when there is no such file.
@@ -29,19 +32,44 @@ Task<Result<ByteBuffer>> read_whole(Disk& disk, std::string path) {
     co_return bytes;
 }
 
-}  // namespace
+Task<Result<void>> replace_file(Disk& disk, std::string directory, std::string name, ByteBuffer contents) {
+    const std::string path = directory + "/" + name;
+    const std::string temporary = path + ".new";
+    MR_CO_TRY(auto file, co_await disk.open(temporary, {OpenMode::kCreate, false}));
+    MR_CO_TRY_VOID(co_await file->truncate(0));
+    MR_CO_TRY_VOID(co_await file->write_and_sync(0, contents.view()));
+    file.reset();
+    MR_CO_TRY_VOID(co_await disk.rename(temporary, path));
+    co_return co_await disk.sync_directory(directory);
+}
 
-ByteBuffer encode_store_format(const StoreFormat& format) {
+ByteBuffer encode_as(std::uint32_t version, const StoreFormat& format) {
     ByteBuffer bytes;
     LittleEndianWriter out{bytes};
     out.bytes(as_bytes(kFormatMagic));
-    out.u32(kStoreFormat);
+    out.u32(version);
     out.u32(format.containers);
     out.bytes(format.storage);
     out.bytes(format.journal.value_or(log::StoreUuid{}));
     out.u32(crc32c(bytes.view()));
     return bytes;
 }
+
+// The cluster's id takes the place of the journal's.
+std::optional<MovedStore> decode_moved(ByteView bytes) {
+    LittleEndianReader in{bytes};
+    in.bytes(kFormatMagic.size() + 4);
+    const std::uint32_t containers = in.u32();
+    MovedStore moved;
+    std::ranges::copy(in.bytes(moved.storage.size()), moved.storage.begin());
+    std::ranges::copy(in.bytes(moved.cluster.size()), moved.cluster.begin());
+    if (!std::ranges::equal(encode_as(kFormatMoved, {containers, moved.storage, moved.cluster}), bytes)) return {};
+    return moved;
+}
+
+}  // namespace
+
+ByteBuffer encode_store_format(const StoreFormat& format) { return encode_as(kStoreFormat, format); }
 
 Result<StoreFormat> decode_store_format(ByteView bytes) {
     LittleEndianReader in{bytes};
@@ -56,6 +84,10 @@ Result<StoreFormat> decode_store_format(ByteView bytes) {
     const std::uint32_t checksum = in.u32();
     if (as_text(magic) != kFormatMagic) {
         return Error{ErrorCode::kCorrupt, "it is not a format file of a segment store"};
+    }
+    if (decode_moved(bytes)) {
+        return Error{ErrorCode::kUnsupported,
+                     "'millrace cluster import' has moved this directory's data into a cluster. Use that cluster"};
     }
     if (version > kStoreFormat) {
         return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote it (format " +
@@ -98,16 +130,20 @@ Task<Result<StoreFormat>> read_store_format(Runtime runtime, std::string directo
 }
 
 Task<Result<void>> write_store_format(Runtime runtime, std::string directory, StoreFormat format) {
-    Disk& disk = runtime.disk;
-    const std::string path = directory + "/" + kFormatName;
-    const std::string temporary = path + ".new";
-    MR_CO_TRY(auto file, co_await disk.open(temporary, {OpenMode::kCreate, false}));
-    MR_CO_TRY_VOID(co_await file->truncate(0));
-    const ByteBuffer contents = encode_store_format(format);
-    MR_CO_TRY_VOID(co_await file->write_and_sync(0, contents.view()));
-    file.reset();
-    MR_CO_TRY_VOID(co_await disk.rename(temporary, path));
-    co_return co_await disk.sync_directory(directory);
+    return replace_file(runtime.disk, std::move(directory), kFormatName, encode_store_format(format));
+}
+
+Task<Result<std::optional<MovedStore>>> read_store_moved(Runtime runtime, std::string directory) {
+    MR_CO_TRY(const ByteBuffer bytes, co_await read_whole(runtime.disk, directory + "/" + kFormatName));
+    co_return decode_moved(bytes.view());
+}
+
+Task<Result<void>> mark_store_moved(Runtime runtime, std::string directory, MovedStore moved) {
+    MR_CO_TRY(const StoreFormat format, co_await read_store_format(runtime, directory));
+    MR_CO_TRY_VOID(co_await replace_file(runtime.disk, directory, std::string{kFormatName} + ".before-import",
+                                         encode_store_format(format)));
+    co_return co_await replace_file(runtime.disk, directory, kFormatName,
+                                    encode_as(kFormatMoved, {format.containers, moved.storage, moved.cluster}));
 }
 
 Task<Result<OpenedStore>> open_store(Runtime runtime, std::string directory, std::string storage_root,

@@ -5,14 +5,12 @@
 #include <set>
 
 #include "common/base/crc32c.h"
-#include "common/model/store_attributes.h"
+#include "segmentstore/tables/archive_names.h"
 
 namespace millrace::tables {
 
 namespace {
 
-constexpr const char* kChangelog = "#internal table-changes";
-constexpr std::string_view kFilePrefix = "#internal table-file-";
 static_assert(container::is_internal_name(kChangelog) && container::is_internal_name(kFilePrefix));
 
 constexpr std::int64_t kReadPieceBytes = 1024 * 1024;
@@ -20,8 +18,6 @@ constexpr std::int64_t kReadPieceBytes = 1024 * 1024;
 constexpr std::size_t kCopyPieceBytes = 256 * 1024;
 constexpr std::chrono::seconds kRoomPatience{30};
 
-std::string file_segment(std::uint64_t number) { return std::string{kFilePrefix} + std::to_string(number); }
-container::AttributeId manifest_attribute() { return {tagged_attribute("mr-table", 0).bytes}; }
 Error archive_closed() { return {ErrorCode::kClosed, "the container stopped"}; }
 Error log_is_full() { return {ErrorCode::kNoSpace, "the log has no room"}; }
 

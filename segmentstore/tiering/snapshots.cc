@@ -7,6 +7,7 @@
 #include "common/base/crc32c.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/tiering/object_format.h"
+#include "segmentstore/tiering/snapshot_row.h"
 
 namespace millrace::tiering {
 
@@ -27,6 +28,30 @@ Error log_without_state(std::string what) { return {ErrorCode::kCorrupt, std::mo
 
 }  // namespace
 
+SnapshotSegment snapshot_row(const Segment& segment, container::Lsn committed,
+                             container::ContainerMutations mutations) {
+    SnapshotSegment row;
+    row.key = segment.key;
+    row.name = segment.name;
+    row.policy = segment.policy;
+    row.sealed = segment.committed.sealed;
+    row.length = segment.committed.length;
+    row.start_offset = segment.committed.start_offset;
+    row.last_modified_ms = segment.committed.last_modified_ms;
+    // The snapshot excludes uncommitted operations.
+    row.newest = std::min(segment.admitted.newest, committed);
+    row.tiered_end = segment.tiered.end();
+    for (const auto& [id, attribute] : segment.attributes) {
+        const std::int64_t value = mutations.snapshot_admitted_attributes ? attribute.value : attribute.committed;
+        if (value != container::kNoAttributeValue) row.attributes.emplace_back(id, value);
+    }
+    std::sort(row.attributes.begin(), row.attributes.end());
+    row.extents.assign(segment.tiered.extents().begin(), segment.tiered.extents().end());
+    row.times = segment.times;
+    row.merged = segment.merged;
+    return row;
+}
+
 // All of the committed state. Nothing here suspends, so nothing changes meanwhile.
 ByteBuffer Snapshots::encode_state(SnapshotHead& head) const {
     const auto segments = table_.sorted_by_key();
@@ -37,25 +62,7 @@ ByteBuffer Snapshots::encode_state(SnapshotHead& head) const {
     ByteBuffer body;
     encode_snapshot_head(head, body);
     for (const auto& segment : segments) {
-        SnapshotSegment row;
-        row.key = segment->key;
-        row.name = segment->name;
-        row.policy = segment->policy;
-        row.sealed = segment->committed.sealed;
-        row.length = segment->committed.length;
-        row.start_offset = segment->committed.start_offset;
-        row.last_modified_ms = segment->committed.last_modified_ms;
-        // The snapshot excludes uncommitted operations.
-        row.newest = std::min(segment->admitted.newest, table_.committed());
-        row.tiered_end = segment->tiered.end();
-        for (const auto& [id, attribute] : segment->attributes) {
-            const std::int64_t value = mutations_.snapshot_admitted_attributes ? attribute.value : attribute.committed;
-            if (value != container::kNoAttributeValue) row.attributes.emplace_back(id, value);
-        }
-        std::sort(row.attributes.begin(), row.attributes.end());
-        row.extents.assign(segment->tiered.extents().begin(), segment->tiered.extents().end());
-        row.times = segment->times;
-        row.merged = segment->merged;
+        const SnapshotSegment row = snapshot_row(*segment, table_.committed(), mutations_);
         encode_snapshot_segment(row, body);
     }
     for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, body);

@@ -17,6 +17,7 @@
 #include "segmentstore/log/bookkeeper/ledger_paths.h"
 #include "segmentstore/log/ledger/log_record_change.h"
 #include "segmentstore/log/ledger/log_record_format.h"
+#include "segmentstore/log/ledger/log_record_path.h"
 
 namespace millrace::ledger {
 
@@ -28,11 +29,8 @@ using metadata::Version;
 
 // A node that the metadata store can always check.
 constexpr std::string_view kRoot = "/";
-constexpr std::string_view kLogs = "/cluster/logs/";
 constexpr std::string_view kNextLedger = "/cluster/next-ledger";
 constexpr std::string_view kBookKeeper = "/bookkeeper";
-// Logs per parent node, because a node has at most 1,000 children.
-constexpr std::uint32_t kLogsTogether = 256;
 // Ledger ids are taken from ZooKeeper in blocks.
 constexpr std::uint64_t kIdsTogether = 100;
 
@@ -41,9 +39,6 @@ constexpr std::chrono::milliseconds kLongestPause{250};
 // How long to wait for a new session after one expires.
 constexpr std::chrono::seconds kSessionPatience{5};
 
-std::string record_path(ContainerId log) {
-    return std::string{kLogs} + std::to_string(log.number() / kLogsTogether) + "/" + to_string(log);
-}
 // For ids as large as ours, all supported layouts give the same path.
 std::string node_path(LedgerId ledger) {
     return std::string{kBookKeeper} + bookkeeper::ledger_path(bookkeeper::Layout::kHierarchical, ledger);

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The names of the internal segments that hold a container's tables (docs/formats/tables.md). Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "common/model/store_attributes.h"
+#include "segmentstore/container/operation.h"
+
+namespace millrace::tables {
+
+inline constexpr const char* kChangelog = "#internal table-changes";
+inline constexpr std::string_view kFilePrefix = "#internal table-file-";
+
+inline std::string file_segment(std::uint64_t number) { return std::string{kFilePrefix} + std::to_string(number); }
+// Of the changelog. Its value is the number of the file segment that holds the checkpoint's manifest.
+inline container::AttributeId manifest_attribute() { return {tagged_attribute("mr-table", 0).bytes}; }
+
+}  // namespace millrace::tables
