@@ -4,6 +4,7 @@
 configure_file(version.h.in ${CMAKE_CURRENT_BINARY_DIR}/include/cli/version.h @ONLY)
 
 add_subdirectory(node)
+add_subdirectory(migrate)
 
 millrace_library(cli
   SOURCES acknowledgements.cc admin.cc admin_table.cc bench.cc bench_end_to_end.cc bench_latency.cc bench_limits.cc bench_null_server.cc bench_read.cc
@@ -12,7 +13,8 @@ millrace_library(cli
     server_process.cc server_settings.cc settings_command.cc settings_options.cc standalone.cc standalone_server.cc storage_lock.cc stream.cc stream_epochs.cc stream_policy.cc
     controller_call.cc group.cc group_description.cc group_read.cc heatmap_svg.cc heatmap_text.cc heatmap_view.cc stream_heatmap.cc stream_place.cc wall_time.cc
     table.cc table_input.cc table_text.cc version_command.cc wire_check.cc wire_stream.cc write.cc write_progress.cc write_run.cc atomic_write.cc transaction.cc cluster_status.cc node_disk.cc
-  USES node disk_guard cluster client controller inspect segmentstore tables container bookie ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
+    migrate_commands.cc recovery_report.cc
+  USES migrate backup node disk_guard cluster client controller inspect segmentstore tables container bookie ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
 # Only one small file is compiled again when the commit is another.

@@ -14,6 +14,7 @@
 
 #include "cli/admin_table.h"
 #include "cli/machine.h"
+#include "cli/migrate_commands.h"
 #include "cli/reader_lock.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/runtime/asio/asio_runtime.h"
@@ -357,15 +358,19 @@ int run_admin(UniqueFunction<Task<int>(Runtime)> action) {
 }  // namespace
 
 void add_admin_commands(CLI::App& root, CommandLine& line) {
-    CLI::App* admin = root.add_subcommand("admin", "Inspect and verify a data directory");
+    CLI::App* admin = root.add_subcommand("admin", "Inspect and verify a data directory, or recover a cluster");
     admin->require_subcommand(1);
     const auto arguments = std::make_shared<AdminArguments>();
     const auto add = [&](const char* name, const char* about, const char* footer, auto action) {
         CLI::App* command = admin->add_subcommand(name, about);
         command->add_option("DATA-DIR", arguments->place.data_directory, "The data directory of a server")->required();
-        command->add_option(
+        CLI::Option* directory = command->add_option(
             "--storage-dir", arguments->place.storage_directory,
             "The server's long-term storage directory, if it is not the default one inside the data directory");
+        command
+            ->add_option("--storage", arguments->place.storage_directory, "The same as file:DIR or s3://BUCKET/PREFIX")
+            ->type_name("PLACE")
+            ->excludes(directory);
         add_output_option(*command, line);
         command->footer(footer);
         command->callback([&line, arguments, action] {
@@ -425,6 +430,7 @@ void add_admin_commands(CLI::App& root, CommandLine& line) {
         "  millrace admin objects ./data\n"
         "  millrace admin objects ./data --storage-dir /mnt/archive",
         table(objects_table));
+    add_recover_command(*admin, line);
 }
 
 }  // namespace millrace::cli

@@ -4,6 +4,7 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/command.h"
+#include "cli/migrate_commands.h"
 #include "cli/version.h"
 
 namespace millrace::cli {
@@ -21,6 +22,7 @@ void add_commands(CLI::App& root, CommandLine& line) {
     add_standalone_command(root, line);
     add_node_commands(root, line);
     add_cluster_commands(root, line);
+    add_import_commands(*root.get_subcommand("cluster"), line);
     add_scope_commands(root, line);
     add_stream_commands(root, line);
     add_write_command(root, line);

@@ -172,6 +172,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         started = co_await node_->start_bookie();
         if (!started && started.error().is(ErrorCode::kCorrupt)) co_return damaged_journal(started.error(), id);
         if (!started) co_return port_error("built-in bookie", settings_.ledger_port, started.error());
+        copy_keeper_.emplace(runtime_, node_->view(), id, settings_.storage_root(), *settings_.metadata_copy);
     }
     if (settings_.is_controller) {
         const Result<void> started =
@@ -215,6 +216,7 @@ Task<void> NodeServer::stop() {
     if (node_) co_await node_->close();
     co_await sessions_.close();
     if (disk_) co_await disk_->close();
+    if (copy_keeper_) co_await copy_keeper_->close();
     if (http_) co_await http_->close();
     gate_.shut();
     stopping_.notify_all();
@@ -236,6 +238,7 @@ const telemetry::Health& NodeServer::health() {
     if (health_.state() == telemetry::HealthState::kStopping) return health_;
     if (node_) {
         node_->report(health_);
+        if (copy_keeper_) health_.degraded("metadata copy", copy_keeper_->trouble());
     } else {
         health_.degraded("ZooKeeper", sessions_.trouble());
         if (disk_) health_.degraded("disk", disk_->troubles().front().sentence);

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "cli/migrate/copy_keeper.h"
 #include "cli/node/cluster_node.h"
 #include "cli/node/disk_guard.h"
 #include "cli/node/join.h"
@@ -61,6 +62,7 @@ private:
     std::uint64_t place_ = 0;
     std::optional<DiskGuard> disk_;
     std::optional<ClusterNode> node_;
+    std::optional<migrate::CopyKeeper> copy_keeper_;
     bool ending_ = false;
     Signal stopping_;
     Gate gate_;

@@ -76,6 +76,11 @@ struct NodeSettings : ServerSettings {
                60 * kSecond,
                "How long a node that is asked to stop may take to hand its containers over",
                {.max = 3600 * kSecond}};
+    Time metadata_copy{*this,
+                       "metadata-copy-seconds",
+                       300 * kSecond,
+                       "How often the cluster saves its metadata in long-term storage, if it has changed",
+                       {.min = kSecond, .max = 86'400 * kSecond}};
     Number copies{*this,
                   "copies",
                   3,

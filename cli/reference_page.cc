@@ -71,8 +71,9 @@ std::string settings_of(const CLI::App& command) {
                "server](settings.md#server).\n\n";
     }
     const bool is_node = std::find(names.begin(), names.end(), "`--zookeeper`") != names.end();
-    if (is_node) return "Takes the [settings of a node](settings.md#node).\n\n";
-    if (names.size() > kNamed) return "Takes every [setting of a server](settings.md#server).\n\n";
+    if (is_node && command.get_option_no_throw("--data-dir") != nullptr)
+        return "Takes the [settings of a node](settings.md#node).\n\n";
+    if (!is_node && names.size() > kNamed) return "Takes every [setting of a server](settings.md#server).\n\n";
     return "[Settings](settings.md): " + join(names, ", ") + ".\n\n";
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cli/node/insist.h"
+#include "cli/node/unfinished_cluster.h"
 #include "common/cluster/settings.h"
 #include "common/metadata/settled_store.h"
 #include "common/model/segment_name.h"
@@ -110,6 +111,11 @@ public:
 
 private:
     Task<Result<Cluster>> join(std::string value) {
+        if (value.starts_with(kUnfinishedMark)) {
+            const std::string command = value.substr(0, value.find('\n')).substr(kUnfinishedMark.size());
+            co_return refuse("the cluster at " + request_.place + " is not ready, because 'millrace " + command +
+                             "' has not finished. Wait for that command, or run it again");
+        }
         Cluster cluster;
         records::ClusterSettings& settings = cluster.settings;
         if (!settings.ParseFromString(value) || settings.cluster().size() != ClusterId{}.size()) {
@@ -170,29 +176,14 @@ private:
             (void)co_await store_.remove(std::string{kFormingPath});
             co_return Error{storage.error()}.while_doing("the cluster's long-term storage");
         }
-        Random& random = runtime_.random;
-        ClusterId id{};
-        random.fill(id);
-        std::array<std::byte, 16> password{};
-        random.fill(password);
-        records::ClusterSettings settings;
-        settings.set_version(cluster::kNewestLevel);
-        settings.set_cluster(std::string{as_text(id)});
-        settings.set_created_ms(runtime_.clock.wall_now().time_since_epoch().count());
-        settings.set_containers(request_.containers);
-        settings.set_slots(kHashSlots);
-        settings.set_storage(std::string{as_text(*storage)});
-        settings.set_copies(request_.copies);
-        settings.set_acks(request_.acks);
-        settings.set_log(static_cast<records::LogKind>(request_.log));
-        settings.set_first_ledger(kLedgerIds + (random.between(0, 1u << 30) << 32));
-        settings.set_ledger_password(to_hex(password));
+        const records::ClusterSettings settings = new_cluster_settings(runtime_, request_, *storage);
         std::vector<Operation> operations;
         operations.emplace_back(metadata::Remove{std::string{kFormingPath}});
         operations.emplace_back(Create{std::string{kSettingsPath}, settings.SerializeAsString()});
         MR_CO_TRY_VOID(co_await store_.multi(std::move(operations)));
-        MR_LOG_INFO("made a new cluster", {"zookeeper", request_.place}, {"cluster", to_hex(id)},
-                    {"containers", request_.containers}, {"storage", request_.storage_root});
+        MR_LOG_INFO("made a new cluster", {"zookeeper", request_.place},
+                    {"cluster", to_hex(as_bytes(settings.cluster()))}, {"containers", request_.containers},
+                    {"storage", request_.storage_root});
         co_return ok();
     }
 
@@ -215,6 +206,28 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_cluster_storage(Run
     if (!storage) co_return std::move(storage).error().while_doing("the cluster's long-term storage");
     if (as_text((*storage)->id()) == settings.storage()) co_return std::move(storage);
     co_return refuse("'" + root + "' is the long-term storage of another cluster or server");
+}
+
+records::ClusterSettings new_cluster_settings(Runtime runtime, const ClusterRequest& request,
+                                              const storage::StorageId& storage) {
+    Random& random = runtime.random;
+    ClusterId id{};
+    random.fill(id);
+    std::array<std::byte, 16> password{};
+    random.fill(password);
+    records::ClusterSettings settings;
+    settings.set_version(cluster::kNewestLevel);
+    settings.set_cluster(std::string{as_text(id)});
+    settings.set_created_ms(runtime.clock.wall_now().time_since_epoch().count());
+    settings.set_containers(request.containers);
+    settings.set_slots(kHashSlots);
+    settings.set_storage(std::string{as_text(storage)});
+    settings.set_copies(request.copies);
+    settings.set_acks(request.acks);
+    settings.set_log(static_cast<records::LogKind>(request.log));
+    settings.set_first_ledger(kLedgerIds + (random.between(0, 1u << 30) << 32));
+    settings.set_ledger_password(to_hex(password));
+    return settings;
 }
 
 ClusterId Cluster::id() const {

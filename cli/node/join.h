@@ -47,6 +47,10 @@ struct Cluster {
 // missing), kUnsupported, kCorrupt, kClosed (the sessions were closed), those of Disk.
 Task<Result<Cluster>> join_cluster(Runtime runtime, metadata::Sessions& sessions, ClusterRequest request);
 
+// With a new id, password and range of ledger ids.
+records::ClusterSettings new_cluster_settings(Runtime runtime, const ClusterRequest& request,
+                                              const storage::StorageId& storage);
+
 // kFailedPrecondition: the storage is missing or is not this cluster's. `settings` outlives the call.
 Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_cluster_storage(Runtime runtime, std::string root,
                                                                              const records::ClusterSettings& settings);

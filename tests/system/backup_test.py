@@ -20,6 +20,21 @@ def commands_of(page, heading):
     return re.search(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL).group(1)
 
 
+def run_commands(commands, places, variables=None):
+    """Runs a page's commands with other values for its shell variables. Returns their output."""
+    for name, place in places.items():
+        commands = re.sub(rf"^{name}=\S+", f"{name}='{place}'", commands, flags=re.MULTILINE)
+    commands = "".join(f"{name}='{place}'\n" for name, place in places.items()) + commands
+    path = f"{os.path.dirname(os.path.abspath(MILLRACE))}:{os.environ['PATH']}"
+    environment = dict(os.environ, PATH=path, **(variables or {}))
+    done = subprocess.run(
+        ["bash", "-e", "-c", commands], capture_output=True, text=True, timeout=PATIENCE_S, env=environment
+    )
+    if done.returncode != 0:
+        raise AssertionError(done)
+    return done.stdout
+
+
 class Load(threading.Thread):
     """Streams that are written, scaled and deleted, one after the other, until stopped."""
 
@@ -61,16 +76,7 @@ class Load(threading.Thread):
 @unittest.skipUnless(shutil.which("rsync"), "rsync is not installed")
 class BackupTest(SystemTest):
     def shell(self, commands):
-        places = {"data": self.path("data"), "backup": self.path("backup")}
-        for name, place in places.items():
-            commands = re.sub(rf"^{name}=\S+", f"{name}='{place}'", commands, flags=re.MULTILINE)
-        commands = "".join(f"{name}='{place}'\n" for name, place in places.items()) + commands
-        environment = dict(os.environ, PATH=f"{os.path.dirname(os.path.abspath(MILLRACE))}:{os.environ['PATH']}")
-        done = subprocess.run(
-            ["bash", "-e", "-c", commands], capture_output=True, text=True, timeout=PATIENCE_S, env=environment
-        )
-        self.assertEqual(done.returncode, 0, done)
-        return done.stdout
+        return run_commands(commands, {"data": self.path("data"), "backup": self.path("backup")})
 
     def test_a_copy_of_a_running_server_is_whole(self):
         # Little files and windows: much changes while it is copied.

@@ -214,15 +214,19 @@ def with_lengths(events):
     return b"".join(struct.pack(">i", len(event)) + event for event in events)
 
 
+def split_events(read):
+    events = []
+    while read:
+        (length,) = struct.unpack_from(">i", read)
+        events.append(read[4 : 4 + length])
+        read = read[4 + length :]
+    return events
+
+
 class DataTest(SystemTest):
     def events_of(self, stream, *options):
         read = self.done(run("read", stream, "--framing", "length", *options, controller=self.server_.controller)).out
-        events = []
-        while read:
-            (length,) = struct.unpack_from(">i", read)
-            events.append(read[4 : 4 + length])
-            read = read[4 + length :]
-        return events
+        return split_events(read)
 
     def assert_holds(self, expected, events, what):
         digest = hashlib.sha256(b"\n".join(sorted(events))).hexdigest()

@@ -103,7 +103,7 @@ class StandaloneTest(OneServer):
         self.check_stream(server)
         self.assertGreater(metric(server, "millrace_storage_s3_received_bytes_total"), len(self.lines) - 16 * MIB)
         self.assertEqual(server.terminate(), 0)
-        self.done(run("admin", "verify", server.directory, "--storage-dir", self.place))
+        self.done(run("admin", "verify", server.directory, "--storage", self.place))
         self.assertNotIn(KEYS["AWS_SECRET_ACCESS_KEY"], server.log_tail())
 
     def test_appends_and_a_shutdown_do_not_wait_for_a_server_that_hangs(self):

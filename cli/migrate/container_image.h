@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A container whose bytes are all in long-term storage. Its snapshot needs no log entry, so a new cluster can start
+// from it before any bookie runs (docs/internals/decisions/recovery.md).
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <vector>
+
+#include "segmentstore/container/snapshot.h"
+#include "segmentstore/storage/object_storage.h"
+
+namespace millrace::migrate {
+
+// Each import or recovery begins a generation. It is the upper half of every owner's epoch, so no owner of an earlier
+// generation can choose a name that a later one uses.
+using Generation = std::uint32_t;
+inline Generation generation_of(OwnerEpoch epoch) { return static_cast<Generation>(epoch.number() >> 32); }
+inline OwnerEpoch first_epoch_of(Generation generation) { return OwnerEpoch{std::uint64_t{generation} << 32}; }
+
+struct ContainerImage {
+    container::Lsn lsn{1};     // at or above every segment's key
+    std::int64_t wall_ms = 0;  // a later recovery reports the container as complete up to this time
+    std::vector<container::SnapshotSegment> segments;  // by key; none is a merged source
+    // The container removes these objects when it opens, except for those in which a segment has bytes.
+    std::set<container::ObjectId> garbage;
+};
+
+inline container::ObjectId id_of(const storage::ObjectName& name) { return {name.epoch, name.sequence}; }
+
+// The objects of each container, sorted.
+using Listing = std::vector<std::vector<storage::ObjectName>>;
+Task<Result<Listing>> list_objects(storage::ObjectStorage& storage, std::uint32_t containers);
+Generation newest_generation(const Listing& listing);
+
+// Stores the snapshot, and returns the anchor for a log that begins with entry 1. `image` outlives the call.
+Task<Result<Bytes>> store_image(storage::ObjectStorage& storage, storage::ObjectName name, const ContainerImage& image);
+
+}  // namespace millrace::migrate

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Saves the cluster's metadata in long-term storage at intervals. Every segment store has a keeper, and the one with
+// the lowest number does the work. The leader cannot, because a plain controller has no storage.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction; the view outlives the keeper.
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "common/cluster/view.h"
+#include "segmentstore/storage/long_term_storage.h"
+
+namespace millrace::migrate {
+
+class CopyKeeper {
+public:
+    // `place` is that of the storage.
+    CopyKeeper(Runtime runtime, const cluster::View& view, cluster::NodeId node, std::string place,
+               std::chrono::nanoseconds period);
+
+    // Why copies have failed for a whole period; empty if they have not.
+    std::string trouble() const;
+    // Close the session first, or this waits for a copy that is being read.
+    Task<void> close();
+
+private:
+    Task<void> run();
+    bool is_responsible() const;
+    Task<Result<void>> save();
+
+    const Runtime runtime_;
+    const cluster::View& view_;
+    const cluster::NodeId node_;
+    const std::string place_;
+    const std::chrono::nanoseconds period_;
+    std::unique_ptr<storage::LongTermStorage> storage_;
+    std::optional<MonotonicTime> failing_since_;
+    std::string error_;
+    Signal closing_;
+    Gate gate_;
+};
+
+}  // namespace millrace::migrate
