@@ -158,8 +158,12 @@ void ContainerHost::give_up_or_retry(Place& place, Error error) {
         place.halted = true;
         place.wanted = false;
     } else if (error.is(ErrorCode::kFenced)) {
-        MR_LOG_WARN("container taken over by another process", {"container", place.id.number()},
-                    {"reason", error.to_string()});
+        if (parts_.directory.moves_away(place.id)) {
+            MR_LOG_INFO("container handed over", {"container", place.id.number()});
+        } else {
+            MR_LOG_WARN("container taken over by another process", {"container", place.id.number()},
+                        {"reason", error.to_string()});
+        }
         place.wanted = false;
     } else {
         MR_LOG_WARN("container opens again soon", {"container", place.id.number()}, {"reason", error.to_string()});
