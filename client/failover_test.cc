@@ -282,6 +282,20 @@ TEST(StoreFailover, TheRetryTimeoutHolds) {
     EXPECT_LT(w.took, 7s);
 }
 
+TEST(StoreFailover, AnIdleReaderOutlastsAnyNumberOfMoves) {
+    for (const auto between : {20s, 75s}) {
+        ThreeNodes w;
+        w.open();
+        for (std::size_t move = 0; move < 100; ++move) {
+            ASSERT_TRUE(w.delivers_within(between)) << "move " << move;
+            w.move(move % 3, (move + 1) % 3);
+            w.cluster.cut_connections();
+        }
+        w.write();
+        EXPECT_TRUE(w.delivers_within(1s));
+    }
+}
+
 TEST(StoreFailover, LeavesAFrozenNode) {
     ThreeNodes w;
     w.open_and_connect();

@@ -19,6 +19,8 @@ constexpr std::size_t kReadBytesMax = 1024 * 1024;
 constexpr std::size_t kReadBytesMin = 4 * 1024;
 // A store that is shutting down answers waiting reads with nothing.
 constexpr std::chrono::milliseconds kEmptyReplyPause{10};
+// A read that fails later than this was waiting for data.
+constexpr std::chrono::seconds kHeldRead{5};
 // A connection whose store ignores even keep-alives ends after a time between these.
 constexpr std::chrono::seconds kSilenceMin{60};
 constexpr std::chrono::seconds kSilenceMax{90};
@@ -89,6 +91,7 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
     retry_.trying();
     // A connection may break unnoticed while the application is slow and no read is in flight.
     if (const std::uint64_t broken = pool.broken(); std::exchange(broken_, broken) != broken) store_was_away_ = true;
+    const bool store_is_back = store_was_away_;
     if (store_was_away_) {
         // A read beyond the end would wait until the segment has grown, and then start inside an event.
         SegmentQuestions ask{clock, pool, retry_};
@@ -108,6 +111,9 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
     auto reply = co_await pool.call(stream_, segment_, make, retry_, std::nullopt);
     if (asked) waited_since(*asked);
     if (reply) co_return co_await take_reply(std::move(*reply));
+    // The store answered the question above and then held the read, as it does for an idle segment. So the previous
+    // failure is over, although no data has come since.
+    if (store_is_back && asked && clock.now() - *asked >= kHeldRead) retry_.worked();
     store_was_away_ = true;
     co_return co_await retry_after(reply.error(), "reading segment " + name_);
 }
