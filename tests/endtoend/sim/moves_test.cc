@@ -159,15 +159,24 @@ TEST_F(Moves, TheSuccessorDoesNotReplayALongLog) {
     start();
     const int segment = segment_on(2);
     const ContainerId id = container(segment);
-    for (int count = 0; count < 12; ++count) {
+    // With more, the small cache of a simulated node would start the tiering.
+    for (int count = 0; count < 3; ++count) {
         world_.run([&]() -> Task<void> { co_return write(segment, 512 * 1024); });
         world_.run_for(200ms);
     }
-    // Now node 3 needs seconds to read that much.
-    for (const char* bookie : {"bookie1", "bookie2", "bookie3"}) world_.network().slow(bookie, "node3", 20ms);
+    const auto tiered = [this] {
+        std::size_t sum = 0;
+        for (const auto& [name, bytes] : nodes_->storage().objects()) sum += bytes.size();
+        return sum;
+    };
+    ASSERT_LT(tiered(), 512u * 1024);
+    const log::Index first_needed = nodes_->log_record(id)->first_needed;
     ASSERT_EQ(change({kMove, 3, id}), "done");
+    ASSERT_TRUE(within(30s, [&] { return report_of(2).released.contains(id); }));
+    EXPECT_GE(tiered(), 3u * 512 * 1024);
+    EXPECT_GT(nodes_->log_record(id)->first_needed, first_needed) << "the log still has the large events";
     EXPECT_TRUE(within(30s, [&] { return is_on(id, 3); }));
-    EXPECT_LT(longest_wait_ms(), 1000);
+    EXPECT_LT(longest_wait_ms(), 300);
 }
 
 TEST_F(Moves, IdleWritersAndWaitingReadersAreRedirectedAtOnce) {
