@@ -137,15 +137,16 @@ Task<void> SimNodes::write_log(cluster::LogKind log) {
     (void)co_await session->set(path, settings.SerializeAsString(), before.stat.version);
 }
 
-// A forgotten fence does harm only when several rare faults meet. So the simulation checks the promise itself: it has
-// the bookie confirm each fence that a takeover has set, and looks for it after the next start.
-Task<void> SimNodes::note_fences(std::uint32_t node, std::shared_ptr<Process> process) {
+// The other copies hide a bookie's mistake unless several rare faults meet. So the simulation checks each bookie's
+// promises itself. A fence counts as promised once the bookie has answered a fencing read.
+Task<void> SimNodes::watch_promises(std::uint32_t node, std::shared_ptr<Process> process) {
     Machine& machine = machines_[node - 1];
     while (!process->ending) {
         if (process->node && process->node->bookie() != nullptr && process->node->bookie()->address()) {
             bookie::Bookie& store = *process->node->bookie()->store();
             const std::shared_ptr<ledger::BookieConnection> connection = store.connect();
-            const std::vector<bookie::HeldLedger> ledgers = store.ledgers();
+            check_promises(node, store);
+            const std::vector<bookie::HeldLedger> ledgers = machine.held;
             for (const bookie::HeldLedger& held : ledgers) {
                 if (!held.fenced || !held.owner || machine.fenced.contains(held.id)) continue;
                 const auto answer = co_await connection->read(held.id, ledger::kNoEntry, ledger::Fence::kYes);
@@ -158,10 +159,25 @@ Task<void> SimNodes::note_fences(std::uint32_t node, std::shared_ptr<Process> pr
     --tasks_;
 }
 
-void SimNodes::check_fences(std::uint32_t node, const bookie::Bookie& reopened) {
-    for (const bookie::HeldLedger& held : reopened.ledgers()) {
-        if (held.fenced || held.damaged || !machines_[node - 1].fenced.contains(held.id)) continue;
-        broken_promises_ += "node " + std::to_string(node) + " forgot the fence of ledger " + to_string(held.id) + "; ";
+void SimNodes::check_promises(std::uint32_t node, const bookie::Bookie& store) {
+    if (!options_.checks_promises) return;
+    Machine& machine = machines_[node - 1];
+    const std::vector<bookie::HeldLedger> earlier = std::exchange(machine.held, store.ledgers());
+    for (const bookie::HeldLedger& was : earlier) {
+        if (!was.owner || was.entries == 0) continue;
+        const auto is = std::ranges::find(machine.held, was.id, &bookie::HeldLedger::id);
+        std::string lost;
+        if (is == machine.held.end()) {
+            lost = "all";
+        } else if (!is->damaged && is->entries < was.entries) {
+            lost = "entries";
+        } else if (!is->damaged && !is->fenced && machine.fenced.contains(was.id)) {
+            lost = "the fence";
+        }
+        if (lost.empty()) continue;
+        const ledger::LogRecord record = log_record(was.owner->log).value();
+        if (std::ranges::count(record.ledgers, was.id, &ledger::LedgerRun::id) == 0) continue;
+        broken_promises_ += machine.host->name() + " lost " + lost + " of ledger " + to_string(was.id) + "; ";
     }
 }
 
@@ -178,6 +194,7 @@ Task<void> SimNodes::register_bookies() {
 Task<void> SimNodes::keep_house() {
     while (!stopping_) {
         if (own_faults_ && random_.one_in(5)) strike();
+        if (own_faults_ && random_.one_in(20)) co_await cut_all_power();
         if (options_.changes_log && !faults_ended_ && random_.one_in(10)) {
             MR_PROBE("endtoend.log_setting_changed");
             co_await write_log(static_cast<cluster::LogKind>(random_.between(0, 3)));
@@ -188,24 +205,35 @@ Task<void> SimNodes::keep_house() {
     --tasks_;
 }
 
+// Copies do not help against this: only what the bookies have synced survives. The worst moment is right after a bookie
+// has confirmed an entry, so the cut waits a little for one.
+Task<void> SimNodes::cut_all_power() {
+    const auto entries = [this] {
+        std::uint64_t sum = 0;
+        if (built_in(1) == nullptr) return sum;
+        for (const bookie::HeldLedger& held : built_in(1)->ledgers()) sum += held.entries;
+        return sum;
+    };
+    const std::uint64_t before = entries();
+    const MonotonicTime latest = world_.now() + 200ms;
+    while (before > 0 && entries() == before && world_.now() < latest) co_await sleep_for(world_.clock(), 100us);
+    for (std::uint32_t node = 1; node <= machines_.size() && own_faults_; ++node) {
+        if (machines_[node - 1].down) continue;
+        kill(node, sim::Death::kPowerCut);
+        start(node);
+    }
+}
+
 void SimNodes::strike() {
     const auto node = static_cast<std::uint32_t>(random_.between(1, machines_.size() + 1));
     const std::chrono::milliseconds duration{random_.between(1, 15'000)};
-    switch (random_.between(0, 5)) {
+    switch (random_.between(0, 4)) {
         case 0:
             return expire_session(node);
         case 1:
             return cut_from_zookeeper(node, duration);
         case 2:
             for (std::uint32_t each = 1; each <= machines_.size(); ++each) cut_from_zookeeper(each, duration);
-            return;
-        case 3:
-            // Copies do not help against this. Only what the bookies have synced survives.
-            for (std::uint32_t each = 1; each <= machines_.size(); ++each) {
-                if (machines_[each - 1].down) continue;
-                kill(each, sim::Death::kPowerCut);
-                start(each);
-            }
             return;
         default:
             // The machine is not down, so the process starts again when it has ended.
@@ -244,9 +272,9 @@ void SimNodes::start(std::uint32_t node) {
     ++tasks_;
     world_.spawn_on(
         *machine.host, [this, node, process = machine.process] { return live(node, process); }, machine.host->name());
-    if (!options_.checks_fences) return;
+    if (!options_.checks_promises) return;
     ++tasks_;
-    world_.spawn_on(*machine.host, [this, node, process = machine.process] { return note_fences(node, process); });
+    world_.spawn_on(*machine.host, [this, node, process = machine.process] { return watch_promises(node, process); });
 }
 
 Task<void> SimNodes::live(std::uint32_t node, std::shared_ptr<Process> process) {
@@ -321,7 +349,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         bookie.listen = {host, 3181};
         bookie.log = state().settings.log;
         bookie.before_serving = [this, node, &process](bookie::Bookie& opened) -> Task<Result<void>> {
-            check_fences(node, opened);
+            if (!process.ending) check_promises(node, opened);
             if (process.disk) MR_CO_TRY_VOID(co_await process.disk->claim(opened));
             if (!options_.bookie.before_serving) co_return ok();
             co_return co_await options_.bookie.before_serving(opened);
@@ -351,6 +379,7 @@ void SimNodes::restart_soon(std::uint32_t node) {
 
 void SimNodes::die(std::uint32_t node, sim::Death death) {
     Machine& machine = machines_.at(node - 1);
+    if (built_in(node) != nullptr) check_promises(node, *built_in(node));
     death == sim::Death::kKill ? machine.host->kill() : machine.host->crash();
     const std::shared_ptr<Process> process = std::move(machine.process);
     if (!process) return;

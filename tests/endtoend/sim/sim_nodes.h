@@ -39,8 +39,8 @@ public:
         std::chrono::seconds rebalance_after{60};
         std::uint64_t tiering_window_bytes = 64 * 1024 * 1024;
         cluster::LogKind log = cluster::LogKind::kBookKeeper;
-        bool changes_log = false;    // an operator changes `log` now and then, until the faults end
-        bool checks_fences = false;  // audit() reports fences that a restart has lost
+        bool changes_log = false;      // an operator changes `log` now and then, until the faults end
+        bool checks_promises = false;  // audit() reports fences and entries that a built-in bookie has lost
         std::uint64_t ledger_bytes_max = 64 * 1024 * 1024;
         cli::NodeBookieOptions bookie = small_bookie();  // without `listen` and `log`
     };
@@ -103,7 +103,8 @@ private:
         bool down = false;  // until start()
         Mount mount = Mount::kWorks;
         std::shared_ptr<Process> process{};
-        std::set<ledger::LedgerId> fenced{};  // its bookie has confirmed these fences
+        std::set<ledger::LedgerId> fenced{};     // its bookie has confirmed these fences
+        std::vector<bookie::HeldLedger> held{};  // at the last check
     };
     struct Bookie {
         sim::Node* host = nullptr;
@@ -116,11 +117,12 @@ private:
     Task<void> register_bookies();
     Task<void> keep_house();
     void strike();
+    Task<void> cut_all_power();
     void die(std::uint32_t node, sim::Death death);
     void restart_soon(std::uint32_t node);
     Task<void> write_log(cluster::LogKind log);
-    Task<void> note_fences(std::uint32_t node, std::shared_ptr<Process> process);
-    void check_fences(std::uint32_t node, const bookie::Bookie& reopened);
+    Task<void> watch_promises(std::uint32_t node, std::shared_ptr<Process> process);
+    void check_promises(std::uint32_t node, const bookie::Bookie& store);
 
     sim::World& world_;
     const Options options_;

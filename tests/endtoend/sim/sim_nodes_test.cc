@@ -68,10 +68,9 @@ bool is_caught(StreamWorkload::Options options) {
 }
 
 TEST(SimClusterMutants, AcknowledgingBeforeTheSyncIsCaught) {
-    EXPECT_TRUE(
-        is_caught({.plan = sim::FaultPlan::only({sim::Fault::kPowerCut, sim::Fault::kDiskStall, sim::Fault::kDiskSlow}),
-                   .mutations = {},
-                   .bookie_mutations = {{.acknowledge_before_sync = true}}}));
+    EXPECT_TRUE(is_caught({.plan = sim::FaultPlan::only({sim::Fault::kDiskSlow}),
+                           .mutations = {},
+                           .bookie_mutations = {{.acknowledge_before_sync = true}}}));
 }
 
 TEST(SimClusterMutants, ForgettingAFenceIsCaught) {

@@ -194,7 +194,7 @@ std::unique_ptr<SimServers> StreamWorkload::make_nodes() {
     options.rebalance_after = std::chrono::seconds{random_.between(1, 20)};
     options.tiering_window_bytes = 64u * 1024 << random_.between(0, 6);
     options.ledger_bytes_max = 16u * 1024 << random_.between(0, 8);
-    options.checks_fences = true;
+    options.checks_promises = true;
     options.log = cluster::LogKind::kBuiltIn;
     options.bookie.store.mutations = options_.bookie_mutations.value_or(bookie::BookieMutations{});
     options.bookie.collector.mutations = options_.collector_mutations.value_or(cli::CollectorMutations{});
