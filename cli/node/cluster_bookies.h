@@ -26,7 +26,7 @@ bool is_built_in(const ledger::BookieId& bookie);
 class ClusterBookies final : public ledger::Bookies {
 public:
     // A node that has lost its session registers again within this time. Its bookie stays writable meanwhile.
-    static constexpr std::chrono::seconds kGrace{2};
+    static constexpr std::chrono::seconds kGrace{1};
 
     // Returns a connection if the bookie runs in this process, otherwise null.
     using ConnectLocally = std::function<std::shared_ptr<ledger::BookieConnection>(const ledger::BookieId&)>;
