@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The factory: the only place that puts the client on a real event loop with a thread of its own and
-// on gRPC.
+// The client factory. Only this file binds the client to gRPC and to a real event loop with its own thread.
 #include "millrace/client.h"
 
 #include <utility>

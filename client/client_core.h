@@ -23,7 +23,7 @@ namespace millrace::client {
 
 struct Timeouts {
     std::chrono::nanoseconds connect{};
-    std::chrono::nanoseconds retry{};  // 0: for ever
+    std::chrono::nanoseconds retry{};  // 0 means no limit
 };
 
 class ClientCore {
@@ -36,7 +36,7 @@ public:
           timeouts{timeouts_in},
           mutations{mutations_in},
           controller{runtime_in, rpc, std::move(controllers), timeouts_in.connect} {}
-    // With one fixed controller.
+    // Uses one fixed controller.
     ClientCore(Runtime runtime_in, Home home_in, std::unique_ptr<rpc::Channel> channel, Endpoint controller_address,
                Timeouts timeouts_in, ClientMutations mutations_in = {})
         : runtime{runtime_in},
@@ -45,7 +45,8 @@ public:
           mutations{mutations_in},
           controller{runtime_in, std::move(channel), std::move(controller_address), timeouts_in.connect} {}
 
-    // The retry rule for one segment. `connected_before`: its writer or reader has reached some store already.
+    // Returns the retry policy for one segment. `connected_before`: the segment's writer or reader has already reached
+    // a store.
     Retry segment_retry(bool connected_before) const {
         if (connected_before) return {runtime.clock, timeouts.retry, timeouts.retry};
         return {runtime.clock, timeouts.connect, timeouts.retry, kFailoverAllowance};

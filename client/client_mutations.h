@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Planted defects. Tests break one client rule at a time to prove that the simulator notices.
+// Deliberate bugs for mutation testing. Tests break one client rule at a time to prove that the simulator notices.
 #pragma once
 
 namespace millrace::client {

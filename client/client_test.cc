@@ -49,7 +49,7 @@ protected:
     void on_loop(F start) {
         ASSERT_TRUE(block_on<void>(core_->home, std::move(start)).ok());
     }
-    // Changes the cluster, or looks at it.
+    // Runs a function that changes or inspects the fake cluster.
     template <class F>
     void with_cluster(F work) {
         on_loop([this, work]() -> Task<Result<void>> {
@@ -424,7 +424,7 @@ TEST_F(ClientTest, TruncatesWhereAReaderIsBetweenSegments) {
     };
     EXPECT_EQ(cut_at({{a, 56}, {b, 40}}), (Cut{{a, 56}, {b, 40}}));
     EXPECT_EQ(cut_at({{e, 8}, {d, 16}}), (Cut{{e, 8}, {d, 16}}));
-    // The first segment is read and only its second successor waits, for the other one.
+    // The first segment is finished. Only its second successor still waits for another predecessor.
     EXPECT_EQ(cut_at({{a, 56}, {b, 40}, {c, 24}}), (Cut{{b, 40}, {c, 24}, {d, -1}}));
     EXPECT_EQ(cut_at({{a, 56}, {b, 40}, {e, 8}}), (Cut{{b, 40}, {e, 8}, {d, -1}}));
     // The same holds for a reader that began after the first segment.
@@ -536,7 +536,7 @@ TEST(Client, ChecksItsOptions) {
 }
 
 TEST(Client, SaysWhichControllerItCouldNotReachAndForHowLong) {
-    // A port that was free a moment ago: nobody listens there.
+    // Find a port that was free a moment ago, so that nothing listens on it.
     AsioRuntime runtime;
     std::string address;
     runtime.run_main([&]() -> Task<int> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The client against three controllers and three stores that die, freeze and move segments, in virtual time.
+// Tests the client in virtual time against three controllers and three stores that die, freeze and move segments.
 #include <gtest/gtest.h>
 
 #include <thread>
@@ -88,7 +88,7 @@ public:
         write();
         ASSERT_TRUE(delivers_within(1s));
     }
-    // One event into each segment.
+    // Writes one event to each segment.
     void write() {
         for (const auto& [id, segment] : cluster.segments()) {
             const std::string key = std::to_string(id.value);
@@ -96,7 +96,7 @@ public:
             EXPECT_TRUE(writer->write(position, key + "#" + std::to_string(written[key]++), {}).ok());
         }
     }
-    // Whether the reader has then returned every event once and in order.
+    // Whether the reader returns every event once and in order within `time`.
     bool delivers_within(std::chrono::nanoseconds time) {
         world.run_for(time);
         while (const auto next = consumer->poll()) {
@@ -236,7 +236,7 @@ TEST(StoreFailover, ResumesAsSoonAsTheSuccessorServes) {
     w.cluster.kill_store(0);
     w.write();
     EXPECT_FALSE(w.delivers_within(100ms));
-    EXPECT_EQ(w.read.size(), 5u);  // the living stores go on
+    EXPECT_EQ(w.read.size(), 5u);  // the surviving stores keep serving
     w.world.run_for(14s);
     w.move(0, 1);
     EXPECT_TRUE(w.delivers_within(100ms));
@@ -253,7 +253,8 @@ TEST(StoreFailover, AFirstContactOutlastsTheTakeover) {
         w.after(27s, [&] {
             w.cluster.frozen = {0};
             w.move(0, 1);
-            if (trouble == Trouble::kOpening) w.cluster.cut_connections();  // the fake has dropped what it should hold
+            // The fake dropped the requests instead of queuing them.
+            if (trouble == Trouble::kOpening) w.cluster.cut_connections();
         });
         w.open();
         w.write();

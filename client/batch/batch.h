@@ -11,7 +11,7 @@
 
 namespace millrace::client {
 
-// Executor-confined.
+// Call only on the client's executor.
 Task<Result<std::vector<BatchRange>>> find_batch_ranges(ClientCore& client, StreamName stream, BatchOptions options);
 // Any thread except the client's.
 Result<std::unique_ptr<EventReader>> make_batch_reader(ClientCore& client, const BatchRange& range);

@@ -23,8 +23,8 @@ struct Home {
     bool is_here() const { return std::this_thread::get_id() == thread; }
 };
 
-// Runs `start` on the home executor and waits until it has ended.
-// kFailedPrecondition when called on the home thread itself.
+// Runs `start` on the home executor and waits until it has finished. kFailedPrecondition when called on the home thread
+// itself.
 template <class T>
 Result<T> block_on(const Home& home, UniqueFunction<Task<Result<T>>()> start) {
     if (home.is_here()) {

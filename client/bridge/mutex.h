@@ -45,7 +45,7 @@ public:
         condition_.wait(lock);
         lock.release();
     }
-    // Returns at a notify, spuriously, or after `duration`.
+    // Returns when notified, after `duration`, or spuriously.
     void wait_for(Mutex& mutex, std::chrono::nanoseconds duration) MR_REQUIRES(mutex) {
         std::unique_lock<std::mutex> lock{mutex.mutex_, std::adopt_lock};
         condition_.wait_for(lock, duration);

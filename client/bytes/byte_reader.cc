@@ -55,8 +55,9 @@ private:
     const Runtime runtime_;
     ByteSegment segment_;
     std::int64_t wanted_ = 0;
-    std::optional<Result<Bytes>> ready_;  // at wanted_
-    // The protocol cannot cancel a read, so a reader that seeks back to the tail reuses the one that waits there.
+    std::optional<Result<Bytes>> ready_;  // the piece at offset wanted_
+    // The protocol cannot cancel a read, so a reader that seeks back to the tail reuses the read that is already
+    // waiting there.
     std::set<std::int64_t> in_flight_;
     Signal arrived_;
     Gate gate_;

@@ -84,7 +84,7 @@ Task<Result<Bytes>> ByteSegment::read(std::int64_t offset) {
         if (const auto* piece = std::get_if<wire::SegmentRead>(&*reply)) {
             if (piece->offset != offset) co_return refusal(*reply);
             if (!piece->data.empty() || piece->end_of_segment) co_return piece->data;
-            // A store that shuts down answers waiting reads with nothing.
+            // A store that is shutting down answers waiting reads with an empty reply.
             co_await pause(std::chrono::milliseconds{10});
         } else if (const auto fits =
                        check_end("the reader's offset", std::get<wire::StreamSegmentInfo>(*reply), offset);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The one segment of a byte stream. Calls wait for a slow store as long as its connection lives, and reconnect for the
-// client's retry timeout.
-// Thread rule: executor-confined. Lifetime: close() and all calls must have completed before destruction.
+// Reads and appends to the single segment of a byte stream. Calls wait for a slow store as long as its connection
+// lives, and reconnect for the client's retry timeout. Thread rule: executor-confined. Lifetime: close() and all calls
+// must have completed before destruction.
 #pragma once
 
 #include <functional>
@@ -18,7 +18,7 @@ class ByteSegment {
 public:
     ByteSegment(ClientCore& client, StreamName stream);
 
-    // The first call. kFailedPrecondition: the stream has more than one segment.
+    // Call this first. kFailedPrecondition: the stream has more than one segment.
     Task<Result<wire::StreamSegmentInfo>> open();
     Task<Result<wire::StreamSegmentInfo>> info();
     // Waits for at least one byte. Returns none at the end of a sealed segment.
@@ -44,7 +44,7 @@ private:
     const StreamName stream_;
     SegmentId id_;
     std::string name_;
-    SegmentPool pool_;  // private, because a waiting read and a writer's set-up last as long as their connection
+    SegmentPool pool_;  // not shared, because a waiting read and a writer's set-up last as long as their connection
     WriterId writer_;
     std::int64_t blocks_ = 0;
     std::uint64_t failures_ = 0;

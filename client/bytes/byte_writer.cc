@@ -106,7 +106,7 @@ public:
         }
         MR_TRY(const auto info, flush_and_ask());
         if (offset <= info.start_offset) return ok();
-        // Through the controller, so that the stream's head moves too.
+        // Truncate through the controller, so that the stream's head moves too.
         return block_on<void>(client_.home,
                               [&] { return client_.controller.truncate(stream_, {{sender_->segment.id(), offset}}); });
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A controller call with protobuf messages. Thread rule: executor-confined.
+// Makes a controller call with protobuf messages. Thread rule: executor-confined.
 #pragma once
 
 #include <google/protobuf/message_lite.h>
@@ -10,7 +10,7 @@
 
 namespace millrace::client {
 
-// Returns the fate of earlier attempts. The messages live in the caller's frame.
+// Returns whether an earlier attempt may have taken effect. The messages live in the caller's coroutine frame.
 inline Task<Result<Fate>> call_into(ControllerClient& controller, std::string name, Patience patience,
                                     const google::protobuf::MessageLite& request,
                                     google::protobuf::MessageLite& reply) {

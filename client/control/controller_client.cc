@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Controller calls: protobuf in and out, statuses to errors.
+// Builds the protobuf requests for controller calls, and converts their replies and statuses to results.
 #include "client/control/controller_client.h"
 
 #include <algorithm>
@@ -15,8 +15,8 @@ namespace {
 
 namespace pb = io::pravega::controller::stream::api::grpc::v1;
 
-// A controller holds getURI for up to 20 s. It does not notice a caller that leaves, so leaving earlier would pile up
-// calls.
+// A controller delays its reply to getURI for up to 20 s. It does not notice when a caller gives up, so a shorter
+// timeout would pile up calls.
 constexpr std::chrono::seconds kLocationHeldMax{25};
 constexpr std::size_t kNamesMax = 10'000'000;
 

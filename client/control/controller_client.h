@@ -30,7 +30,7 @@ struct SegmentRange {
     bool operator==(const SegmentRange&) const = default;
 };
 
-// A segment that took over keys, and all segments that it took keys from.
+// A segment that took over keys, together with all its predecessors.
 struct Successor {
     SegmentRange segment;
     std::vector<SegmentId> predecessors;
@@ -46,13 +46,13 @@ public:
     ControllerClient(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address,
                      std::chrono::nanoseconds connect_timeout);
 
-    // For calls that answer at once.
+    // Timeouts for calls that the controller answers immediately.
     Patience normally() const { return {connect_timeout_, std::chrono::nanoseconds{0}}; }
-    // For calls that complete with a workflow.
+    // Timeouts for calls that wait for a workflow to finish.
     Patience for_workflow() const {
         return {.tries = connect_timeout_, .reply = std::chrono::minutes{2}, .changes = true};
     }
-    // For callers that retry by themselves.
+    // Short timeouts, for callers that do their own retries.
     Patience briefly() const;
 
     // Any call can fail with kUnavailable (names the addresses and the time spent), kNotFound, or the controller's own
@@ -60,7 +60,7 @@ public:
 
     Task<Result<bool>> create_scope(std::string scope);  // false: it already existed
     Task<Result<std::vector<std::string>>> list_scopes();
-    // kFailedPrecondition: not empty.
+    // kFailedPrecondition: the scope is not empty.
     Task<Result<void>> delete_scope(std::string scope);
     Task<Result<bool>> create_stream(StreamName stream, StreamConfig config);
     Task<Result<std::vector<std::string>>> list_streams(std::string scope);
@@ -70,12 +70,12 @@ public:
     // `cut` is in protocol form: a negative offset marks a waiting segment. Errors: kSealed, kFailedPrecondition.
     Task<Result<void>> truncate(StreamName stream, std::map<SegmentId, std::int64_t> cut);
     Task<Result<void>> seal(StreamName stream);
-    // kFailedPrecondition: not sealed.
+    // kFailedPrecondition: the stream is not sealed.
     Task<Result<void>> remove(StreamName stream);
     // Returns the epoch that the scale will end. Errors: kFailedPrecondition.
     Task<Result<StreamEpoch>> start_scale(StreamName stream, std::vector<SegmentId> sealed,
                                           std::vector<KeyRange> ranges);
-    // Whether the stream has left the epoch.
+    // Whether the stream has moved past `epoch`.
     Task<Result<bool>> scale_done(StreamName stream, StreamEpoch epoch);
 
     // Sorted by key range; empty if the stream is sealed.
@@ -89,12 +89,14 @@ public:
     // The segments that lie at least partly between two cuts, oldest first. kInvalidArgument: `to` lies before `from`.
     Task<Result<std::vector<SegmentId>>> segments_between(StreamName stream, std::map<SegmentId, std::int64_t> from,
                                                           std::map<SegmentId, std::int64_t> to);
-    // None: the segment is current, or the stream is sealed.
+    // Returns no successors if the segment is current or the stream is sealed.
     Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment, Patience patience);
-    // Tries briefly, but waits while a living controller holds the call for a segment that has no store.
+    // Retries only briefly, but keeps waiting while a live controller delays its reply because the segment has no
+    // store.
     Task<Result<Endpoint>> segment_endpoint(StreamName stream, SegmentId segment);
 
-    // Any other call that changes nothing and answers at once, as bytes. `method` is "/package.Service/name".
+    // Makes any other read-only call that returns immediately, with raw bytes as request and reply. `method` is
+    // "/package.Service/name".
     Task<Result<std::string>> call(std::string method, std::string body);
 
     Controllers& controllers() { return controllers_; }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Controller calls against a scripted channel in virtual time: retries, pages, statuses.
+// Tests controller calls against a scripted channel in virtual time: retries, pagination and statuses.
 #include "client/control/controller_client.h"
 
 #include <gtest/gtest.h>

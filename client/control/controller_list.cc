@@ -14,7 +14,7 @@ std::string_view without_blanks(std::string_view text) {
     return text.substr(first, text.find_last_not_of(" \t") + 1 - first);
 }
 
-// `entry` may hold anything, and the message goes to a terminal.
+// `entry` may contain any bytes, and the message goes to a terminal.
 Error bad_controller(std::string_view entry, std::string_view advice) {
     std::string shown{entry.substr(0, 300)};
     std::ranges::replace_if(shown, [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7f; }, '?');

@@ -19,7 +19,7 @@ inline constexpr std::size_t kControllersMax = 32;
 // entries, and the Java client's "tcp://" and "pravega://". kInvalidArgument names the bad entry.
 Result<std::vector<Endpoint>> parse_controllers(std::string_view text);
 
-// The text that parse_controllers() reads.
+// Formats the list in the syntax that parse_controllers() accepts.
 std::string spell_controllers(const std::vector<Endpoint>& controllers);
 
 }  // namespace millrace::client

@@ -28,7 +28,7 @@ constexpr std::chrono::minutes kForgetAfter{10};
 // Room for the given controllers, the listed ones, and those that were listed recently.
 constexpr std::size_t kMembersMax = 3 * kControllersMax;
 
-// A refusal is an answer too.
+// An error reply also counts as an answer.
 bool is_answer(const Result<std::string>& reply) {
     return reply || !(reply.error().is(ErrorCode::kUnavailable) || reply.error().is(ErrorCode::kTimedOut) ||
                       reply.error().is(ErrorCode::kCancelled) || reply.error().is(ErrorCode::kClosed));
@@ -77,7 +77,7 @@ Controllers::Controllers(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> g
                          std::chrono::nanoseconds connect_timeout)
     : runtime_{runtime},
       rpc_{&rpc},
-      // Leaving a silent controller takes three times this, which must fit into a short timeout as well.
+      // Failing over from a silent controller takes three times this long, and must fit even into a short timeout.
       slow_after_{std::clamp<std::chrono::nanoseconds>(connect_timeout / 5, kSlowAfterMin, kSlowAfterMax)} {
     MR_CHECK(!given.empty());
     for (const Endpoint& address : given) add(address, rpc.channel(address))->given = true;
@@ -110,9 +110,9 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
     const MonotonicTime end = runtime_.clock.now() + patience.tries;
     const Deadline reply_by{end + patience.reply};
     Backoff backoff;
-    Fate fate = Fate::kNotApplied;  // of all attempts together
+    Fate fate = Fate::kNotApplied;  // covers all attempts so far
     std::map<std::string, std::string> failures;
-    std::vector<MemberPtr> tried;  // since the last pause
+    std::vector<MemberPtr> tried;  // the controllers tried since the last pause
     for (int attempts = 1;; ++attempts) {
         const MemberPtr member = first_except(tried);
         const std::string address = member->address.to_string();
@@ -138,7 +138,7 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
         // A controller that cannot serve may still name others that can.
         begin_check(member);
 
-        // Every controller gets its turn, also when the first one failed late in a long workflow.
+        // Try every controller once, even if the first one failed late in a long workflow.
         if (!overdue && first_except(tried)) continue;
         tried.clear();
         const auto pause = backoff.next();
@@ -170,7 +170,7 @@ Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string met
         if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
     }
 
-    // A channel cannot cancel a single call, so the call runs apart and may outlive this wait.
+    // A channel cannot cancel a single call, so the call runs in the background and may outlive this wait.
     const auto reply = std::make_shared<Reply>();
     const Deadline deadline{std::max(reply_by.when(), runtime_.clock.now() + patience.held)};
     gate_.spawn(runtime_.executor,
@@ -217,7 +217,7 @@ Task<void> Controllers::check(MemberPtr member) {
         ErrorCode::kUnavailable,
         member->address.to_string() + (health == Health::kSilent ? " does not answer" : " cannot read its metadata"),
         Fate::kUnknown};
-    // All at once, so that several silent controllers cost no more time than one.
+    // Probe in parallel, so that several silent controllers take no longer than one.
     Gate probes;
     for (const MemberPtr& other : members_) {
         if (other == member) continue;
@@ -237,7 +237,7 @@ Task<Controllers::Health> Controllers::probe(MemberPtr member) {
     if (!is_answer(list) || gate_.closed()) co_return Health::kSilent;
     if (list) learn(listed_in(*list));
     if (!several()) co_return Health::kServing;
-    // The list comes from memory. This answer needs the metadata, whether the scope exists or not.
+    // A controller serves the list from memory. This call needs the metadata store, whether or not the scope exists.
     pb::ScopeInfo scope;
     scope.set_scope("probe");
     const auto exists =
@@ -246,7 +246,7 @@ Task<Controllers::Health> Controllers::probe(MemberPtr member) {
     co_return exists || (is_answer(exists) && !may_pass(exists.error())) ? Health::kServing : Health::kWithoutMetadata;
 }
 
-// A timer drives it, because a writer may make no call for days and must still know where to turn.
+// A timer drives discovery, because a writer may make no call for days and must still know the current controllers.
 void Controllers::begin_discovery() {
     if (rpc_ == nullptr || std::exchange(discovering_, true)) return;
     gate_.spawn(runtime_.executor, [this]() -> Task<void> {
@@ -258,7 +258,7 @@ void Controllers::begin_discovery() {
 }
 
 void Controllers::learn(const std::vector<Endpoint>& listed) {
-    // A single server names only itself. Behind a tunnel or a port mapping that address may lead to a stranger.
+    // A single server lists only itself. Behind a tunnel or a port mapping, that address may reach an unrelated host.
     if (listed.size() < 2) return;
     const MonotonicTime now = runtime_.clock.now();
     for (const Endpoint& address : listed) {
@@ -270,7 +270,7 @@ void Controllers::learn(const std::vector<Endpoint>& listed) {
         }
     }
     std::erase_if(members_, [&](const MemberPtr& member) {
-        const bool in_use = member.use_count() > 1;  // as the current one, or by a call or a probe
+        const bool in_use = member.use_count() > 1;  // it is the current controller, or a call or probe is using it
         if (member->given || in_use || member->listed_at > now - kForgetAfter) return false;
         gate_.spawn(runtime_.executor, [member]() -> Task<void> { co_await member->channel->close(); });
         return true;

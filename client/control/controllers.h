@@ -3,10 +3,10 @@
 // The controllers that a client knows, and calls that fail over between them.
 //
 // Calls go to one controller until it fails. A slow reply proves nothing, because a healthy controller waits for
-// workflows and holds getURI during a failover. So the client probes a slow controller with calls that need no waiting,
-// and leaves it only for one that does better. The first probe asks for the list of controllers, which is also how
-// the client discovers the others.
-// Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
+// workflows and delays getURI during a failover. So the client probes a slow controller with calls that return
+// immediately, and switches only to a healthier one. The first probe asks for the list of controllers, which is also
+// how the client discovers the others. Thread rule: executor-confined. Lifetime: close() must have completed before
+// destruction.
 #pragma once
 
 #include <chrono>
@@ -27,9 +27,9 @@ namespace millrace::client {
 struct Patience {
     std::chrono::nanoseconds tries;
     std::chrono::nanoseconds reply;
-    // How long an attempt may wait in any case, while its controller answers probes.
+    // The minimum time that an attempt may wait, as long as its controller answers probes.
     std::chrono::nanoseconds held{0};
-    // The call changes something, so its errors say whether it may have been carried out.
+    // The call is mutating, so its errors say whether it may have taken effect.
     bool changes = false;
 };
 
@@ -37,7 +37,7 @@ class Controllers {
 public:
     struct Answer {
         std::string body;
-        Fate before;  // of the attempts whose reply never came
+        Fate before;  // whether earlier, unanswered attempts may have taken effect
     };
 
     // `rpc` outlives this object. REQUIRES: at least one address.
@@ -45,15 +45,14 @@ public:
     // One fixed controller, without probes and discovery.
     Controllers(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address);
 
-    // `method` is the full path. An error has the fate of all attempts together; kUnavailable names all addresses
-    // tried.
+    // `method` is the full path. An error's fate covers all attempts; kUnavailable names all addresses tried.
     Task<Result<Answer>> call(std::string method, std::string body, Patience patience);
 
     // Probes the current controller in the background, because its answers may be outdated: a controller that has lost
     // ZooKeeper still answers getURI from memory.
     void doubt() { begin_check(current_); }
 
-    // The address behind the reply that call() has just returned.
+    // The address of the controller that sent the reply that call() last returned.
     const std::string& answered_last() const { return answered_last_; }
     // When any controller last answered a call or a probe.
     MonotonicTime heard_at() const { return heard_at_; }
@@ -66,30 +65,30 @@ public:
 
 private:
     using Reply = OneShot<Result<std::string>>;
-    // Worst first.
+    // Ordered from worst to best.
     enum class Health : std::uint8_t { kSilent, kWithoutMetadata, kServing };
     struct Member {
         Endpoint address;
         std::unique_ptr<rpc::Channel> channel;
-        bool given = false;  // by the application: never forgotten
+        bool given = false;  // configured by the application, so never dropped from the list
         bool checking = false;
         MonotonicTime next_check = MonotonicTime::min();
         MonotonicTime heard_at = MonotonicTime::min();
         MonotonicTime listed_at = MonotonicTime::min();
-        std::string probe_failure;  // empty after a good probe
+        std::string probe_failure;  // empty after a successful probe
         std::list<std::shared_ptr<Reply>> waiting;
     };
     using MemberPtr = std::shared_ptr<Member>;
 
     MemberPtr add(Endpoint address, std::unique_ptr<rpc::Channel> channel);
-    // The first member from the current one on that is not among `tried`; null when there is none.
+    // Returns the first member that is not in `tried`, starting at the current one; null if there is none.
     MemberPtr first_except(const std::vector<MemberPtr>& tried) const;
     Task<Result<std::string>> attempt(MemberPtr member, std::string method, std::string body, Deadline reply_by,
                                       Patience patience);
     Task<Result<std::string>> send(MemberPtr member, std::string method, std::string body, Deadline deadline);
 
     void begin_check(const MemberPtr& member);
-    // Moves the member's calls away if another member is healthier.
+    // Redirects the member's calls to another member if that one is healthier.
     Task<void> check(MemberPtr member);
     Task<Health> probe(MemberPtr member);
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// consumer CONTROLLER SCOPE/STREAM POSITION_FILE [SECONDS]: prints events from where the last consumer with this file
-// stopped, or from the head; ends at the end of a sealed stream, or when nothing came for so many seconds (2). The file
-// is written after what it covers has been printed: who is killed in between prints some events again, and skips none.
+// consumer CONTROLLER SCOPE/STREAM POSITION_FILE [SECONDS]: prints events, starting at the position saved in the file,
+// or else at the head. It stops at the end of a sealed stream, or when no event has arrived for SECONDS (default 2). It
+// saves the position after printing, so a consumer that is killed in between repeats some events but skips none.
 #include <millrace/client.h>
 
 #include <chrono>
@@ -20,7 +20,7 @@ int fail(const std::string& what, const millrace::Error& error) {
     return 1;
 }
 
-// The old file stays whole until the new one is.
+// The old file stays intact until the new one is complete.
 bool save(const std::string& path, const millrace::Position& position) {
     std::cout.flush();
     std::ofstream file{path + ".new"};
@@ -62,7 +62,7 @@ int main(int argc, char** argv) {
             continue;
         }
         if (!next) return fail("reading", next.error());
-        if (next->outcome != Outcome::kEvent) break;  // the end, or nothing for a while
+        if (next->outcome != Outcome::kEvent) break;  // the end of the stream, or a timeout
         const auto payload = millrace::as_text(next->event.payload);
         std::cout << payload << '\n';
         if (++events % kSaveEvery == 0 && !save(position_file, (*reader)->position())) break;

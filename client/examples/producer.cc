@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// producer CONTROLLER SCOPE/STREAM: each line of stdin becomes an event whose key is the line's first word. Makes the
-// scope and the stream when they are not there. Exit code 0: every line is durable.
+// producer CONTROLLER SCOPE/STREAM: each line of stdin becomes an event whose key is the line's first word. Creates the
+// scope and the stream if they do not exist. Exit code 0 means that every line is durable.
 #include <millrace/client.h>
 
 #include <atomic>
@@ -34,20 +34,20 @@ int main(int argc, char** argv) {
         return fail("making the stream", made.error());
     }
 
-    // Outlives the writer, whose callbacks count in it.
+    // This counter must outlive the writer, whose callbacks increment it.
     std::atomic<std::uint64_t> lost{0};
     auto writer = (*client)->create_writer(*stream, {.memory_bytes = 16 * 1024 * 1024});
     if (!writer) return fail("the writer", writer.error());
     std::uint64_t lines = 0;
     for (std::string line; std::getline(std::cin, line); ++lines) {
-        // Waits only while 16 MiB are on their way. Events of one key are stored in the order of these calls.
+        // Blocks only while 16 MiB are unacknowledged. Events with the same key are stored in the order of these calls.
         const auto taken =
             (*writer)->write(line.substr(0, line.find(' ')), line, [&lost](const millrace::Result<void>& stored) {
                 if (!stored) ++lost;
             });
         if (!taken) return fail("writing line " + std::to_string(lines + 1), taken.error());
     }
-    // Now every event is acknowledged, or the error says why that is not so.
+    // If close() succeeds, every event is acknowledged. Otherwise its error gives the reason.
     if (const auto closed = (*writer)->close(); !closed) return fail("the last lines", closed.error());
     std::cerr << "producer: " << lines << " events are durable, " << lost << " are lost" << std::endl;
     return lost == 0 ? 0 : 1;

@@ -55,7 +55,7 @@ std::size_t Balancer::target(const State& state, const std::string& reader, Mill
         if (!state.assigned.contains(other) || state.assigned.at(other).size() != seen.held ||
             distance(other) != seen.distance)
             return true;
-        // A Java reader that has read nothing shows no sign of life, so it gets another offer from time to time.
+        // A Java reader that has read nothing shows no sign of life, so offer it segments again from time to time.
         return seen.stalled ? now - seen.since > 20 * patience : state.unassigned.empty();
     });
     if (!state.unassigned.empty()) {

@@ -20,7 +20,7 @@ public:
     std::size_t target(const State& state, const std::string& reader, Millis now);
 
 private:
-    // A Java reader, as it was when unassigned segments appeared.
+    // A Java reader's state at the time when unassigned segments appeared.
     struct Offer {
         std::size_t held = 0;
         std::int64_t distance = 0;

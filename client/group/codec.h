@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The bytes of a group's updates and of watermarks (docs/formats/reader-group.md). Pure; any thread.
+// Encodes and decodes a group's updates and watermarks (docs/formats/reader-group.md). Pure; any thread.
 #pragma once
 
 #include "client/group/state.h"
@@ -15,7 +15,7 @@ struct Watermark {
 };
 
 Bytes encode_update(Update update);
-// Both ignore trailing bytes, and fail with kCorrupt.
+// Both decoders ignore trailing bytes. Malformed input yields kCorrupt.
 Result<Update> decode_update(ByteView bytes);
 Result<Watermark> decode_watermark(ByteView bytes);
 

@@ -114,7 +114,7 @@ TEST(GroupCodec, WritesEveryUpdateAsJavaDoes) {
         const Update update = decode_update(java).value();
         const Bytes ours = encode_update(update);
         types.insert(update.index());
-        // Java writes a map in the order of its hashes.
+        // Java writes map entries in hash order.
         if (update.index() <= 1 || std::holds_alternative<Complete>(update)) {
             EXPECT_TRUE(std::ranges::is_permutation(ours.view(), java)) << hex;
         } else {

@@ -51,7 +51,7 @@ void add_stream(State& state, const StreamName& stream, const Frontier& from, co
         state.future[{id, stream}] = predecessors;
         state.ranges[{id, stream}] = from.ranges.at(id);
     }
-    // A segment that waits at the end gets the end 0, which keeps Java readers out of it.
+    // A segment that is still waiting at the end position gets end offset 0, so that Java readers do not read it.
     for (const auto& [id, offset] : end.stream_cut()) state.ends[{id, stream}] = std::max<std::int64_t>(offset, 0);
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Turns an application's configuration into the stored one, and that into a group's first state.
+// Converts an application's group configuration to its stored form, and builds the group's initial state from that.
 // Thread rule: executor-confined. Lifetime: the client core outlives every call.
 #pragma once
 
@@ -11,10 +11,10 @@
 namespace millrace::client::group {
 
 Result<void> check_group_name(const GroupName& group);
-// Checks that the position is a place in the stream as it is today. Errors begin with `what`.
+// Checks that the position is still valid for the stream. Errors begin with `what`.
 Task<Result<void>> check_group_position(ClientCore& client, std::string what, StreamName stream, Position position);
 
-// Also checks that a group can start with it. The result has no id and generation yet.
+// Converts the configuration, and checks that a group can start with it. The result has no id or generation yet.
 Task<Result<Config>> to_stored_config(ClientCore& client, GroupConfig config);
 GroupConfig to_public_config(const Config& config);
 inline GroupConfig::Subscription subscription_of(const Config& config) {
@@ -24,8 +24,8 @@ inline GroupConfig::Subscription subscription_of(const Config& config) {
 // Returns a Start or a State.
 Task<Result<Update>> first_state(ClientCore& client, Config config);
 
-// If the group starts in the middle of a merge, no reader will complete these predecessors. A first state that Java
-// wrote does not record that.
+// Returns the predecessors that lie before the group's start. If the group starts in the middle of a merge, no reader
+// will complete them, and an initial state written by Java does not record that.
 Task<Result<std::set<Segment>>> finished_before_start(ClientCore& client, Config config);
 
 // Releases the events before a checkpoint. It skips streams that were deleted or have released more.

@@ -102,7 +102,7 @@ Result<bool> Duties::free_merges(Updates& updates) const {
 }
 
 Task<void> Duties::call_controller() {
-    // The state keeps showing what has failed here, so a later round retries it.
+    // Failed work stays visible in the state, so a later round retries it.
     auto done = co_await examine_start();
     if (done) done = co_await publish();
     const bool resetting = replica_.state().resetting;

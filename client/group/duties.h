@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The work that any member does for the whole group: it starts automatic checkpoints, releases the events before them,
-// frees merges that Java left stuck, and finishes a reset whose initiator died. Controller calls run in the background,
-// so they never delay a heartbeat.
-// Thread rule: executor-confined. Lifetime: stop() must have completed before destruction.
+// unblocks merges that Java left stuck, and finishes a reset whose initiator died. Controller calls run in the
+// background, so they never delay a heartbeat. Thread rule: executor-confined. Lifetime: stop() must have completed
+// before destruction.
 #pragma once
 
 #include "client/group/leases.h"
@@ -18,14 +18,15 @@ public:
     Duties(ClientCore& client, Replica& replica)
         : client_{client}, replica_{replica}, checkpoint_seen_at_{client.runtime.clock.uptime()} {}
 
-    // Adds the updates that are due; they must end the record. Returns the time until the next checkpoint.
+    // Adds the updates that are due. The caller must add no more to this record. Returns the time until the next
+    // checkpoint.
     Millis add_due(const std::string& reader, Updates& updates);
     // Replaces the updates by a snapshot if they leave a merge waiting for a segment before the group's start. Returns
     // whether it did.
     Result<bool> free_merges(Updates& updates) const;
     // free_merges() does nothing until this is true.
     bool start_examined() const { return examined_generation_ == replica_.state().config.generation; }
-    // Readers that live shorter than the checkpoint interval must release events too.
+    // When the group's last reader leaves, begins a checkpoint, so that short-lived readers release events too.
     void add_farewell(Updates& updates);
     Task<Result<void>> publish();
     Task<void> stop() { return gate_.close(); }
@@ -42,7 +43,7 @@ private:
     std::string checkpoint_seen_;
     Millis checkpoint_seen_at_;
     Millis next_call_at_{};
-    std::pair<std::int64_t, Offsets> published_;  // with its generation
+    std::pair<std::int64_t, Offsets> published_;  // the group's generation, and the offsets last published
     std::optional<Update> reset_;
     std::int64_t reset_generation_ = 0;
     std::optional<std::int64_t> examined_generation_;

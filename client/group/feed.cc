@@ -14,8 +14,8 @@ void Feed::assign(const Offsets& held) {
     share_bytes_ = read_ahead_share(memory_bytes_, held.size());
     for (const auto& lane : inbox_.assign(held)) {
         const std::int64_t offset = held.at(lane->segment);
-        // The protocol cannot cancel a read. Reusing it keeps an idle segment that moves back and forth from piling
-        // them up.
+        // The protocol cannot cancel a read. Reuse the pending one, so that reads do not pile up when an idle segment
+        // moves back and forth between readers.
         const auto [first, last] = in_flight_.equal_range(lane->segment);
         const auto same = std::find_if(first, last, [&](const auto& entry) {
             return entry.second->fetcher.position() == offset && entry.second->fetcher.until() == end_of(lane->segment);

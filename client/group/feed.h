@@ -21,7 +21,7 @@ public:
     Task<void> stop();
 
 private:
-    // Lives in the frame of run().
+    // Lives in the coroutine frame of run().
     struct Job {
         std::shared_ptr<Lane> lane;
         SegmentFetcher fetcher;

@@ -32,7 +32,7 @@ public:
     }
 
 private:
-    std::map<double, double> lows_{{1.0, 0.0}};  // by upper bound
+    std::map<double, double> lows_{{1.0, 0.0}};  // maps each gap's upper bound to its lower bound
 };
 
 // The unfinished segments found so far, with their predecessors.
@@ -122,7 +122,7 @@ private:
         co_return reached;
     }
 
-    // The group has finished every segment of its end that no active segment leads to.
+    // A segment of the end position is finished if no active segment leads to it.
     Task<Result<void>> add_finished_ends(Cut ends) {
         const auto precedes_end = [&](const Successor& one, const Reached&) {
             return !ends.contains(one.segment.id) && ends.upper_bound(one.segment.id) != ends.end();
@@ -162,7 +162,7 @@ Cut Frontier::stream_cut() const {
 }
 
 bool Frontier::passes(const Frontier& end) const {
-    // Youngest first: a segment of the end must not share keys with a younger one of this frontier.
+    // Go newest first: a segment of the end position must not share keys with a newer segment of this frontier.
     Gaps not_younger;
     auto mine = active.rbegin();
     const Cut bounds = end.stream_cut();

@@ -11,12 +11,13 @@
 namespace millrace::client::group {
 
 struct Frontier {
-    Cut active;                                        // no two overlap, and no offset is negative
-    std::map<SegmentId, std::set<SegmentId>> waiting;  // next in the gaps, with their unfinished predecessors
-    std::set<SegmentId> finished;                      // their other predecessors
+    Cut active;  // no two overlap, and no offset is negative
+    // The segments that will fill the gaps, each with its unfinished predecessors.
+    std::map<SegmentId, std::set<SegmentId>> waiting;
+    std::set<SegmentId> finished;  // the finished predecessors of the waiting segments
     std::map<SegmentId, KeyRange> ranges;
 
-    // In the controller's form, where a negative offset marks a waiting segment.
+    // Converts to the controller's stream cut, where a negative offset marks a waiting segment.
     Cut stream_cut() const;
     // Whether this frontier lies beyond `end` for some key.
     bool passes(const Frontier& end) const;

@@ -63,7 +63,7 @@ Task<Result<bool>> GroupAdmin::create(GroupName group, GroupConfig config) {
     wanted.generation = 0;
     client_.runtime.random.fill(wanted.id);
     MR_CO_TRY(const Config stored, co_await create_group(client_.controller, group, wanted));
-    // Java readers expect the first state to be there.
+    // Java readers expect the initial state to exist.
     MR_CO_TRY_VOID(co_await with_replica(group));
     co_return stored.id == wanted.id;
 }
@@ -169,7 +169,7 @@ Task<Result<Checkpoint>> GroupAdmin::checkpoint(GroupName group, std::string nam
                         "checkpoint " + name + " was dropped by a reset or by newer checkpoints; try again"};
     }
     const Offsets& offsets = state.checkpoints.offsets.at(name);
-    // The group may have no reader that would do this.
+    // Do this here, because the group may have no reader to do it.
     if (subscription_of(state.config) == GroupConfig::Subscription::kReleaseAtCheckpoint) {
         MR_CO_TRY_VOID(co_await publish_checkpoint(client_, group, state.config, offsets));
     }

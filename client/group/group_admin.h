@@ -26,7 +26,7 @@ public:
     Task<Result<void>> release(GroupName group, Position position);
 
 private:
-    // Runs `work`, if there is any, on a fresh replica. Returns the state afterwards.
+    // Runs `work`, if given, on a fresh replica, and returns the resulting state.
     Task<Result<State>> with_replica(GroupName group, std::function<Task<Result<void>>(Replica&)> work = {});
     Task<Result<Config>> stored_config(GroupName group);
     Task<Result<Checkpoint>> to_checkpoint(std::string name, Config config, Offsets offsets);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The border between a group reader's executor side and the application's thread. Events travel one way, and the
-// application's progress travels back. An event is "returned" when poll() hands it out, and "finished" after settle().
-// Thread rule: see the two sections of Inbox.
+// The hand-off point between a group reader's executor side and the application's thread. Events travel one way, and
+// the application's progress travels back. An event is "returned" when poll() hands it out, and "finished" after
+// settle(). Thread rule: see the two sections of Inbox.
 #pragma once
 
 #include <deque>
@@ -43,7 +43,8 @@ struct Progress {
     Offsets finished;
     std::vector<Segment> released;
     std::vector<Complete> completed;
-    std::optional<Offsets> at_checkpoint;  // set once the application has confirmed the announced checkpoint
+    // The offsets at the announced checkpoint; set once the application has confirmed it.
+    std::optional<Offsets> at_checkpoint;
 };
 
 class Inbox {
@@ -56,17 +57,17 @@ public:
     // Whole events, a truncation, the segment's end, or a final error.
     using Item = std::variant<Bytes, Gap, End, Error>;
 
-    // The inbox posts `progressed` to the executor when progress() has news.
+    // The inbox posts `progressed` to the executor when progress() has changed.
     Inbox(Executor executor, std::function<void()> progressed)
         : executor_{std::move(executor)}, progressed_{std::move(progressed)} {}
 
     // ---- The executor's side ----
 
-    // Drops the lanes that `held` lacks, and returns the new ones.
+    // Drops the lanes that are not in `held`, and returns the newly created ones.
     std::vector<std::shared_ptr<Lane>> assign(const Offsets& held);
     void push(std::shared_ptr<Lane> lane, Item item);
     enum class Demand : std::uint8_t { kMore, kFull, kNone };
-    // After kFull, the lane's signal reports a change.
+    // After kFull, wait on the lane's `room` signal for a change.
     Demand demand(Lane& lane, std::size_t bytes_max);
     // Stops returning the events of all but `count` segments.
     void shrink_to(std::size_t count);
@@ -74,7 +75,7 @@ public:
     void set_at_end(bool at_end);
     void request_settle();
     Progress progress();
-    // poll() returns events only before this uptime.
+    // Extends the lease: poll() returns events only while the uptime is below `until`.
     void extend_lease(Millis until);
     void report_loss();
     bool has_unreported_loss();

@@ -12,7 +12,7 @@ namespace {
 // A reader's name cannot contain '#'.
 constexpr std::string_view kLeaseInfix = "#lease.";
 constexpr std::int64_t kHeartbeatValues = 1000;
-// After an outage, a living reader may still be backing off.
+// After an outage, a live reader may still be backing off.
 constexpr Millis kReconnectGrace{2'000};
 
 std::optional<Lease> parse_lease(const std::string& key) {
@@ -64,7 +64,7 @@ void add_heartbeat(const State& state, const Lease& lease, const Offsets& progre
         if (!state.assigned.contains(reader) || leased.contains(reader) || distance == kDistanceUnknown) continue;
         base = std::max(base, (std::max(distance, base) / kHeartbeatValues - 1) * kHeartbeatValues);
     }
-    // The last three digits count from 1 to 999, so the value never equals that of an idle Java reader.
+    // The last three digits cycle from 1 to 999, so the value never equals that of an idle Java reader.
     const std::int64_t previous = state.distances.contains(lease.key) ? state.distances.at(lease.key) : 0;
     const std::int64_t value = base + previous % kHeartbeatValues % (kHeartbeatValues - 1) + 1;
     SetDistance own{lease.reader, value, progress};

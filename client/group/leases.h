@@ -22,7 +22,8 @@ struct Lease {
     // The reader stops returning events before the others may evict it, even if their clocks run 10% faster.
     Millis valid_for() const { return takeover * 7 / 10; }
     Millis evict_after() const { return takeover * 8 / 10; }
-    // False after the reader was removed, even if another reader has taken its name.
+    // Whether the lease is still in force. False after the reader was removed, even if another reader has taken its
+    // name.
     bool holds(const State& state) const;
 
     std::string reader;
@@ -30,7 +31,7 @@ struct Lease {
     std::string key;
 };
 
-// Includes leases that no longer hold.
+// Includes leases that are no longer in force.
 std::vector<Lease> all_leases(const State& state);
 std::set<std::string> leased_readers(const State& state);
 

@@ -23,10 +23,10 @@ public:
     Inbox& inbox() { return inbox_; }
     const std::string& name() const { return lease_.reader; }
 
-    // Both store the settled position, and wait up to the client's connect timeout.
+    // commit() and leave() store the position of the finished events, and wait up to the client's connect timeout.
     Task<Result<void>> commit();
     Task<Result<void>> leave();
-    // Ends without notifying the group.
+    // Stops without notifying the group.
     Task<void> stop();
 
     Task<Result<TimeWindow>> time_window(StreamName stream);
@@ -39,7 +39,7 @@ private:
     Task<void> idle();
     Result<Updates> plan_outside();
     Result<Updates> plan_inside();
-    // Whether the reader that has this one's name is dead. kAlreadyExists: it is alive.
+    // Whether the existing reader with the same name is dead. kAlreadyExists: that reader is alive.
     Result<bool> namesake_is_dead();
     void add_evictions(Updates& updates) const;
     void end(Error reason);
@@ -63,10 +63,10 @@ private:
     bool farewell_sent_ = false;
     std::uint64_t commits_requested_ = 0;
     std::uint64_t commits_done_ = 0;
-    std::ptrdiff_t conflicts_ = 0;  // in a row
+    std::ptrdiff_t conflicts_ = 0;  // the number of consecutive conflicts
     std::optional<Millis> heartbeat_at_;
     Millis settle_at_{};
-    Millis idle_for_{};  // until the next round, if the last plan was empty
+    Millis idle_for_{};  // the delay until the next round, if the last plan was empty
     std::set<std::int64_t> namesake_heartbeats_;
     std::optional<Error> ended_;
     Signal changed_;

@@ -12,7 +12,7 @@ constexpr const char* kStoreOnly = "#store";
 
 Result<void> add_completions(const State& state, const std::string& reader, std::vector<Complete> completed,
                              Updates& updates) {
-    // One stream for each record, so that these completions cannot disturb each other.
+    // Complete segments of only one stream per record, so that the completions cannot interfere with each other.
     const StreamName stream = completed.front().segment.stream;
     std::erase_if(completed, [&](const Complete& one) { return one.segment.stream != stream; });
     const Offsets active = state.active();

@@ -18,15 +18,15 @@ class Replica {
 public:
     Replica(ClientCore& client, GroupName group);
 
-    // Applies the log's new records. It writes the first state if the group's creator has not done so.
-    // kNotFound: the group was deleted. After kCorrupt the state is useless.
+    // Applies the log's new records. It writes the first state if the group's creator has not done so. kNotFound: the
+    // group was deleted. After kCorrupt the state must not be used.
     Task<Result<void>> refresh();
     // Appends and applies the updates if the state is current. After false or an error, refresh and decide again.
     Task<Result<bool>> try_write(Updates updates);
-    // Calls `decide` on newer and newer states until its updates are written, or until it has none.
+    // Refreshes the state and calls `decide` repeatedly, until its updates are written or it returns none.
     Task<Result<void>> write(std::function<Result<Updates>(const State&)> decide);
 
-    // Returns true when refresh() may have news, false at `until` or after interrupt().
+    // Returns true when refresh() may find new records, and false at `until` or after interrupt().
     Task<bool> wait(MonotonicTime until) { return log_.segment().wait_beyond(log_.revision(), until); }
     void interrupt() { log_.segment().interrupt(); }
 

@@ -54,7 +54,7 @@ struct Checkpoints {
     std::vector<std::string> names;                        // oldest first
     std::map<std::string, std::set<std::string>> missing;  // the readers that each pending checkpoint waits for
     std::map<std::string, Offsets> offsets;
-    Offsets last;  // of the newest complete checkpoint that is not silent
+    Offsets last;  // the offsets of the newest complete, non-silent checkpoint
     bool last_published = true;
 
     // The checkpoints that wait for the reader, oldest first.
@@ -71,11 +71,11 @@ struct State {
     Config config;
     Checkpoints checkpoints;
     std::map<std::string, std::int64_t> distances;  // Java's weight for balancing; also holds the leases
-    Predecessors future;                            // segments that wait for these predecessors
-    std::map<std::string, Offsets> assigned;        // has an entry for every reader
+    Predecessors future;                      // the segments that cannot start yet, with the predecessors they wait for
+    std::map<std::string, Offsets> assigned;  // has an entry for every reader
     Offsets unassigned;
     Offsets ends;
-    Offsets last_read;  // for time windows only
+    Offsets last_read;  // used only for time windows
     Ranges ranges;
     bool resetting = false;
 
@@ -155,7 +155,7 @@ Result<void> apply_update(State& state, const Update& update);
 // Java matches a completed segment with predecessors by id alone, so it can release a merge of another stream too
 // early. Returns whether completing this segment would do that.
 bool disturbs_other_streams(const State& state, const Segment& completed);
-// Completes a segment without that mistake. Other readers must receive the result as a snapshot.
+// Completes a segment without affecting other streams. Other readers must receive the result as a snapshot.
 Result<void> complete_within_stream(State& state, const Complete& update);
 
 // Stops waiting for these predecessors. Returns whether any segment waited for one.

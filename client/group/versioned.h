@@ -15,7 +15,7 @@
 
 namespace millrace::client::group {
 
-// The three encodings of variable length.
+// The three variable-length integer encodings.
 enum class Compact : std::uint8_t { kInt, kLong, kSignedLong };
 
 class Encoder {
@@ -43,7 +43,7 @@ public:
         };
         (write(each), ...);
     }
-    // A byte array, filled by `contents`.
+    // Writes a byte array that `contents` fills.
     template <class Contents>
     void array(const Contents& contents) {
         ByteBuffer other;

@@ -19,7 +19,7 @@ void Consumer::add(std::deque<Handed> items) {
 
 EventReader::Next Consumer::take_event() {
     const auto whole = framed_event_bytes(run_->data.view().subspan(run_taken_));
-    MR_CHECK(whole.ok() && *whole <= run_->data.size() - run_taken_);  // the cutter guarantees this
+    MR_CHECK(whole.ok() && *whole <= run_->data.size() - run_taken_);  // RunCutter guarantees this
     EventReader::Next next;
     next.outcome = EventReader::Outcome::kEvent;
     next.event.segment = run_->segment;

@@ -17,7 +17,7 @@ namespace millrace::client {
 
 class Consumer {
 public:
-    // `resume` is called when a fetcher that waited for room may go on.
+    // The consumer calls `resume` when a fetcher that was waiting for buffer space may continue.
     Consumer(Handover& handover, Position start, std::function<void()> resume)
         : handover_{handover}, position_{std::move(start)}, resume_{std::move(resume)} {}
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The public face of ReaderCore: blocking calls from any thread.
+// The public, blocking wrapper around ReaderCore. Any thread may call it.
 #include "client/reader/event_reader.h"
 
 #include <algorithm>

@@ -27,14 +27,14 @@ struct ReadAhead {
     bool full = false;      // its fetcher waits for room; guarded by the same mutex
 };
 
-// Whole framed events, one after the other.
+// A sequence of whole, framed events.
 struct EventRun {
     SegmentId segment;
-    std::int64_t offset = 0;  // of the first byte
+    std::int64_t offset = 0;  // the segment offset of the first byte
     Bytes data;
     std::shared_ptr<ReadAhead> read_ahead;
 };
-// Changes the segments that the position names. It follows the last events of the segments in `forget`.
+// Changes the segments that the position names. This item is queued after the last events of the segments in `forget`.
 struct PositionChange {
     std::vector<SegmentId> forget;
     std::vector<std::pair<SegmentId, std::int64_t>> set;

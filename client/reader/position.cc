@@ -10,7 +10,7 @@ namespace millrace {
 
 namespace {
 
-// Takes a whole number >= 0 that ends at `end` (or at the end of the text) off the front of `text`.
+// Consumes a non-negative integer from the front of `text`. The number ends at `end` or at the end of the text.
 template <class Number>
 bool take_number(std::string_view& text, char end, Number& number) {
     const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), number);

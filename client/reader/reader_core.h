@@ -24,7 +24,7 @@ namespace millrace::client {
 
 class ReaderCore : public std::enable_shared_from_this<ReaderCore> {
 public:
-    // kInvalidArgument, kNotFound, kUnavailable.
+    // Errors: kInvalidArgument, kNotFound, kUnavailable.
     static Task<Result<std::shared_ptr<ReaderCore>>> open(ClientCore& client, StreamName stream, ReaderOptions options);
 
     ReaderCore(ClientCore& client, StreamName stream, ReaderOptions options, Position start);
@@ -33,7 +33,7 @@ public:
     Handover& handover() { return handover_; }
     const Position& start_position() const { return start_; }
 
-    // Wakes the fetchers that wait for room.
+    // Wakes the fetchers that are waiting for buffer space.
     void resume() { room_.notify_all(); }
     // Completes when something is handed over, or at `when`.
     Task<void> wait_arrived(MonotonicTime when) { co_await arrived_.wait_until(client_.runtime.clock, when); }
@@ -57,7 +57,7 @@ private:
     Handover handover_;
     FetchContext context_;
     std::optional<SegmentGraph> graph_;
-    std::map<SegmentId, bool> wanted_;  // answers of is_wanted()
+    std::map<SegmentId, bool> wanted_;  // caches the results of is_wanted()
     Signal room_;
     Signal arrived_;
     Gate gate_;

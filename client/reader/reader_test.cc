@@ -23,7 +23,7 @@ using Outcome = EventReader::Outcome;
 
 const StreamName kStream{"scope", "stream"};
 
-// A reader as a simulation can use it.
+// Wraps a reader for use in a simulation.
 class SimReader {
 public:
     SimReader(sim::World& world, std::shared_ptr<ReaderCore> core)
@@ -49,7 +49,7 @@ public:
         if (next->outcome == Outcome::kEndOfStream) return "(end)";
         return std::string{as_text(next->event.payload)};
     }
-    // Payloads up to the end of the stream, or until nothing comes for a while.
+    // Returns the payloads up to the end of the stream, or until a read times out.
     std::vector<std::string> rest(std::chrono::nanoseconds timeout = 1min) {
         std::vector<std::string> payloads;
         while (true) {
@@ -99,7 +99,7 @@ public:
         return std::move(*reader);
     }
 
-    // The key's next event, into the current segment that has the key.
+    // Appends the key's next event to the current segment for that key.
     void put(const std::string& key) {
         const double position = routing_position(key);
         for (const SegmentId id : cluster.current()) {
@@ -136,7 +136,7 @@ ReaderOptions up_to(Position position) {
     return options;
 }
 
-// Splits the first segment, merges its second half with the next one, writing in between.
+// Splits the first segment, then merges its second half with the next segment. Writes events in between.
 void scale_twice(ReaderWorld& w) {
     const auto first = w.cluster.current();
     w.put_round(20);
@@ -237,7 +237,7 @@ TEST(Reader, FollowsSplitsAndMergesInKeyOrder) {
     scale_twice(w);
     auto reader = w.read();
     EXPECT_EQ(check_order(reader->rest(1s), w.written), "");
-    // Once more while it waits at the tail.
+    // Scale again while the reader waits at the tail.
     w.cluster.scale(w.cluster.current(), {{0.0, 1.0}});
     w.put_round(20);
     w.cluster.scale(w.cluster.current(), {{0.0, 0.3}, {0.3, 0.7}, {0.7, 1.0}});
@@ -460,7 +460,7 @@ TEST(Reader, RefusesAPositionBeyondTheEnd) {
 TEST(Reader, RefusesEveryPlaceInsideAnEvent) {
     ReaderWorld w{1, 1};
     const SegmentId segment = w.cluster.current().front();
-    // Lines as people write them, long ones, empty ones, and zeros, which look like empty events.
+    // Use ordinary text lines, long ones, empty ones, and zero bytes, which look like empty events.
     std::set<std::int64_t> begins{0};
     for (int i = 0; i < 60; ++i) {
         w.cluster.put(segment, i % 50 == 0   ? std::string(300, 'x')
@@ -515,7 +515,7 @@ TEST(Reader, EndsWhenTheStoreComesBackFromAnOlderCopy) {
     }
 }
 
-// Nothing was asked of the store while it was away.
+// The reader sends no request while the store is down.
 TEST(Reader, EndsWhenTheStoreComesBackFromAnOlderCopyWhileTheApplicationIsSlow) {
     ReaderWorld w{1, 1};
     const SegmentId segment = w.cluster.current().front();
@@ -558,7 +558,7 @@ TEST(Reader, FailsOnBytesThatAreNoEvents) {
 }
 
 TEST(Reader, FailsOnASegmentThatEndsInsideAnEvent) {
-    // The end is known with the last bytes, or only when the reader already waits behind them.
+    // The reader learns of the segment's end either with the last bytes, or later while it waits at the tail.
     for (const bool waiting : {false, true}) {
         ReaderWorld w{1, 1};
         w.put("a");
@@ -684,15 +684,15 @@ TEST(Reader, StopsWhileItWaits) {
     EXPECT_EQ(w.cluster.waiting_reads(), 0u);
 }
 
-// Goal: whatever breaks and however the stream scales, a reader, and one that goes on from a position
-// saved anywhere, return each event once and each key in order.
+// Goal: despite any failures and scaling, a reader returns each event once and each key in order. So does a reader that
+// resumes from any saved position.
 class ReaderChaos : public sim::SeededTest {};
 
 TEST_P(ReaderChaos, ReturnsEachEventOnceAndEachKeyInOrder) {
     ReaderWorld w{seed(), 1 + seed() % 4};
     Random& random = w.world.random();
     w.cluster.controller_delay = std::chrono::milliseconds{random.between(0, 20)};
-    // Short replies, or all that was asked for, which is little now and then.
+    // Either the store sends short replies, or it sends full replies and the reader sometimes asks for little.
     if (random.one_in(2))
         w.cluster.read_limit = [&] { return random.between(1, 2000); };
     else

@@ -19,11 +19,11 @@ Result<std::size_t> framed_event_bytes(ByteView header);
 
 class RunCutter {
 public:
-    // Adds runs in order; nothing when no event is complete yet.
+    // Appends the completed runs to `runs`, in order. Appends nothing if no event is complete yet.
     Result<void> feed(Bytes piece, std::vector<Bytes>& runs);
-    // Bytes of an event that is not complete.
+    // The number of buffered bytes of an incomplete event.
     std::size_t pending_bytes() const { return pending_.size(); }
-    // Bytes that this event still lacks; 0 until its header is complete.
+    // The number of bytes that the incomplete event still needs; 0 until its header is complete.
     std::size_t missing_bytes() const;
     void reset() { pending_ = {}; }
 

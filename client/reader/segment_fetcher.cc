@@ -17,7 +17,7 @@ constexpr std::size_t kReaderMemoryMax = 1024 * 1024 * 1024;
 // The size of one read: large enough to be fast, small enough to bound the memory that a reply holds.
 constexpr std::size_t kReadBytesMax = 1024 * 1024;
 constexpr std::size_t kReadBytesMin = 4 * 1024;
-// A store that is shutting down answers waiting reads with nothing.
+// A store that is shutting down answers waiting reads with an empty reply.
 constexpr std::chrono::milliseconds kEmptyReplyPause{10};
 // A read that fails later than this was waiting for data.
 constexpr std::chrono::seconds kHeldRead{5};
@@ -105,7 +105,7 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
     }
     std::optional<MonotonicTime> asked;
     const auto make = [&](wire::RequestId id) -> wire::Message {
-        asked = clock.now();  // there is a connection
+        asked = clock.now();  // the connection is up
         return wire::ReadSegment{name_, offset_, length, "", id};
     };
     auto reply = co_await pool.call(stream_, segment_, make, retry_, std::nullopt);

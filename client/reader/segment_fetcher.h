@@ -40,7 +40,7 @@ private:
     Task<Result<void>> pause(std::chrono::nanoseconds duration);
 
     ClientCore& client_;
-    SegmentPool pool_;  // not shared, because only closing its connection ends a read that waits
+    SegmentPool pool_;  // not shared, because closing the connection is the only way to cancel a waiting read
     bool connected_before_ = false;
     bool stopping_ = false;
     Signal stop_;
@@ -51,7 +51,7 @@ public:
     struct Fetched {
         std::vector<Bytes> runs{};         // whole events, starting at the previous position()
         std::optional<Error> truncated{};  // events were lost, and position() has skipped them
-        bool ended = false;                // the segment is sealed and exhausted, or truncated as a whole
+        bool ended = false;                // the segment is sealed and fully read, or entirely truncated
     };
 
     SegmentFetcher(FetchContext& context, StreamName stream, SegmentId segment, std::int64_t offset,
@@ -78,12 +78,12 @@ private:
     const StreamName stream_;
     const SegmentId segment_;
     const std::string name_;
-    std::int64_t offset_;  // of the next byte to ask for
+    std::int64_t offset_;  // the offset of the next byte to request
     const std::int64_t until_;
     RunCutter cutter_;
     Retry retry_;
-    std::optional<Error> damage_;  // reported after the events that precede it
-    bool store_was_away_ = false;  // it may have been restored from a backup
+    std::optional<Error> damage_;  // a corruption error, reported after the events that precede it
+    bool store_was_away_ = false;  // the store was unreachable, so it may have been restored from a backup
     std::uint64_t broken_;         // the number of broken connections at the last read
 };
 

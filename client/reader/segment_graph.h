@@ -25,8 +25,8 @@ public:
         bool wanted = true;  // false if it lies beyond the reader's end position
     };
     struct Change {
-        std::vector<SegmentId> begin;   // to be read from now on, from their first byte
-        std::vector<SegmentId> forget;  // a position need not name them any more
+        std::vector<SegmentId> begin;   // the segments to start reading, from their first byte
+        std::vector<SegmentId> forget;  // the segments that a position no longer needs to name
     };
     // Records that `segment` has been read to its end, or to the reader's end position.
     Change ended(SegmentId segment, const std::vector<Next>& successors);
@@ -50,7 +50,7 @@ private:
 
     ClientMutations mutations_;
     std::map<SegmentId, Node> nodes_;                      // the segments that a position names
-    std::map<SegmentId, std::vector<SegmentId>> pending_;  // waiting for their predecessors
+    std::map<SegmentId, std::vector<SegmentId>> pending_;  // the segments that are waiting for their predecessors
     std::set<SegmentId> unwanted_;
     std::size_t active_ = 0;
 };

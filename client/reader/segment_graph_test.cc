@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which segments begin and what positions name, over splits and merges; runs of events; positions as
-// text.
+// Tests which segments start and which ones positions name across splits and merges. Also tests event runs and the text
+// form of positions.
 #include <gtest/gtest.h>
 
 #include "client/reader/run_cutter.h"
@@ -36,12 +36,12 @@ TEST(SegmentGraph, BeginsAMergeWhenAllItsPredecessorsHaveEnded) {
 }
 
 TEST(SegmentGraph, KeepsNamingWhatLeadsToASegmentThatHasNotBegun) {
-    // 0 -> {2, 3}; 3 also follows on 1, which is still being read.
+    // 0 -> {2, 3}; 3 also succeeds 1, which is still being read.
     SegmentGraph graph{{id(0, 0), id(1, 0)}};
     auto change = graph.ended(id(0, 0), {{id(2, 1), {id(0, 0)}}, {id(3, 1), {id(0, 0), id(1, 0)}}});
     EXPECT_EQ(change.begin, (Ids{id(2, 1)}));
     EXPECT_TRUE(change.forget.empty());
-    // 2 ends too and is replaced, but a reader that goes on from here would hear of 2 again from 0.
+    // 2 ends and is replaced too. The position must keep it, or a resumed reader would rediscover it through 0.
     change = graph.ended(id(2, 1), {{id(4, 2), {id(2, 1)}}});
     EXPECT_EQ(change.begin, (Ids{id(4, 2)}));
     EXPECT_TRUE(change.forget.empty());
@@ -51,7 +51,7 @@ TEST(SegmentGraph, KeepsNamingWhatLeadsToASegmentThatHasNotBegun) {
 }
 
 TEST(SegmentGraph, GoesOnFromAPositionThatNamesEndedSegments) {
-    // As saved in the middle of the test above, with 2's successor begun.
+    // Resume from the position in the middle of the previous test, where 2's successor has started.
     SegmentGraph graph{{id(0, 0), id(1, 0), id(2, 1), id(4, 2)}};
     auto change = graph.ended(id(2, 1), {{id(4, 2), {id(2, 1)}}});
     EXPECT_TRUE(change.begin.empty());

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A connection that carries the appends of many segment writers. Each set-up of a writer is a *flow* with a request id
-// of its own, so a late reply to an earlier set-up reaches nobody. An error reply ends one flow only. Flows take turns
-// while the send queue is full, so a busy segment cannot starve the others.
-// Thread rule: executor-confined. Lifetime: run() must have completed before destruction.
+// of its own, so a late reply to an earlier set-up is dropped. An error reply ends one flow only. Flows take turns
+// while the send queue is full, so a busy segment cannot starve the others. Thread rule: executor-confined. Lifetime:
+// run() must have completed before destruction.
 #pragma once
 
 #include <deque>
@@ -18,14 +18,14 @@
 
 namespace millrace::client {
 
-// The connection calls these between attach() and detach(). Each may attach and detach flows.
+// The connection calls these methods between attach() and detach(). Each method may attach and detach flows.
 class AppendFlow {
 public:
     virtual void on_reply(const wire::Message& reply) = 0;
-    // The turn that wait_for_room() asked for.
+    // Called after wait_for_room(), when it is this flow's turn to send.
     virtual void on_room() = 0;
     virtual void on_second() = 0;
-    // The connection is over. The flow must detach.
+    // The connection has ended. The flow must detach.
     virtual void on_end(const Error& reason) = 0;
     virtual bool has_appends_in_flight() const = 0;
 
@@ -35,17 +35,18 @@ protected:
 
 class AppendConnection {
 public:
-    // A connection without flows stays open for the next successor or the next writer.
+    // How long a connection without flows stays open, so that a successor segment or a new writer can reuse it.
     static constexpr int kIdleSecondsMax = 300;
 
-    // `writers_max`: how many different writer ids it carries in its life. `resources` outlive it.
+    // `writers_max` limits the distinct writer ids over the connection's lifetime. `resources` must outlive the
+    // connection.
     AppendConnection(Runtime runtime, Endpoint store, transport::ConnectionResources& resources,
                      std::size_t writers_max)
         : runtime_{runtime}, store_{std::move(store)}, resources_{resources}, writers_max_{writers_max} {}
 
-    // Connects, and delivers replies until the connection is over.
+    // Connects, and delivers replies until the connection ends.
     Task<void> run(Deadline connect_by);
-    // Makes run() end. The first reason stays.
+    // Makes run() return. Only the first reason is kept.
     void shut(Error reason);
 
     // Sends a SetupAppend as soon as the connection is up. Returns the request id for all frames of the flow.
@@ -53,7 +54,7 @@ public:
     wire::RequestId attach(AppendFlow& flow, const WriterId& writer, std::string segment);
     void detach(wire::RequestId flow) { flows_.erase(flow); }
 
-    // REQUIRES for these three: connected().
+    // The next three methods require connected().
     bool has_room(wire::RequestId flow) const;
     void wait_for_room(wire::RequestId flow);
     void send(Bytes frame);
@@ -79,12 +80,12 @@ private:
     const std::size_t writers_max_;
 
     std::unique_ptr<SegmentLink> link_;
-    std::vector<wire::SetupAppend> early_setups_;  // until connected
+    std::vector<wire::SetupAppend> early_setups_;  // set-ups queued until the connection is up
     std::map<wire::RequestId, AppendFlow*> flows_;
     wire::RequestId last_flow_ = 0;
-    std::unordered_set<WriterId> writers_;  // the store remembers each until the connection ends
+    std::unordered_set<WriterId> writers_;  // the store remembers each writer until the connection ends
     std::deque<wire::RequestId> waiting_for_room_;
-    std::optional<wire::RequestId> turn_;  // may send one frame ahead of the waiting flows
+    std::optional<wire::RequestId> turn_;  // the flow that may send one frame ahead of the waiting flows
     int idle_seconds_ = 0;
     int busy_seconds_left_ = 0;
     std::optional<Error> over_;

@@ -19,13 +19,13 @@ class AppendConnection;
 
 class AppendPool {
 public:
-    // Writer ids in the life of one connection. A store ends a connection with more than 4,096.
+    // The limit on writer ids over one connection's lifetime. A store closes a connection that uses more than 4,096.
     static constexpr std::size_t kWritersMax = 4000;
 
     AppendPool(Runtime runtime, transport::ConnectionResources& resources) : runtime_{runtime}, resources_{resources} {}
 
-    // A connection that takes the writer; it may still be connecting. The pointer is valid until the caller suspends,
-    // and while the caller's flow is attached. kClosed.
+    // Returns a connection that accepts the writer; it may still be connecting. The pointer is valid until the caller
+    // suspends, and while the caller's flow is attached. Errors: kClosed.
     Result<AppendConnection*> connection_for(const Endpoint& store, const WriterId& writer, Deadline connect_by);
 
     // For tests: a lower limit for new connections.

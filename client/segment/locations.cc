@@ -27,12 +27,13 @@ Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, boo
         if (stopping()) co_return Error{ErrorCode::kClosed, "the client is closing"};
         const MonotonicTime since = runtime_.clock.now();
         if (co_await question->changed.wait_until(runtime_.clock, since + controllers.slow_after())) continue;
-        // Time in a queue that advances is not time spent failing.
+        // Time in a queue that is advancing does not count against the retry limit.
         if (question->queue != nullptr && question->queue->answered_at > since) {
             retry.waited(since);
             continue;
         }
-        // A controller that answers other calls holds this one. With a silent controller the question fails by itself.
+        // If the controller answers other calls, it is delaying this lookup on purpose. If it is silent, the lookup
+        // fails by itself.
         if (question->answer || controllers.heard_at() < begin + controllers.slow_after()) continue;
         retry.failover_seen();
         if (runtime_.clock.now() >= retry.give_up_at()) {
@@ -42,7 +43,7 @@ Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, boo
     }
     const Result<Endpoint>& answer = *question->answer;
     if (answer || !may_pass(answer.error())) co_return answer;
-    // A controller that holds too many questions refuses further ones.
+    // A controller with too many pending lookups refuses further ones.
     if (in_cluster() && controllers.heard_at() > begin) retry.failover_seen();
     if (const auto found = known_.find(name); found != known_.end()) co_return found->second.store;
     if (may_guess && can_guess()) co_return *first_store_;
@@ -97,7 +98,7 @@ Task<Result<Endpoint>> Locations::ask(StreamName stream, SegmentId segment, Ques
     queue.answered_at = runtime_.clock.now();
     if (!first_store_) first_store_ = *answer;
     if (*answer != *first_store_) several_stores_ = true;
-    // The controller insists on a store that has just failed this client.
+    // The controller still names the store that this client has just failed to use.
     if (in_cluster() && answer->to_string() == before) controller_.controllers().doubt();
     if (known_.size() >= kLocationsMax) known_.clear();
     known_.insert_or_assign(name, Known{*answer, runtime_.clock.now()});

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Caches which segment store serves each segment. During a failover the controller holds a lookup (a "question") until
-// a successor serves. Lookups therefore run in the background: callers share them and may stop waiting early.
-// Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
+// Caches which segment store serves each segment. During a failover the controller delays its reply to a lookup (a
+// "question") until a new store serves the segment. Lookups therefore run in the background: callers share them and may
+// stop waiting early. Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <functional>
@@ -19,7 +19,7 @@ namespace millrace::client {
 class Locations {
 public:
     // The limit on concurrent lookups for each last known store, and for segments without one. It applies per store, so
-    // that held lookups for a dead store do not delay the others.
+    // that delayed lookups for a dead store do not delay the others.
     static constexpr std::size_t kAskingMax = 64;
 
     Locations(Runtime runtime, ControllerClient& controller) : runtime_{runtime}, controller_{controller} {}
@@ -35,12 +35,13 @@ public:
     // Makes every waiting find() recheck its `stopping`.
     void interrupt();
 
-    // Whether a controller has named another store than `silent`. If not, asks in the background for the next call.
+    // Whether a controller has named a store other than `silent`. If not, starts a background lookup, whose result the
+    // next call can use.
     bool moved(const StreamName& stream, SegmentId segment, const Endpoint& silent);
     // In a cluster, a store that leaves a request unanswered is opening the container, or is about to lose it.
     bool in_cluster() const { return controller_.controllers().several(); }
 
-    // REQUIRES: the controller client is closed, which ends the questions.
+    // REQUIRES: the controller client is closed, which ends all lookups.
     Task<void> close() { return gate_.close(); }
 
 private:
@@ -56,11 +57,11 @@ private:
     struct Question {
         std::optional<Result<Endpoint>> answer;
         Signal changed;
-        bool may_guess = true;         // for all callers
-        const Queue* queue = nullptr;  // while it waits there
+        bool may_guess = true;         // true only if all callers allow a guess
+        const Queue* queue = nullptr;  // the queue that this lookup is waiting in, if any
     };
 
-    // The question under way, or a new one.
+    // Returns the lookup in progress for this segment, or starts a new one.
     std::shared_ptr<Question> question_about(const StreamName& stream, SegmentId segment, bool may_guess);
     Task<Result<Endpoint>> ask(StreamName stream, SegmentId segment, Question& question);
     bool can_guess() const { return first_store_ && !several_stores_ && !in_cluster(); }

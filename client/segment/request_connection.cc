@@ -27,7 +27,7 @@ RequestConnection::RequestConnection(Runtime runtime, std::unique_ptr<SegmentLin
 void RequestConnection::look_at_silence() {
     const bool heard = std::exchange(received_seen_, link_->received_bytes()) != link_->received_bytes();
     silent_seconds_ = heard || waiting_.empty() ? 0 : silent_seconds_ + 1;
-    // A read at the tail may wait for ever, so only an unanswered keep-alive means trouble.
+    // A read at the tail may wait for ever, so only an unanswered keep-alive indicates a failure.
     if (silent_seconds_ == kSilentSeconds - 2) link_->send(wire::KeepAlive{});
     if (silent_seconds_ < kSilentSeconds) return;
     for (const auto& [id, call] : waiting_) {

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A connection that carries many requests at once; replies find their request by its id and may come
-// in any order. For metadata and reads.
-// Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
+// A connection that multiplexes metadata and read requests. Replies may arrive in any order and are matched by request
+// id. Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <functional>
@@ -16,17 +15,17 @@
 
 namespace millrace::client {
 
-// The request that a reply answers.
+// Returns the id of the request that a reply answers.
 wire::RequestId request_id_of(const wire::Message& message);
 
 class RequestConnection {
 public:
     RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link);
 
-    // Sends `request`, whose request id is `id`, and waits for the reply with that id.
-    // Errors: kUnavailable (broken; fate unknown), kTimedOut, kClosed. REQUIRES: no other request
-    // with this id is under way; the object outlives the call.
-    // While the store is silent, `moved` is asked once a second; true ends the connection with kWrongHost.
+    // Sends `request`, whose request id is `id`, and waits for the reply with that id. Errors: kUnavailable (broken;
+    // fate unknown), kTimedOut, kClosed. REQUIRES: no other request with this id is under way; the object outlives the
+    // call. While the store is silent, the call polls `moved` once a second; a result of true ends the connection with
+    // kWrongHost.
     Task<Result<wire::Message>> call(wire::Message request, wire::RequestId id, Deadline deadline,
                                      std::function<bool()> moved = {});
 
@@ -48,7 +47,7 @@ private:
 
     Runtime runtime_;
     std::unique_ptr<SegmentLink> link_;
-    std::unordered_map<wire::RequestId, Call*> waiting_;  // they live in the frames of call()
+    std::unordered_map<wire::RequestId, Call*> waiting_;  // each Call lives in the coroutine frame of its call()
     std::uint64_t received_seen_ = 0;
     int silent_seconds_ = 0;
     std::optional<Error> over_;

@@ -18,10 +18,10 @@ namespace millrace::client {
 // Whether an error may be transient.
 bool may_pass(const Error& error);
 
-// "10 s", "1,500 ms": for error details.
+// Formats a duration for error details: "10 s", "1,500 ms".
 std::string spell_duration(std::chrono::nanoseconds duration);
 
-// 1 ms, 10 ms, 100 ms, 1 s, 1 s, ...
+// Exponential backoff: 1 ms, 10 ms, 100 ms, 1 s, 1 s, ...
 class Backoff {
 public:
     std::chrono::nanoseconds next();
@@ -38,16 +38,16 @@ inline constexpr std::chrono::seconds kFailoverAllowance{60};
 
 class Retry {
 public:
-    // `later_limit` zero: for ever. `allowance`: what failover_seen() adds to `first_limit`.
+    // A `later_limit` of zero means no limit. failover_seen() adds `allowance` to `first_limit`.
     Retry(const Clock& clock, std::chrono::nanoseconds first_limit, std::chrono::nanoseconds later_limit,
           std::chrono::nanoseconds allowance = {})
         : clock_{clock}, first_limit_{first_limit}, later_limit_{later_limit}, allowance_{allowance} {}
 
-    // Call before each attempt: time counts from the first one.
+    // Call before each attempt. The time limit starts at the first attempt.
     void trying() {
         if (!since_) since_ = clock_.now();
     }
-    // Until when this round of attempts may go on; never() for no bound.
+    // The deadline for this round of attempts; never() if there is no limit.
     MonotonicTime give_up_at() const;
     // Whether an attempt of this round has failed already.
     bool failing() const { return failing_; }
@@ -61,7 +61,7 @@ public:
     // Excludes the time since `begin` from the limit: a request was waiting for something that may take arbitrarily
     // long.
     void waited(MonotonicTime begin);
-    // The servers answer, but the segment is between two stores.
+    // Records that the servers are reachable but the segment is moving between two stores.
     void failover_seen() { failover_ = true; }
     // Records a success.
     void worked();

@@ -18,7 +18,7 @@
 
 namespace millrace::client {
 
-// After so many seconds without an answer, writers and readers ask the controller whether their segment has moved.
+// After this many seconds without an answer, writers and readers ask the controller whether their segment has moved.
 inline constexpr int kSilentSeconds = 6;
 
 class SegmentLink {
@@ -42,14 +42,14 @@ public:
     // Waits until no more than `at_most` bytes are unsent. Fails if the connection has ended.
     Task<Result<void>> drained(std::size_t at_most) { return connection_.drained(at_most); }
 
-    // Calls `look` once a second until the connection is over. REQUIRES: called at most once.
+    // Calls `look` once a second until the connection ends. REQUIRES: called at most once.
     void every_second(std::function<void()> look);
-    // Hellos and keep-alives count too.
+    // Includes the bytes of Hellos and keep-alives.
     std::uint64_t received_bytes() const { return connection_.received_bytes(); }
     // Ends the connection to a silent store whose segment has moved.
     void abandon();
 
-    // Ends receive(), without waiting.
+    // Aborts receive(), and returns immediately.
     void shut(Error reason);
     Task<void> close();
 

@@ -41,7 +41,7 @@ Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane
     if (!link) co_return std::move(link).error();
     lane.connection = std::make_shared<RequestConnection>(runtime_, std::move(*link));
     if (gate_.closed()) {
-        // close() may have passed this lane already.
+        // close() may already have visited this lane.
         auto late = std::exchange(lane.connection, nullptr);
         co_await late->close();
         co_return Error{ErrorCode::kClosed, "the client is closing"};

@@ -46,7 +46,7 @@ private:
         std::shared_ptr<RequestConnection> connection;
         bool connecting = false;
         Signal connected;
-        std::size_t calls = 0;  // under way or waiting for the connection
+        std::size_t calls = 0;  // calls in flight or waiting for the connection
     };
     // Counts one call against its lane.
     class Seat {
@@ -68,9 +68,9 @@ private:
     Locations& locations_;
     transport::ConnectionResources& resources_;
     std::map<std::string, std::vector<std::unique_ptr<Lane>>> lanes_;  // by address
-    std::set<std::string> suspect_;                                    // segments whose location failed last time
+    std::set<std::string> suspect_;  // the segments to look up again, because their last call failed
     wire::RequestId last_id_ = 0;
-    std::uint64_t replaced_ = 0;  // connections that had broken
+    std::uint64_t replaced_ = 0;  // the number of broken connections that were replaced
     Gate gate_;
 };
 

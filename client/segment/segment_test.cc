@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Links and request connections against a peer that the test plays by hand, in virtual time.
+// Tests links and request connections in virtual time. The test itself acts as the peer.
 #include <gtest/gtest.h>
 
 #include "client/segment/request_connection.h"
@@ -14,7 +14,7 @@ using namespace std::chrono_literals;
 
 class LinkTest : public ::testing::Test {
 protected:
-    // Connects a link, and the peer's side of it.
+    // Connects a link and sets up the peer's end of it.
     void SetUp() override {
         auto listened = world.run([this] { return store.runtime().network.listen(Endpoint{"0.0.0.0", 0}); });
         ASSERT_TRUE(listened.ok());
@@ -42,7 +42,7 @@ protected:
         wire::encode(message, frame);
         peer->send(std::move(frame));
     }
-    // The next message from the link.
+    // Returns the next message that the link sent to the peer.
     wire::Message receive() {
         while (received.empty()) {
             auto frames = world.run([this] { return peer->receive(); });
@@ -101,7 +101,7 @@ TEST_F(LinkTest, EndsWithAFrameOfAnUnknownTypeSoThatItsOwnerMayConnectAgain) {
 TEST_F(LinkTest, AsksASilentStoreForASignOfLifeAndThenGivesItUp) {
     EXPECT_TRUE(std::holds_alternative<wire::Hello>(receive()));
     const MonotonicTime start = world.now();
-    // It answers two of them.
+    // The store answers two keep-alives.
     std::optional<Error> error;
     world.spawn([&]() -> Task<void> {
         auto messages = co_await link->receive();

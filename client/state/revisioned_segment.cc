@@ -141,7 +141,7 @@ Task<Result<std::optional<std::int64_t>>> RevisionedSegment::append_at(std::int6
             if (refused) break;
         } else if (reply && std::holds_alternative<wire::ConditionalCheckFailed>(*reply)) {
             if (sent == 1) break;
-            // The append may have lost against its own earlier copy. Another set-up shows whether it did.
+            // The append may have conflicted with an earlier copy of itself. Another set-up shows whether it did.
             refused = true;
             set_up_on_.reset();
         } else {
@@ -175,7 +175,7 @@ Task<Result<bool>> RevisionedSegment::compare_and_set_mark(std::optional<std::in
     };
     MR_CO_TRY(const auto updated, co_await ask<wire::SegmentAttributeUpdated>(make));
     if (updated.success) co_return true;
-    // An attempt whose reply was lost may have set it.
+    // An attempt whose reply was lost may have set the mark.
     MR_CO_TRY(const auto now, co_await mark());
     co_return now == revision;
 }

@@ -48,7 +48,7 @@ public:
     // Succeeds also if the segment already starts later.
     Task<Result<void>> truncate(std::int64_t revision);
 
-    // Returns true as soon as read(revision) may have news or an error, false at `until` or after interrupt().
+    // Returns true as soon as read(revision) may return new entries or an error, false at `until` or after interrupt().
     Task<bool> wait_beyond(std::int64_t revision, MonotonicTime until);
     void interrupt() {
         ++interrupts_;
@@ -75,13 +75,13 @@ private:
     const StreamName stream_;
     std::optional<SegmentId> segment_;
     std::string name_;
-    SegmentPool pool_;  // not shared, because only closing its connection ends a read that waits
+    SegmentPool pool_;  // not shared, because closing the connection is the only way to cancel a waiting read
     WriterId writer_;
     std::int64_t event_number_ = 0;
     std::optional<std::uint64_t> set_up_on_;  // pool_.broken() when the writer was set up
     Permits appending_{1};
     bool watching_ = false;
-    std::int64_t news_after_ = -1;  // the revision whose watch ended last
+    std::int64_t news_after_ = -1;  // the revision of the watch that completed last
     std::uint64_t interrupts_ = 0;
     Signal changed_;
     Signal closing_;

@@ -106,7 +106,7 @@ Task<Result<bool>> StateLog::compact(Bytes snapshot) {
     const std::int64_t start = revision_;
     StateRecord record{true, {std::move(snapshot)}};
     MR_CO_TRY(const bool written, co_await write(std::move(record)));
-    // The snapshot counts even if this fails; the next compaction then frees the space.
+    // The snapshot is valid even if this fails; the next compaction then frees the space.
     if (written) (void)co_await move_mark(start);
     co_return written;
 }

@@ -32,17 +32,18 @@ public:
     // Returns the records after revision(), and advances it. The first records, and those after a truncation, start
     // with a snapshot. kCorrupt: the stream holds something else.
     Task<Result<std::vector<StateRecord>>> fetch();
-    // Writes the first snapshot, unless the log has one (false). The next fetch() returns the one that won.
+    // Writes the first snapshot; returns false if the log already has one. The next fetch() returns the snapshot that
+    // won.
     Task<Result<bool>> initialize(Bytes snapshot);
 
     // The next two calls write only if the log ends at revision(); after false, fetch and decide again. After true,
-    // revision() lies behind the new record, so fetch() does NOT return it. After an error, fetch() returns the record
+    // revision() points past the new record, so fetch() does NOT return it. After an error, fetch() returns the record
     // if it was stored. REQUIRES: initialized().
     Task<Result<bool>> append(std::vector<Bytes> updates);
     // Also moves the mark to the snapshot and truncates at the previous mark.
     Task<Result<bool>> compact(Bytes snapshot);
 
-    // A later fetch() returns these updates in their place. REQUIRES: initialized().
+    // A later fetch() returns these updates in log order. REQUIRES: initialized().
     Task<Result<void>> append_unconditionally(std::vector<Bytes> updates);
 
     // Whether fetch() has returned a snapshot.

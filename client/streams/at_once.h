@@ -16,8 +16,7 @@ namespace millrace::client {
 
 inline constexpr std::size_t kAskedAtATime = 16;
 
-// Calls `work` for each number below `count`; the first error ends it.
-// `work` lives in the frame of the caller, which waits.
+// Calls `work` for each number below `count`, and stops at the first error. `work` lives in the waiting caller's frame.
 template <class Work>
 Task<Result<void>> for_each_at_once(Executor executor, std::size_t count, const Work& work) {
     std::optional<Error> failed;

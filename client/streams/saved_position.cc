@@ -42,7 +42,7 @@ Task<Result<bool>> event_begins_at(SegmentQuestions& ask, StreamName stream, Seg
     co_return true;
 }
 
-// kNotFound: no store has the segment. kTruncated: the place is gone.
+// kNotFound: no store has the segment. kTruncated: the offset was truncated.
 Task<Result<void>> check_place(SegmentQuestions& ask, std::string what, StreamName stream, SegmentId segment,
                                std::int64_t offset) {
     MR_CO_TRY(const wire::StreamSegmentInfo info, co_await ask.info(stream, segment));
@@ -56,7 +56,8 @@ Task<Result<void>> check_place(SegmentQuestions& ask, std::string what, StreamNa
         "server, or the bytes there were not written by an event writer");
 }
 
-// Checks that a segment which no store has once belonged to this stream. The controller remembers truncated segments.
+// Checks that a segment that no longer exists once belonged to this stream. The controller remembers truncated
+// segments.
 Task<Result<void>> check_gone_segment(ClientCore& client, std::string what, StreamName stream, SegmentId segment) {
     const auto successors = co_await client.controller.successors(stream, segment, client.controller.normally());
     if (successors) co_return ok();

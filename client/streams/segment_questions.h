@@ -24,7 +24,8 @@ public:
 
     // kNotFound: the store does not have the segment.
     Task<Result<wire::StreamSegmentInfo>> info(StreamName stream, SegmentId segment);
-    // The bytes from `offset` up to `end`, which the segment must have already. kTruncated, kNotFound: they are gone.
+    // Reads the bytes from `offset` to `end`, which must already be in the segment. kTruncated, kNotFound: the bytes
+    // are gone.
     Task<Result<ByteBuffer>> bytes(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end);
 
 private:

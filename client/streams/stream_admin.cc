@@ -160,7 +160,7 @@ Task<Result<std::vector<EpochDescription>>> StreamAdmin::epochs(StreamName strea
     const auto ask = [&](std::size_t i) -> Task<Result<void>> {
         epochs[i].epoch = StreamEpoch{static_cast<std::int32_t>(first + i)};
         auto segments = co_await client_.controller.epoch_segments(stream, epochs[i].epoch);
-        // A controller may have forgotten it.
+        // The controller may have forgotten this epoch.
         if (!segments && segments.error().is(ErrorCode::kNotFound)) co_return ok();
         if (!segments) co_return std::move(segments).error();
         for (const SegmentRange& segment : *segments) epochs[i].segments.push_back({segment.id, segment.range});

@@ -41,16 +41,16 @@ public:
     Task<Result<std::map<SegmentId, std::int64_t>>> checked_cut(std::string what, StreamName stream, Position position);
 
 private:
-    // In the order of `segments`; several at a time.
+    // Queries several segments at a time. The results are in the order of `segments`.
     Task<Result<std::vector<wire::StreamSegmentInfo>>> segment_infos(StreamName stream,
                                                                      std::vector<SegmentId> segments);
     // The current segments, or the last ones of a sealed stream.
     Task<Result<std::vector<SegmentId>>> newest_segments(StreamName stream);
-    // Waits up to the connect timeout until `replaced` is no longer among them.
+    // Waits up to the connect timeout until `replaced` is no longer among the stream's newest segments.
     Task<Result<std::vector<SegmentId>>> segments_after_scale(StreamName stream, SegmentId replaced);
     // The newest epoch that has segments.
     Task<Result<StreamEpoch>> newest_epoch(StreamName stream);
-    // The key range of every segment of a position, from the epochs that made them.
+    // Returns the key range of each segment in the position, looked up in the epoch that created the segment.
     Task<Result<std::map<SegmentId, KeyRange>>> ranges_of(Position position);
     // The successors of all segments in the position.
     Task<Result<std::vector<Successor>>> successors_of(Position position);
@@ -60,7 +60,7 @@ private:
     ClientCore& client_;
 };
 
-// The public manager, blocking.
+// Creates the public, blocking stream manager.
 std::unique_ptr<StreamManager> make_stream_manager(ClientCore& client);
 
 // Joins adjacent ranges, so that callers can compare the keys that two sets cover. Adjacent bounds must be

@@ -55,7 +55,7 @@ public:
                     return true;
                 }
             } else if (fetched) {
-                // The decision to change nothing also needs a current state.
+                // Even the decision to change nothing must be based on the current state.
                 return false;
             }
             MR_TRY_VOID(fetch());
@@ -94,7 +94,7 @@ private:
 
     Result<void> deliver(const StateRecord& record) {
         for (const Bytes& part : record.parts) {
-            // This error stays if the application throws, and it also rejects a call from inside the application.
+            // This error remains if the application throws. It also rejects re-entrant calls from the application.
             intact_ = Error{ErrorCode::kFailedPrecondition,
                             "SharedState::restore() or apply() has not returned, so the state is incomplete"};
             intact_ = record.snapshot ? state_.restore(as_text(part)) : state_.apply(as_text(part));

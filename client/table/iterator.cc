@@ -67,7 +67,7 @@ private:
     }
 
     Task<Result<void>> fetch(Cursor& cursor) {
-        // A cursor keeps the page that it got in a refill that failed for another one.
+        // If a refill fails for one cursor, the other cursors keep the pages that they got.
         if (cursor.ended || !cursor.page.empty()) co_return ok();
         MR_CO_TRY(cursor.page, co_await core_->page(cursor.unread, page_entries_, keys_only_));
         std::string last = cursor.unread.to;

@@ -14,7 +14,7 @@ namespace millrace::client::table {
 
 struct Partition {
     SegmentId id;
-    double high = 1.0;  // the highest key position that it holds
+    double high = 1.0;  // the highest key position in this partition
 };
 
 // Padded keys of one partition, with their conditions and values.

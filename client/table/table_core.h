@@ -34,7 +34,7 @@ public:
     Task<Result<std::optional<TableEntry>>> get(Batch key);
     Task<Result<std::vector<TableVersion>>> put(Batch batch);
     Task<Result<void>> remove(Batch batch);
-    // About `count` entries from the start of the span, in order. None only if the span holds none.
+    // Returns about `count` entries from the start of the span, in order. The result is empty only if the span is.
     Task<Result<std::vector<TableEntry>>> page(Span span, std::int32_t count, bool keys_only);
     Task<Result<std::uint64_t>> size();
 

@@ -254,7 +254,7 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
         default:
             break;
     }
-    // The compare-and-set of the real store: numbers of one writer only rise.
+    // Like the real store's compare-and-set: a writer's event numbers must increase.
     std::int64_t& last = segment->last_number.try_emplace(id, kNoEventNumber).first->second;
     MR_CHECK(append->event_number > last);
     last = append->event_number;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A stream, its controller and its segment store in memory, for tests of the client: real frames over
-// whatever network the runtime has, controller calls by a direct channel. The test decides what
-// happens to each append and when segments are split, merged and sealed.
-// Thread rule: the runtime's executor. Lifetime: close() must have completed before destruction.
+// An in-memory stream, controller and segment store for client tests. The store exchanges real frames over the
+// runtime's network; controller calls use a direct channel. The test decides what happens to each append, and when
+// segments are split, merged and sealed. Thread rule: the runtime's executor. Lifetime: close() must have completed
+// before destruction.
 #pragma once
 
 #include <functional>
@@ -22,15 +22,15 @@
 
 namespace millrace::client::testing {
 
-// What becomes of an append.
+// How the fake store handles an append.
 enum class AppendFate : std::uint8_t {
     kStore,          // stored and acknowledged
     kStoreSilently,  // stored; the acknowledgement is held back until release()
-    kBreakBefore,    // the connection ends before it is stored
-    kBreakAfter,     // the connection ends after it is stored, before it is acknowledged
+    kBreakBefore,    // the connection ends before the append is stored
+    kBreakAfter,     // the connection ends after the append is stored, before it is acknowledged
     kRefuseNumber,   // InvalidEventNumber, and the connection ends
     kWrongHost,      // WrongHost, and the connection ends
-    kTurnAway,       // WrongHost; the connection goes on, and drops this writer's appends until its next set-up
+    kTurnAway,       // WrongHost; the connection stays open, but drops this writer's appends until its next set-up
     kGarble,         // stored; a frame of an unknown type comes instead of the acknowledgement
 };
 
@@ -42,7 +42,7 @@ struct FakeSegment {
     ByteBuffer data;
     std::int64_t start_offset = 0;
     bool sealed = false;
-    bool current = true;  // of the newest epoch
+    bool current = true;  // belongs to the newest epoch
     bool deleted = false;
     std::map<WriterId, std::int64_t> last_number;
 
@@ -60,23 +60,23 @@ public:
     FakeCluster(Runtime runtime, StreamName stream, std::size_t segments);
     ~FakeCluster();
 
-    // Listens; `host` is where clients find it.
+    // Starts listening. Clients connect to `host`.
     Task<Result<void>> start(std::string host, std::string bind);
-    // Listens on one more port, as a further store. start() makes store 0.
+    // Adds another store on its own port. start() creates store 0.
     Task<Result<void>> add_store();
     Task<void> close();
     // Calls end in kUnavailable while `reachable` is false.
     std::unique_ptr<rpc::Channel> channel();
-    // Ends every connection, and refuses new ones until `listening` again.
+    // Ends every connection.
     void cut_connections();
 
     // Decides each append's fate. If unset, every append is stored.
     std::function<AppendFate(const FakeSegment&, const wire::Append&)> on_append;
-    // Acknowledges what was stored silently on connections that live.
+    // Sends the acknowledgements that kStoreSilently held back, on connections that are still open.
     void release();
     // An extra limit on the size of a read reply.
     std::function<std::size_t()> read_limit;
-    // A read ends the connection when this says so.
+    // If this returns true, a read ends the connection.
     std::function<bool()> break_read;
     // How long a controller call takes.
     std::chrono::nanoseconds controller_delay{0};
@@ -84,25 +84,25 @@ public:
     bool refuse_connections = false;
     // The store accepts connections but never sends anything.
     bool mute = false;
-    // A connection rests for so long after each append, as in a store that throttles.
+    // A connection pauses this long after each append, like a store that throttles.
     std::chrono::nanoseconds append_delay{0};
     // Segments whose container has halted. A set-up gets WrongHost, or ends the connection if no other writer uses it.
     std::set<SegmentId> halted;
 
-    // The store that serves a segment; 0 unless named. The others answer WrongHost.
+    // Maps each segment to its store; the default is store 0. The other stores answer WrongHost.
     std::map<SegmentId, std::size_t> owners;
-    // As `mute`, for single stores.
+    // Like `mute`, but for individual stores.
     std::set<std::size_t> frozen;
     // Ends the store's connections and refuses new ones.
     void kill_store(std::size_t store);
     // Whether a getURI with this body asks for a segment whose store was killed.
     bool lacks_store(const std::string& body);
-    // The controller's reply.
+    // Returns the fake controller's reply to a call.
     Result<std::string> answer(std::string method, std::string body);
 
-    // Replaces `old` by segments with these ranges: successors are known first, then `old` is sealed.
+    // Replaces `old` by segments with these ranges. Publishes the successors first, then seals `old`.
     std::vector<SegmentId> scale(const std::vector<SegmentId>& old, const std::vector<KeyRange>& ranges);
-    // The same, but the old segments still take appends until seal().
+    // Like scale(), but the old segments accept appends until seal().
     std::vector<SegmentId> prepare_scale(const std::vector<SegmentId>& old, const std::vector<KeyRange>& ranges);
     void seal(SegmentId segment);
     void seal_stream();
@@ -127,7 +127,7 @@ public:
     std::map<SegmentId, std::int64_t> asked_cut;
     std::size_t waiting_reads() const;
     std::size_t open_connections() const { return peers_.size(); }
-    std::vector<FakeTimeNote> time_notes;  // the accepted ones
+    std::vector<FakeTimeNote> time_notes;  // the notes that the controller accepted
     std::vector<std::string> removed_writers;
 
 private:
@@ -136,10 +136,10 @@ private:
 
     Task<void> accept_loop(std::size_t store);
     Task<void> serve(std::shared_ptr<Peer> peer);
-    bool handle(Peer& peer, wire::Message message);  // false: end the connection
+    bool handle(Peer& peer, wire::Message message);  // returns false to end the connection
     bool set_up(Peer& peer, const wire::SetupAppend& setup);
     bool append(Peer& peer, wire::AppendBlockEnd block);
-    // Answers a read now if it can be; otherwise it waits.
+    // Answers a read now if possible; otherwise the read keeps waiting.
     bool try_read(Peer& peer, const wire::ReadSegment& read);
     void wake_reads();
     FakeSegment* find(const std::string& name);
@@ -155,19 +155,19 @@ private:
     bool stream_deleted_ = false;
     std::string host_;
     std::string bind_;
-    std::vector<std::unique_ptr<Listener>> listeners_;  // by store
+    std::vector<std::unique_ptr<Listener>> listeners_;  // one per store
     std::set<std::size_t> killed_;
     std::list<std::shared_ptr<Peer>> peers_;
     Gate gate_;
 };
 
-// The payloads of a segment's bytes. REQUIRES: whole events.
+// Splits a segment's bytes into payloads. REQUIRES: the bytes are whole events.
 std::vector<std::string> payloads_of(ByteView bytes);
 
 // Checks that the segments hold each key's "<key>#<n>" events exactly once and in order, from n = 0. Returns the
 // violation, or an empty string.
 std::string check_stored(const FakeCluster& cluster, const std::map<std::string, std::uint64_t>& written);
-// The same for events in the order a reader returned them.
+// Like check_stored(), for events in the order that a reader returned them.
 std::string check_order(const std::vector<std::string>& events, const std::map<std::string, std::uint64_t>& written);
 
 }  // namespace millrace::client::testing

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The controller's replies of FakeCluster.
+// The controller side of FakeCluster.
 #include <algorithm>
 #include <utility>
 

@@ -20,7 +20,7 @@ public:
         if (method.ends_with("/getURI") && all_.cluster_.lacks_store(body)) ++all_.locations_held;
         Clock& clock = all_.clock_;
         const MonotonicTime begin = clock.now();
-        // Even a prompt reply takes a moment. The test changes states without telling, so a waiting call polls.
+        // Even a prompt reply takes a moment. The test changes states without a notification, so a waiting call polls.
         for (std::chrono::milliseconds step{1};; step = std::chrono::milliseconds{20}) {
             co_await closing_.wait_until(clock, clock.now() + step);
             if (gate_.closed()) co_return Error{ErrorCode::kCancelled, "closed", Fate::kUnknown};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Several controllers in front of one FakeCluster, each in a state that the test sets. Host names tell them apart.
+// Several controllers in front of one FakeCluster, each in a state that the test sets. Each has its own host name.
 // Thread rule: the runtime's executor. Lifetime: outlives its channels.
 #pragma once
 
@@ -17,7 +17,7 @@ public:
     enum class State : std::uint8_t {
         kServing,
         kDead,    // refuses connections
-        kSilent,  // takes calls and never answers
+        kSilent,  // accepts calls and never answers
         kCutOff,  // answers discovery and getURI from memory, and everything else with kUnavailable after 10 s
     };
 
@@ -27,14 +27,14 @@ public:
                                                      rpc::Handler) override;
     std::unique_ptr<rpc::Channel> channel(Endpoint target) override;
 
-    std::map<std::string, State> states;  // serving unless named
-    std::vector<std::string> listed;      // what discovery answers
+    std::map<std::string, State> states;  // by host; a host without an entry is serving
+    std::vector<std::string> listed;      // the controllers that discovery returns
     std::chrono::nanoseconds discovery_takes{0};
     std::chrono::nanoseconds truncation_takes{0};
 
-    std::map<std::string, std::size_t> calls;  // by host
-    std::size_t truncations = 0;               // that reached a controller
-    std::size_t locations_held = 0;            // a running total
+    std::map<std::string, std::size_t> calls;  // the number of calls per host
+    std::size_t truncations = 0;               // truncation calls that reached a controller
+    std::size_t locations_held = 0;            // getURI calls delayed so far
 
 private:
     class Line;

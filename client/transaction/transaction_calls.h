@@ -20,16 +20,16 @@ public:
         TransactionId id;
         std::vector<SegmentRange> parents;
     };
-    // A lost reply leaves an empty transaction behind, which expires.
+    // If a reply is lost, an empty transaction remains on the server until it expires.
     Task<Result<Created>> create(std::chrono::milliseconds lease, Patience patience);
     // The segments that create() returned.
     Task<Result<std::vector<SegmentRange>>> parents(TransactionId id);
 
-    // A refusal is kFailedPrecondition; status() gives the reason. An error has the fate of all attempts together.
+    // A refusal is kFailedPrecondition; status() gives the reason. An error's fate covers all attempts.
     Task<Result<void>> commit(TransactionId id, std::string writer, std::optional<std::int64_t> time);
     Task<Result<void>> abort(TransactionId id);
 
-    // Tries briefly. Returns kOpen, kCommitting or kAborting, or kNotFound like status().
+    // Retries only briefly. Returns kOpen, kCommitting or kAborting, or kNotFound like status().
     Task<Result<TransactionStatus>> ping(TransactionId id, std::chrono::milliseconds lease);
     // kNotFound: the controller does not know the transaction.
     Task<Result<TransactionStatus>> status(TransactionId id);

@@ -93,7 +93,7 @@ Result<std::shared_ptr<TransactionCore>> TransactionalWriterCore::start(Transact
         return Error{ErrorCode::kInternal, "the controller names no segments for transaction " + id.to_string()};
     }
     auto transaction = std::make_shared<TransactionCore>(shared_from_this(), id, parents);
-    // In the client's gate, so that a commit does not wait for a ping in flight.
+    // Run the pings in the client's gate, so that a commit does not wait for a ping in flight.
     client_.gate.spawn(client_.runtime.executor,
                        [transaction]() -> Task<void> { co_await transaction->renew_lease(); });
     return transaction;

@@ -16,7 +16,8 @@ class TransactionCore;
 
 class TransactionalWriterCore : public std::enable_shared_from_this<TransactionalWriterCore> {
 public:
-    // kInvalidArgument, kNotFound, kUnavailable. Accepts a sealed stream, whose transactions still have a status.
+    // Errors: kInvalidArgument, kNotFound, kUnavailable. Accepts a sealed stream, whose transactions still have a
+    // status.
     static Task<Result<std::shared_ptr<TransactionalWriterCore>>> open(ClientCore& client, StreamName stream,
                                                                        TransactionOptions options);
     TransactionalWriterCore(ClientCore& client, StreamName stream, TransactionOptions options)
@@ -61,16 +62,17 @@ private:
     Task<void> renew_lease();
     // Asks for the status to explain a failed commit. The outcome may turn out to be a success.
     Task<Result<void>> resolve_commit(Error failure);
-    // "transaction ID" and then `fact`.
+    // Builds an error whose text is "transaction ID" followed by `fact`.
     Error refusal(std::string_view fact) const;
     Error refusal(TransactionStatus status) const;
 
     const std::shared_ptr<TransactionalWriterCore> writer_;
     const TransactionId id_;
     const std::shared_ptr<WriterCore> events_;
-    bool complete_ = false;                 // all accepted events are durable, and no more can come
-    bool committed_ = false;                // for certain
-    Fate commit_fate_ = Fate::kNotApplied;  // of all commits so far, including those of an earlier process
+    bool complete_ = false;   // all accepted events are durable, and no more can come
+    bool committed_ = false;  // the commit is known to have succeeded
+    // The combined fate of all commit attempts, including those of an earlier process.
+    Fate commit_fate_ = Fate::kNotApplied;
     bool closed_ = false;
     Signal closing_;
 };

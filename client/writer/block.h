@@ -21,11 +21,11 @@ class Block {
 public:
     using Acknowledged = EventWriter::Acknowledged;
 
-    // type, length, writer id, size of whole events, length of data.
+    // The head's fields: type, length, writer id, size of whole events, length of data.
     static constexpr std::size_t kHeadBytes = 4 + 4 + 16 + 4 + 4;
-    // number of events, last event number, request id.
+    // The tail's fields: number of events, last event number, request id.
     static constexpr std::size_t kTailBytes = 4 + 8 + 8;
-    // type and length before each payload.
+    // The type and length fields before each payload.
     static constexpr std::size_t kEventHeaderBytes = 8;
     // Only a single larger event may exceed this size. With head and tail it is a power of two, to match how buffers
     // grow.
@@ -44,7 +44,7 @@ public:
     bool has_room(std::size_t framed) const { return positions_.empty() || event_bytes_ + framed <= kFullBytes; }
     // Frames and adds an event. The block keeps the key's `position`, to reroute the event if the segment is sealed.
     void add(double position, std::string_view payload, Acknowledged acknowledged);
-    // The same for an event that is framed already.
+    // Like add(), for an event that is already framed.
     void add_framed(double position, ByteView framed, Acknowledged acknowledged);
 
     std::size_t events() const { return positions_.size(); }
@@ -60,7 +60,7 @@ public:
     // A copy with another request id, for resending. The original may still be in a send queue, so it must not change.
     ByteBuffer frame_for(std::int64_t request_id) const;
 
-    // Calls the callbacks, in order, once.
+    // Calls each callback once, in order.
     void notify(const Result<void>& outcome);
 
     struct Event {
@@ -68,10 +68,10 @@ public:
         ByteView framed;
         Acknowledged acknowledged;
     };
-    // The events in order, sharing this block's memory; takes the callbacks away.
+    // Returns the events in order and moves their callbacks out of the block. The events share this block's memory.
     std::vector<Event> dissolve();
 
-    // Which flush() waits for it.
+    // The flush generation, which decides which flush() calls wait for this block.
     std::uint64_t generation = 0;
 
 private:
@@ -82,8 +82,8 @@ private:
     ByteBuffer frame_;
     std::size_t event_bytes_ = 0;
     std::size_t memory_bytes_ = 0;
-    std::vector<double> positions_;  // one for each event
-    // Index of an event and its callback, for those that have one.
+    std::vector<double> positions_;  // the key position of each event
+    // (event index, callback) pairs for the events that have a callback.
     std::vector<std::pair<std::uint32_t, Acknowledged>> callbacks_;
     std::int64_t last_event_number_ = 0;
 };

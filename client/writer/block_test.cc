@@ -80,7 +80,7 @@ TEST_F(StagingTest, WakesTheExecutorOnceUntilItHasLooked) {
     EXPECT_FALSE(staging.write(0.1, "b", {}, kWait)->wake);
     EXPECT_FALSE(staging.write(0.9, "c", {}, kWait)->wake);
     EXPECT_EQ(staging.take_woken(), (std::vector<SegmentId>{id(0), id(1)}));
-    // Still not fetched, but the segment's sender has been told once.
+    // The events are still staged, but take_woken() has consumed the wake-up, so the next write wakes again.
     EXPECT_TRUE(staging.write(0.1, "d", {}, kWait)->wake);
 }
 
@@ -118,7 +118,7 @@ TEST_F(StagingTest, BlocksTheWriterAtTheMemoryBoundUntilSomethingIsSettled) {
 TEST_F(StagingTest, CountsWhatItKeepsOfSmallEvents) {
     std::uint64_t events = 0;
     while (staging.write(0.1, "", [](const Result<void>&) {}, Staging::WhenFull::kLeave)->taken) ++events;
-    // 1,000 bytes: 8 of framing, 8 for the place of its key and 40 for its callback, each.
+    // The limit is 1,000 bytes. Each event costs 8 for framing, 8 for its key position and 40 for its callback.
     EXPECT_EQ(events, 18u);
     EXPECT_EQ(staging.totals().outstanding_bytes, 18u * 56);
     std::deque<BlockPtr> failed = staging.surrender(id(0));
@@ -187,7 +187,7 @@ TEST_F(StagingTest, DealsASealedSegmentsEventsToItsSuccessorsInOrder) {
     unacknowledged.push_back(std::move(sent));
     ASSERT_TRUE(staging.write(0.1, "a2", {}, kWait).ok());
     ASSERT_TRUE(staging.write(0.9, "c1", {}, kWait).ok());
-    // The second successor also takes over from segment 1, which is not sealed yet for us.
+    // The second successor also takes over from segment 1, which this writer does not yet know to be sealed.
     const std::vector<SegmentRange> successors{{id(2, 1), {0.0, 0.3}}, {id(3, 1), {0.3, 1.0}}};
     EXPECT_EQ(staging.replace(id(0), std::move(unacknowledged), successors), successors);
     ASSERT_TRUE(staging.write(0.1, "a3", {}, kWait).ok());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The public face of WriterCore: blocking calls from any thread.
+// The public, blocking wrapper around WriterCore. Any thread may call it.
 #include "client/writer/event_writer.h"
 
 #include <optional>

@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::size_t kLargeEventPieceBytes = 4 * 1024 * 1024;
 constexpr std::int8_t kReplaceIfEqual = 4;
-// A store that has just started answers when it has recovered the container.
+// A store that has just started answers only after it has recovered the container.
 constexpr std::chrono::seconds kCounterReplyMax{40};
 
 Error upload_refusal(const wire::Message& reply) {

@@ -22,9 +22,9 @@ public:
     // `number` counts the large events of `writer` in `target`, from 1. `retry` outlives this object.
     LargeEvent(Runtime runtime, Retry& retry, BlockPtr block, std::string target, WriterId writer, std::int64_t number);
 
-    // `moved`: as for RequestConnection::call().
-    // Errors: kSealed (the target is sealed and does not have the event), kNotFound (the target is gone; see
-    // in_doubt()), and others that may_pass() judges.
+    // `moved`: as for RequestConnection::call(). Errors: kSealed (the target is sealed and does not have the event),
+    // kNotFound (the target is gone; see in_doubt()), and others, which may_pass() classifies as transient or
+    // permanent.
     Task<Result<void>> attempt(Endpoint store, Deadline connect_by, std::function<bool()> moved);
     // Ends the attempt soon.
     void interrupt();
@@ -47,11 +47,11 @@ private:
     AttributeId counter_;
     const std::int64_t number_;
 
-    // During an attempt.
+    // Set only during an attempt.
     std::unique_ptr<RequestConnection> connection_;
     SegmentLink* link_ = nullptr;
     std::function<bool()> moved_;
-    wire::RequestId last_request_ = 0;  // the only one in flight
+    wire::RequestId last_request_ = 0;  // the id of the only request in flight
 
     bool interrupted_ = false;
     bool in_doubt_ = false;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The life of a segment writer: connect, set up, send and be acknowledged, until the segment is
-// sealed or the writer stops.
+// A segment writer connects, sets up, sends blocks and receives acknowledgements, until the segment is sealed or the
+// writer stops.
 #include "client/writer/segment_writer.h"
 
 #include <algorithm>
@@ -15,7 +15,7 @@ namespace millrace::client {
 namespace {
 
 constexpr std::chrono::seconds kAppendConnectAttempt{5};
-// A store that has just started answers when it has recovered the segment's container.
+// A store that has just started answers only after it has recovered the segment's container.
 constexpr std::chrono::seconds kSetupAttempt{40};
 // A store drops a writer's acknowledgements when a set-up from a broken connection arrives late. A new set-up recovers
 // them. It costs a throttled writer nothing, because the store answers it after the earlier appends.
@@ -106,7 +106,7 @@ Task<SegmentWriter::Ending> SegmentWriter::attempt() {
     auto store = co_await client.locations.find(owner_.stream_, segment_.id, refresh_location_, retry_, stopping,
                                                 /*may_guess=*/true);
     if (!store) co_return Ending{End::kBroken, std::move(store).error()};
-    // Only a store that accepts the writer proves the location.
+    // The location is confirmed only once a store accepts the writer.
     refresh_location_ = true;
     if (stopping()) co_return Ending{End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}};
 
@@ -225,7 +225,7 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle(const wire::Message& 
         return broken("does not serve " + name_ + (why.empty() ? "" : ": " + why), ErrorCode::kWrongHost);
     }
     if (std::holds_alternative<wire::InvalidEventNumber>(message)) {
-        // An append of an earlier connection arrived late; the next setup tells the number.
+        // An append from an earlier connection arrived late. The next set-up reports the current event number.
         return broken("has another event number for this writer");
     }
     if (const auto* check = std::get_if<wire::AuthTokenCheckFailed>(&message)) {
@@ -268,8 +268,8 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle_acknowledgement(const
     if (unacknowledged_.empty()) return broken("acknowledged events when none were outstanding");
     const std::int64_t lowest =
         unacknowledged_.front()->last_event_number() - static_cast<std::int64_t>(unacknowledged_.front()->events()) + 1;
-    // The acknowledgement covers (previous, event]; anything else means that we and the store disagree
-    // on what has been sent, and a new setup settles that.
+    // The acknowledgement must cover (previous, event]. Anything else means that the writer and the store disagree
+    // about what was sent; a new set-up resolves that.
     if (appended.previous_event_number >= appended.event_number || lowest <= appended.previous_event_number) {
         return broken("acknowledged events out of order");
     }
@@ -338,7 +338,7 @@ void SegmentWriter::pump() {
             continue;
         }
         if (upload_is_next()) {
-            was_ready_ = false;  // the next set-up is no reconnect
+            was_ready_ = false;  // the next set-up does not count as a reconnect
             return end_attempt({End::kSwitch, Error{ErrorCode::kCancelled, "a large event is next"}});
         }
         if (large_) return;

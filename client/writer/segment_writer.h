@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes one segment's blocks over a shared connection, exactly once: blocks are kept until they
-// are acknowledged, and after a reconnect the segment store's last event number of this writer says
-// which of them it already has (docs/protocol/wire.md, "Writers").
-// Thread rule: executor-confined. Lifetime: what work() began must have ended before destruction.
+// Writes one segment's blocks exactly once over a shared connection. The writer keeps each block until it is
+// acknowledged. After a reconnect, the store reports this writer's last event number, which shows which blocks it
+// already has (docs/protocol/wire.md, "Appends"). Thread rule: executor-confined. Lifetime: the coroutine that work()
+// started must have ended before destruction.
 #pragma once
 
 #include <deque>
@@ -31,7 +31,7 @@ public:
     void work();
     // Asks the coroutine that work() started to end soon.
     void interrupt();
-    // Whether that coroutine has ended, so that this object may be destroyed.
+    // Whether work()'s coroutine has ended, so that this object may be destroyed.
     bool ended() const { return !running_; }
     // Whether any sent block is still unacknowledged.
     bool waits_for_acknowledgements() const { return !unacknowledged_.empty() || (upload_ && upload_->in_doubt()); }
@@ -44,11 +44,11 @@ public:
 private:
     // The reason why an attempt ended.
     enum class End : std::uint8_t {
-        kBroken,  // set up again
-        kSwitch,  // no failure: the next attempt changes between appends and a large event
-        kSealed,  // the segment takes no more, and has none of the unacknowledged blocks
-        kGone,    // the segment is deleted, and may have had unacknowledged blocks
-        kFatal,   // the writer cannot go on
+        kBroken,  // the attempt failed; the next one sets the writer up again
+        kSwitch,  // not a failure: the next attempt switches between appends and a large event
+        kSealed,  // the segment is sealed and has stored none of the unacknowledged blocks
+        kGone,    // the segment was deleted and may have stored some unacknowledged blocks
+        kFatal,   // the writer cannot continue
     };
     struct Ending {
         End end;
@@ -56,7 +56,8 @@ private:
     };
 
     Task<void> run();
-    // Finds the store, sets the writer up there, and waits until that flow ends. Or uploads a large event.
+    // Finds the store, sets the writer up there, and waits until that flow ends. If a large event is due, uploads it
+    // instead.
     Task<Ending> attempt();
     bool upload_is_next() const { return large_ && unacknowledged_.empty(); }
     Task<Ending> upload(Endpoint store, Deadline connect_by);
@@ -70,7 +71,7 @@ private:
     void on_end(const Error& reason) override;
     bool has_appends_in_flight() const override { return accepted_ && unacknowledged_.size() > to_resend_; }
 
-    // Empty while the attempt may go on.
+    // Returns an Ending if the message ends the attempt.
     std::optional<Ending> handle(const wire::Message& message);
     std::optional<Ending> handle_setup(const wire::AppendSetup& setup);
     std::optional<Ending> handle_acknowledgement(const wire::DataAppended& appended);
@@ -78,7 +79,7 @@ private:
     Ending broken(const std::string& did, ErrorCode code = ErrorCode::kUnavailable) const;
     void pump();
     void acknowledge_up_to(std::int64_t event_number, std::optional<std::int64_t> offset);
-    // Keeps only the events after `last_stored` in the first block, which the store has stored in part.
+    // Drops the events up to `last_stored` from the first block, which the store has only partly stored.
     void split_front(std::int64_t last_stored);
     bool has_work();
 
@@ -91,14 +92,14 @@ private:
     std::size_t unacknowledged_bytes_ = 0;
     std::size_t to_resend_ = 0;  // number of blocks to resend, at the end of unacknowledged_
     std::optional<std::int64_t> acknowledged_offset_ = 0;
-    std::int64_t last_number_ = 0;  // of the newest event that has a number
+    std::int64_t last_number_ = 0;  // the highest event number assigned so far
 
     // An event above 8 MiB. To keep the order, it waits for unacknowledged_, and staged blocks wait for it.
     BlockPtr large_;
     std::unique_ptr<LargeEvent> upload_;
     std::int64_t large_events_ = 0;
 
-    AppendConnection* connection_ = nullptr;  // while the flow is attached
+    AppendConnection* connection_ = nullptr;  // set while the flow is attached
     wire::RequestId flow_ = 0;
     std::optional<Ending> ending_;
     bool accepted_ = false;  // the store has answered a set-up of this attempt

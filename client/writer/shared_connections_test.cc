@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Segments and writers share few connections, and trouble with one of them leaves the others alone.
+// Tests that segments and writers share a few connections, and that a failure of one does not affect the others.
 #include <gtest/gtest.h>
 
 #include "client/writer/testing/writer_fixture.h"
@@ -79,7 +79,7 @@ TEST(SharedConnections, AThrottledBacklogStarvesNoOtherWriter) {
     const std::string block(Block::kFullBytes, 'x');
     for (int i = 0; i < 40; ++i) ASSERT_TRUE(w.writer->write(0.5, block, {}).ok());
     w.world.run_for(5s);
-    // Its set-up waits behind the backlog for longer than the connect timeout.
+    // The new writer's set-up waits behind the backlog for longer than the connect timeout.
     const auto other = w.open().value();
     ASSERT_TRUE(other->write(0.5, "small", {}).ok());
     ASSERT_TRUE(w.flush(*other).ok());

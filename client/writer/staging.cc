@@ -101,7 +101,7 @@ std::uint64_t Staging::begin_flush() {
 }
 
 bool Staging::flushed_locked(std::uint64_t flush) {
-    // Settled generations are erased, the current one is always there.
+    // Settled generations are erased, but the current generation always has an entry.
     return unsettled_.begin()->first > flush;
 }
 
@@ -174,7 +174,7 @@ void Staging::settle(std::deque<BlockPtr> blocks, bool acknowledged) {
         MR_CHECK(generation != unsettled_.end() && generation->second >= block->events());
         generation->second -= block->events();
         if (generation->second == 0 && block->generation != generation_) unsettled_.erase(generation);
-        // The connection's queue may still hold it when the acknowledgement came for a retransmission.
+        // The connection's send queue may still hold the block if it was being resent when the acknowledgement arrived.
         if (block.use_count() == 1 && spare_.size() < kSparesMax && block->capacity() <= kSpareBytesMax) {
             block->clear();
             spare_.push_back(std::move(block));
@@ -192,7 +192,7 @@ std::vector<SegmentRange> Staging::replace(SegmentId sealed, std::deque<BlockPtr
     // Reroute only the sealed segment's own keys. In a merge, the other predecessor's keys move when its own events do.
     std::vector<Entry> table;
     table.reserve(table_.size() + successors.size());
-    // Joins neighbours, or the table would keep every bound of every epoch.
+    // Merge adjacent entries, or the table would keep every bound of every epoch.
     const auto add = [&table](const Entry& entry) {
         if (!table.empty() && table.back().segment == entry.segment) table.pop_back();
         table.push_back(entry);

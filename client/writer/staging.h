@@ -32,7 +32,7 @@ public:
     // ---- The application's side ----
 
     struct Written {
-        SegmentId segment;  // that the event was staged for
+        SegmentId segment;  // the segment that the event was staged for
         bool wake = false;  // the caller must wake the executor
         bool taken = true;
     };
@@ -40,7 +40,7 @@ public:
     enum class WhenFull : std::uint8_t {
         kWait,
         kTakeAnyway,  // for acknowledgement callbacks, which would deadlock if they waited
-        kLeave,       // the event is not taken
+        kLeave,       // the event is not accepted
     };
     // Stages an event. Without a position, it picks a random key. Returns the error given to fail(), or else to
     // refuse().
@@ -66,9 +66,9 @@ public:
     // The segments for which write() has requested a wake-up since the last call.
     std::vector<SegmentId> take_woken();
 
-    // A segment's blocks in flight, which decide whether the next block is worth sending. With few in flight any block
-    // is; otherwise only a full one, so blocks grow when the store is busy. They also set when write() wakes the
-    // executor.
+    // Describes a segment's blocks in flight, which determine when to send the next block. With few in flight, any
+    // block is sent; otherwise only a full one, so blocks grow when the store is busy. They also determine when write()
+    // wakes the executor.
     struct OnTheWay {
         std::size_t blocks = 0;
         std::size_t bytes = 0;
@@ -78,7 +78,7 @@ public:
     // true if events are already staged.
     bool not_ready(SegmentId segment, bool wake);
 
-    // These blocks' events are stored (or their failure is known); callbacks have been called.
+    // Marks the blocks' events as stored or failed. Their callbacks have already been called.
     void settle(std::deque<BlockPtr> blocks, bool acknowledged);
 
     // Atomically replaces a sealed segment with its successors. Reroutes `unacknowledged` and then the staged events,
@@ -98,7 +98,7 @@ private:
     struct Slot {
         std::deque<BlockPtr> staged;
         std::size_t staged_bytes = 0;
-        std::size_t wake_at = 0;  // write() wakes the executor when this much is staged
+        std::size_t wake_at = 0;  // write() wakes the executor once this many bytes are staged
         bool woken = false;
     };
     struct Entry {
@@ -119,7 +119,8 @@ private:
     Condition settled_;
     std::size_t waiting_for_space_ MR_GUARDED_BY(mutex_) = 0;
     std::size_t waiting_for_flush_ MR_GUARDED_BY(mutex_) = 0;
-    // By the upper end of key ranges; a key belongs to the first entry whose end is not below it.
+    // The routing table, sorted by the upper bound of each key range. A key belongs to the first entry whose bound is
+    // not below it.
     std::vector<Entry> table_ MR_GUARDED_BY(mutex_);
     std::map<SegmentId, std::unique_ptr<Slot>> slots_ MR_GUARDED_BY(mutex_);
     std::vector<SegmentId> woken_ MR_GUARDED_BY(mutex_);
@@ -128,10 +129,10 @@ private:
 
     std::uint64_t outstanding_bytes_ MR_GUARDED_BY(mutex_) = 0;
     std::uint64_t acknowledged_events_ MR_GUARDED_BY(mutex_) = 0;
-    // Events not settled, by generation; a flush begins a new generation.
+    // The number of unsettled events in each generation. A flush starts a new generation.
     std::map<std::uint64_t, std::uint64_t> unsettled_ MR_GUARDED_BY(mutex_);
     std::uint64_t generation_ MR_GUARDED_BY(mutex_) = 1;
-    std::uint64_t* current_ MR_GUARDED_BY(mutex_) = nullptr;  // into unsettled_
+    std::uint64_t* current_ MR_GUARDED_BY(mutex_) = nullptr;  // points into unsettled_
     std::optional<Error> refusal_ MR_GUARDED_BY(mutex_);      // rejects new writes without failing the writer
     std::optional<Error> failure_ MR_GUARDED_BY(mutex_);
     // Empty blocks, kept to reuse their memory.

@@ -40,7 +40,7 @@ Task<void> SuccessorFinder::refresh_current() {
         co_await refreshed_.wait();
         co_return;
     }
-    // After an error the immediate successors still lead forward.
+    // If this call fails, the immediate successors are a valid fallback.
     auto current = co_await controller_.current_segments(stream_, controller_.briefly());
     if (current) current_ = std::move(*current);
     refreshing_ = false;

@@ -18,18 +18,19 @@ public:
     SuccessorFinder(ControllerClient& controller, StreamName stream)
         : controller_{controller}, stream_{std::move(stream)} {}
 
-    // One attempt. Sorted by range; empty if the stream is sealed. `behind`: the successors are probably sealed too.
+    // Makes one attempt. The result is sorted by range, and empty if the stream is sealed. `behind`: the direct
+    // successors are probably sealed too.
     Task<Result<std::vector<SegmentRange>>> find(SegmentRange sealed, bool behind);
 
 private:
     Task<Result<std::vector<Successor>>> immediate_successors(SegmentRange sealed);
     Task<void> refresh_current();
-    // Empty unless all of them were created in `epoch` or later.
+    // Returns the current segments for `keys`, or nothing if any of them was created before `epoch`.
     std::vector<SegmentRange> current_for(const KeyRange& keys, StreamEpoch epoch) const;
 
     ControllerClient& controller_;
     const StreamName stream_;
-    // The reply about one segment of a merge also answers for the others.
+    // Cached, because the reply for one predecessor of a merge also covers the other predecessors.
     std::vector<Successor> last_reply_;
     std::size_t asking_ = 0;
     Signal replied_;

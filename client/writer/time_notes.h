@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A writer's calls for watermarks: it reports a time and its position to the controller, and signs off at the end.
+// A writer's calls for watermarks: it reports a time and its position to the controller, and deregisters at the end.
 // Thread rule: executor-confined, one call at a time. Lifetime: outlives its calls.
 #pragma once
 

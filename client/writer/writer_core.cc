@@ -15,7 +15,7 @@ constexpr std::size_t kWriterMemoryMax = std::size_t{4} * 1024 * 1024 * 1024;
 constexpr std::chrono::milliseconds kNoteTimeEveryMin{100};
 constexpr std::chrono::milliseconds kNoteTimeEveryMax = std::chrono::hours{1};
 
-// Whether successors, sorted by range, have all keys of `range`.
+// Whether the successors, sorted by range, cover all keys of `range`.
 bool successors_cover(const std::vector<SegmentRange>& successors, const KeyRange& range) {
     double covered = range.low;
     for (const SegmentRange& successor : successors) {
@@ -144,14 +144,14 @@ Task<bool> WriterCore::pause(std::chrono::nanoseconds duration) {
 }
 
 void WriterCore::finish(std::deque<BlockPtr> blocks, const Result<void>& outcome) {
-    // Callbacks first: when flush() returns, they have been called.
+    // Run the callbacks first, so that they have all been called when flush() returns.
     for (const BlockPtr& block : blocks) block->notify(outcome);
     staging_.settle(std::move(blocks), outcome.ok());
     settled_.notify_all();
 }
 
 Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
-    // A scale leaves a transaction's segments alone. They end only with the transaction.
+    // Scaling does not affect a transaction's segments. They end only with the transaction.
     if (!transaction_.empty()) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "transaction " + transaction_ +

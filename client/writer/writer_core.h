@@ -28,7 +28,7 @@ Error sealed_stream_error(const StreamName& stream);
 
 class WriterCore : public std::enable_shared_from_this<WriterCore> {
 public:
-    // kInvalidArgument, kNotFound, kSealed, kUnavailable.
+    // Errors: kInvalidArgument, kNotFound, kSealed, kUnavailable.
     static Task<Result<std::shared_ptr<WriterCore>>> open(ClientCore& client, StreamName stream, WriterOptions options);
 
     WriterCore(ClientCore& client, StreamName stream, WriterOptions options, const std::vector<SegmentRange>& segments);
@@ -38,19 +38,19 @@ public:
     void join_transaction(std::string id, bool connected_before);
     bool connected_before() const { return connected_before_; }
 
-    // Any thread. On the executor's own thread it never waits and sends at once.
+    // Any thread. On the executor's own thread, it sends immediately and never waits.
     Result<void> write(std::optional<double> position, std::string_view payload,
                        EventWriter::Acknowledged acknowledged);
-    // Never waits. False: there is no room.
+    // Never waits. Returns false if the memory limit is reached.
     Result<bool> try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged);
     Staging& staging() { return staging_; }
     EventWriter::Stats stats();
 
-    // As Staging::wait_flushed, for coroutines.
+    // The coroutine version of Staging::wait_flushed().
     Task<Result<void>> flush(std::uint64_t flush);
-    // As EventWriter::note_time.
+    // See EventWriter::note_time().
     Task<Result<void>> note_time(std::int64_t time);
-    // Ends everything; events that are not acknowledged fail with kClosed.
+    // Stops the writer. Unacknowledged events fail with kClosed.
     Task<void> stop();
     // Fails every outstanding event and all later calls.
     void fail(Error error);
@@ -71,7 +71,7 @@ private:
     // ---- For segment writers ----
     std::string name_of(SegmentId segment) const;
     bool stopping() const { return stopping_; }
-    // Completes early, with false, when the writer stops.
+    // Sleeps for `duration`. Returns false early if the writer stops.
     Task<bool> pause(std::chrono::nanoseconds duration);
     // Calls the blocks' callbacks and removes the blocks from the outstanding totals.
     void finish(std::deque<BlockPtr> blocks, const Result<void>& outcome);
@@ -92,7 +92,8 @@ private:
 
     std::unordered_map<SegmentId, SegmentRange> ranges_;  // the segments that keys are routed to
     std::unordered_map<SegmentId, std::unique_ptr<SegmentWriter>> segments_;
-    std::vector<std::unique_ptr<SegmentWriter>> retired_;  // sealed, their coroutines about to end
+    // Writers of sealed segments whose coroutines are about to end.
+    std::vector<std::unique_ptr<SegmentWriter>> retired_;
     bool stopping_ = false;
     bool connected_before_ = false;  // at least one segment writer has reached its store
     std::atomic<std::uint64_t> reconnects_ = 0;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The writer in a simulated network against a scripted segment store and controller: exactly once and
-// in order per key, whatever breaks, splits or merges.
+// Tests the writer on a simulated network against a scripted segment store and controller. Events must be stored
+// exactly once and in order per key, across failures, splits and merges.
 #include <gtest/gtest.h>
 
 #include "client/testing/oversized_event.h"
@@ -119,7 +119,7 @@ INSTANTIATE_TEST_SUITE_P(Fates, WriterBreak,
 
 TEST(Writer, ResendsOnlyWhatTheStoreDoesNotHave) {
     WriterWorld w{1, 1};
-    // Three blocks on their way: two stored, none acknowledged, then the connection ends.
+    // Three blocks are in flight. Two are stored, none is acknowledged, and then the connection ends.
     w.cluster.on_append = [&](const FakeSegment&, const wire::Append&) {
         if (w.cluster.appends <= 2) return AppendFate::kStoreSilently;
         return w.cluster.appends == 3 ? AppendFate::kBreakBefore : AppendFate::kStore;
@@ -130,7 +130,7 @@ TEST(Writer, ResendsOnlyWhatTheStoreDoesNotHave) {
     }
     ASSERT_TRUE(w.flush().ok());
     EXPECT_EQ(w.check(), "");
-    EXPECT_EQ(w.cluster.appends, 4u);  // the third one twice
+    EXPECT_EQ(w.cluster.appends, 4u);  // the third block was sent twice
 }
 
 TEST(Writer, AsksForTheLocationAgainAfterWrongHost) {
@@ -167,7 +167,7 @@ TEST(Writer, FollowsASplitWithEventsOnTheirWay) {
     w.write_round(10);
     w.world.run_for(50ms);
     const auto made = w.cluster.scale({w.first()}, {{0.0, 0.5}, {0.5, 1.0}});
-    // The store acknowledges what it has before it says sealed.
+    // The store acknowledges the stored appends before it reports the seal.
     w.cluster.release();
     for (int i = 0; i < 5; ++i) w.write_round(10);
     ASSERT_TRUE(w.flush().ok());
@@ -361,7 +361,7 @@ TEST(Writer, DoesNotCountIdleTimeAsTimeSpentRetrying) {
     ASSERT_TRUE(w.flush().ok());
     w.cluster.cut_connections();
     w.world.run_for(10min);
-    // Not even an attempt that fails at first uses up the time.
+    // The idle period does not count against the retry timeout, even if the first attempt after it fails.
     w.cluster.refuse_connections = true;
     ASSERT_TRUE(w.write("a").ok());
     w.world.run_for(10s);
@@ -385,7 +385,7 @@ TEST(Writer, SaysThatNobodyKnowsWhatATruncatedSegmentHadStored) {
     w.cluster.refuse_connections = true;
     w.cluster.cut_connections();
     w.world.run_for(10ms);
-    // Never sent.
+    // This event never reaches the store.
     ASSERT_TRUE(w.write("a", note).ok());
     w.cluster.refuse_connections = false;
     const auto flushed = w.flush();
@@ -455,7 +455,7 @@ TEST(Writer, NoticesAStoreThatHasVanished) {
     };
     ASSERT_TRUE(w.write("a").ok());
     w.world.run_for(1s);
-    // The connection stays up but nothing comes back any more, keep-alives neither.
+    // The connection stays up, but no replies arrive any more, not even to keep-alives.
     w.world.network().partition("app", "store");
     w.world.run_for(2min);
     w.world.network().heal_all();
@@ -463,9 +463,9 @@ TEST(Writer, NoticesAStoreThatHasVanished) {
     EXPECT_EQ(w.check(), "");
 }
 
-// Goal: whatever the network and the controller do, each event is stored once and each key in order.
-// Method: writes in bursts while connections break at random, appends meet every fate and segments
-// split and merge at random; then everything heals.
+// Goal: whatever the network and the controller do, each event is stored once and each key in order. Method: write in
+// bursts while connections break, appends fail in every possible way, and segments split and merge at random. Then stop
+// all faults.
 class WriterChaos : public sim::SeededTest {};
 
 TEST_P(WriterChaos, StoresEachEventOnceAndEachKeyInOrder) {
@@ -506,7 +506,7 @@ TEST_P(WriterChaos, StoresEachEventOnceAndEachKeyInOrder) {
             half_scaled.pop_back();
         }
         if (half_scaled.empty() && random.one_in(8)) {
-            // Neighbours become one to three segments.
+            // Replace adjacent segments with one to three new ones.
             std::vector<SegmentId> current = w.cluster.current();
             std::sort(current.begin(), current.end(), [&](SegmentId a, SegmentId b) {
                 return w.cluster.segment(a).range < w.cluster.segment(b).range;

@@ -53,7 +53,7 @@ public:
     enum class Outcome : std::uint8_t { kBytes, kTimedOut, kEndOfStream };
     struct Next {
         Outcome outcome = Outcome::kTimedOut;
-        Bytes bytes{};  // with kBytes: 1 .. `at_most`; they share a receive buffer, like Event::payload
+        Bytes bytes{};  // set with kBytes: 1 .. `at_most`; they share a receive buffer, like Event::payload
     };
     // Returns the next bytes, waiting up to `timeout` for the first one. An error leaves offset() unchanged.
     // Errors:

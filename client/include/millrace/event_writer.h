@@ -24,7 +24,7 @@ struct WriterOptions {
     // 1 MiB .. 4 GiB.
     std::size_t memory_bytes = 64 * 1024 * 1024;
     // The writer notes this machine's wall clock, in milliseconds since 1970, at this interval (see note_time()), even
-    // while it is idle. If the clock is set back, the noted time stands still. 100 ms .. 1 h, or 0 for never.
+    // while it is idle. If the clock is set back, the noted time stops advancing. 100 ms .. 1 h, or 0 for never.
     std::chrono::milliseconds note_time_every{0};
 };
 

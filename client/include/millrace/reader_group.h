@@ -56,7 +56,7 @@ struct GroupConfig {
 // A position of the whole group. It separates the events that the readers returned before kCheckpoint from the rest.
 struct Checkpoint {
     std::string name;
-    // One for each stream. In a checkpoint that Java took, the offset -1 stands for the end of a segment.
+    // One position per stream. In a checkpoint taken by a Java client, the offset -1 means the end of a segment.
     std::vector<Position> positions;
 
     // The format of Java's Checkpoint.toBytes().
@@ -79,7 +79,7 @@ struct GroupDescription {
     };
     struct Stream {
         Position position;              // the stored position
-        std::int64_t unread_bytes = 0;  // from there to the tail or to `until`, including 8 bytes for each event
+        std::int64_t unread_bytes = 0;  // bytes from `position` to the tail or `until`, including 8 per event
         bool deleted = false;           // the stream was deleted, and perhaps recreated: reset the group
     };
 
@@ -87,7 +87,7 @@ struct GroupDescription {
     std::int64_t generation = 0;  // increases with every reset
     std::vector<Reader> readers;  // sorted by name
     std::vector<Segment> unassigned;
-    std::vector<Stream> streams;    // in the order of config.streams
+    std::vector<Stream> streams;    // in the same order as config.streams
     std::int64_t unread_bytes = 0;  // the total for all streams
     std::vector<std::string> pending_checkpoints;
 };
@@ -102,13 +102,14 @@ struct GroupReaderOptions {
     std::chrono::milliseconds store_interval{1'000};
     // For applications that buffer their output. next(), commit() and close() call this function on the caller's thread
     // before they count the events returned so far as finished. If it fails, they return its error and the position
-    // stays. It must not call the reader.
+    // does not advance. It must not call the reader.
     std::function<Result<void>()> flush{};
     // Size of the read-ahead buffer for all segments together. 1 MiB .. 1 GiB.
     std::size_t memory_bytes = 16 * 1024 * 1024;
 };
 
-// Bounds on the times that writers noted around the group's position. A bound is empty until a watermark provides it.
+// A lower and an upper bound on the writers' time (see note_time()) at the group's position. A bound is empty until a
+// watermark provides it.
 struct TimeWindow {
     std::optional<std::int64_t> lower;  // the group has finished all events that were written before this time
     std::optional<std::int64_t> upper;
@@ -126,13 +127,13 @@ public:
         kTimedOut,
         kEndOfStream,  // the whole group has reached the end of all its streams
         kCheckpoint,   // save your state if you have any; the next call confirms the checkpoint
-        kRejoined,     // the group was reset or took this reader for dead; events may repeat from here on
+        kRejoined,     // the group was reset or declared this reader dead; events may repeat from here on
     };
     struct Next {
         Outcome outcome = Outcome::kTimedOut;
         Event event{};
-        const StreamName* stream = nullptr;  // with kEvent; valid as long as the reader
-        std::string checkpoint{};            // with kCheckpoint
+        const StreamName* stream = nullptr;  // set with kEvent; valid as long as the reader lives
+        std::string checkpoint{};            // the checkpoint's name; set with kCheckpoint
     };
     // Returns the next event, waiting up to `timeout` for one. The call declares all earlier events finished.
     // Errors:
@@ -166,7 +167,7 @@ public:
     virtual Result<void> remove(const GroupName& group) = 0;
 
     // Adds a reader. If a dead C++ reader has the same name, the call waits up to that reader's takeover_timeout and
-    // replaces it. kAlreadyExists: a living reader or a Java reader has the name.
+    // replaces it. kAlreadyExists: a live reader or a Java reader has the name.
     virtual Result<std::unique_ptr<GroupReader>> join(const GroupName& group, GroupReaderOptions options = {}) = 0;
     // Removes a dead reader now; the others continue at its stored position. kNotFound: no such reader.
     virtual Result<void> reader_offline(const GroupName& group, const std::string& reader) = 0;

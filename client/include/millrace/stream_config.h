@@ -38,8 +38,9 @@ struct StreamConfig {
     std::int32_t min_segments = 1;
     ScalingPolicy scaling{};
     RetentionPolicy retention{};
-    // How long watermarks wait for a writer whose noted time stands still (Pravega's timestampAggregationTimeout). If
-    // unset, a new stream waits three watermark periods, and an update keeps the stream's value.
+    // How long watermarks wait for a writer whose noted time has stopped advancing (Pravega's
+    // timestampAggregationTimeout). If unset, a new stream waits three watermark periods, and an update keeps the
+    // stream's value.
     std::optional<std::chrono::milliseconds> writer_timeout{};
     bool operator==(const StreamConfig&) const = default;
 };

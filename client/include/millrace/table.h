@@ -35,7 +35,7 @@ struct TableName {
     static Result<TableName> parse(std::string_view text);
 };
 
-// A table keeps its configuration for life.
+// A table's configuration cannot change after creation.
 struct TableConfig {
     int partitions = 4;  // 1 .. 4,096
     int primary_key_bytes = 64;
@@ -53,7 +53,7 @@ struct TableKey {
     std::string secondary = {};
 
     auto operator<=>(const TableKey&) const = default;
-    // Without trailing zero bytes. Use it for text keys that a table returned.
+    // Returns the key without trailing zero bytes. Use it for text keys that a table returned.
     TableKey trimmed() const;
 };
 
@@ -73,7 +73,7 @@ struct TableVersion {
 };
 
 struct TableEntry {
-    TableKey key;  // padded
+    TableKey key;  // padded with zero bytes to the table's key lengths
     std::string value;
     TableVersion version;
 };
@@ -110,7 +110,7 @@ public:
 };
 
 struct TableOptions {
-    // How long a request is retried. 1 ms .. 1 h. It gets 60 s more while a cluster moves its partition.
+    // How long a request is retried. 1 ms .. 1 h. A request gets 60 s more while a cluster moves its partition.
     std::chrono::milliseconds timeout{30'000};
 };
 

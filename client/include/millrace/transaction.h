@@ -41,7 +41,7 @@ struct TransactionOptions {
     // The server aborts an open transaction this long after its last ping. The client pings while the Transaction
     // object exists. From 10 s up to the server's limit, which is 10 min by default.
     std::chrono::milliseconds lease{60'000};
-    // As WriterOptions::memory_bytes, for each transaction. It does not limit the size of a transaction.
+    // Like WriterOptions::memory_bytes, but per transaction. It does not limit the size of a transaction.
     std::size_t memory_bytes = 64 * 1024 * 1024;
     // Identifies this writer in watermarks (see Transaction::commit()). At most 255 printable ASCII characters. Empty
     // means a random name.

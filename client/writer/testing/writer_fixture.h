@@ -16,7 +16,7 @@ namespace millrace::client::testing {
 
 inline const StreamName kStream{"scope", "stream"};
 
-// A cluster, a client and one writer in a world of their own.
+// A cluster, a client and one writer in their own simulation.
 class WriterWorld {
 public:
     explicit WriterWorld(std::uint64_t seed, std::size_t segments, WriterOptions options = {}, bool same_thread = true,
@@ -53,7 +53,7 @@ public:
     void write_round(std::size_t keys) {
         for (std::size_t k = 0; k < keys; ++k) ASSERT_TRUE(write("key" + std::to_string(k)).ok());
     }
-    // One event for each current segment.
+    // Writes one event to each current segment.
     void write_each_segment() {
         for (const SegmentId id : cluster.current()) {
             const std::string key = "segment" + std::to_string(id.value);
@@ -66,7 +66,7 @@ public:
     Result<void> flush(WriterCore& core) {
         return world.run([&] { return core.flush(core.staging().begin_flush()); }, std::chrono::hours{1});
     }
-    // Another writer of the same client.
+    // Opens another writer on the same client.
     Result<std::shared_ptr<WriterCore>> open(WriterOptions options = {}) {
         auto opened = world.run([&] { return WriterCore::open(client, kStream, options); });
         if (opened) others.push_back(*opened);
