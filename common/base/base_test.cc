@@ -187,7 +187,7 @@ TEST(Crc32c, MatchesPublishedVectors) {
     EXPECT_EQ(crc32c({}), 0u);
 }
 
-// RFC 3720, appendix B.4, by both ways.
+// RFC 3720, appendix B.4, with both implementations.
 TEST(Crc32c, BothWaysMatchPublishedVectors) {
     ByteBuffer rising, falling;
     for (int i = 0; i < 32; ++i) rising.push_back(static_cast<std::byte>(i));
@@ -201,7 +201,7 @@ TEST(Crc32c, BothWaysMatchPublishedVectors) {
     }
 }
 
-// Every length around the lanes, every alignment, any seed.
+// Covers every length around the lane sizes, every alignment, and arbitrary seeds.
 TEST(Crc32c, HardwareAgreesWithTheTable) {
     if (!crc32c_has_hardware()) GTEST_SKIP() << "this processor has no SSE4.2";
     ByteBuffer bytes(40'000);

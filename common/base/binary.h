@@ -45,7 +45,7 @@ public:
     std::int32_t i32() { return static_cast<std::int32_t>(u32()); }
     std::int64_t i64() { return static_cast<std::int64_t>(u64()); }
 
-    // The next `count` bytes, borrowed; empty after a failure.
+    // Returns a view of the next `count` bytes; empty after a failure.
     ByteView bytes(std::size_t count) {
         if (count > rest_.size()) {
             fail();

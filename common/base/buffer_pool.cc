@@ -127,8 +127,8 @@ private:
     }
 
     const BufferPoolOptions options_;
-    std::array<IdleBuffer*, BufferPool::kClasses> idle_{};                   // the pool's thread
-    std::array<std::atomic<IdleBuffer*>, BufferPool::kClasses> returned_{};  // any thread
+    std::array<IdleBuffer*, BufferPool::kClasses> idle_{};                   // only the pool's thread uses this
+    std::array<std::atomic<IdleBuffer*>, BufferPool::kClasses> returned_{};  // any thread may push to this
     std::atomic<bool> closed_{false};
     std::atomic<std::size_t> taken_bytes_{0};
     std::atomic<std::size_t> idle_bytes_{0};

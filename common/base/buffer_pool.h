@@ -87,7 +87,7 @@ public:
     // REQUIRES: 0 < bytes <= kLargestClass.
     PooledBuffer take(std::size_t bytes);
 
-    // The size of the buffer that take(bytes) gives.
+    // The size of the buffer that take(bytes) returns.
     static std::size_t class_bytes(std::size_t bytes);
 
     // Any thread may read these. The fields need not form a consistent snapshot.

@@ -44,7 +44,7 @@ struct DefaultInitAllocator : std::allocator<T> {
     }
 };
 
-// Owned, growing, contiguous. resize() leaves new bytes uninitialised.
+// An owning, growable, contiguous buffer. resize() leaves new bytes uninitialised.
 class ByteBuffer : public std::vector<std::byte, DefaultInitAllocator<std::byte>> {
 public:
     using vector::vector;
@@ -101,7 +101,7 @@ private:
     ByteView view_;
 };
 
-// "0a1bff", for messages and tests.
+// Formats bytes as "0a1bff", for messages and tests.
 std::string to_hex(ByteView bytes);
 // Ignores blanks. REQUIRES: an even number of hex digits (for tests and constants).
 ByteBuffer from_hex(std::string_view hex);

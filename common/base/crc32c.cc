@@ -35,7 +35,7 @@ std::uint32_t extend_by_table(std::uint32_t crc, const std::byte* p, std::size_t
 
 #if defined(__x86_64__)
 
-// A linear map of registers: the images of the 32 single bits.
+// A linear map on CRC registers, stored as the images of the 32 single bits.
 using LinearMap = std::array<std::uint32_t, 32>;
 
 constexpr std::uint32_t image_of(const LinearMap& map, std::uint32_t crc) {

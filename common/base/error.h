@@ -16,8 +16,8 @@ namespace millrace {
 // (log lines, JSON output), so they are retired and never reused.
 enum class ErrorCode : std::uint16_t {
     kInternal = 1,             // a bug or an unforeseen state; the detail says more
-    kInvalidArgument = 2,      // the request can never succeed as it stands
-    kNotFound = 3,             // scope, stream, segment, file, node
+    kInvalidArgument = 2,      // the request is invalid, so a retry can never succeed
+    kNotFound = 3,             // no such scope, stream, segment, file or node
     kAlreadyExists = 4,        //
     kSealed = 5,               // the segment or stream takes no more appends
     kTruncated = 6,            // the bytes asked for were truncated away
@@ -31,14 +31,14 @@ enum class ErrorCode : std::uint16_t {
     kUnavailable = 14,         // the other side cannot be reached now; try again
     kNoSpace = 15,             // disk or quota is full
     kIo = 16,                  // a disk operation failed
-    kTooLarge = 17,            // above a documented bound
-    kUnsupported = 18,         // known, but not offered by this server
+    kTooLarge = 17,            // a documented limit is exceeded
+    kUnsupported = 18,         // the feature is known, but this server does not offer it
     kWrongHost = 19,           // another server owns the segment now
     kFenced = 20,              // a newer epoch owns the log
     kPermissionDenied = 21,    //
     kUnauthenticated = 22,     //
     kInUse = 23,               // the port or directory is already in use
-    kFailedPrecondition = 24,  // legal, but not in the present state
+    kFailedPrecondition = 24,  // the request is valid, but not allowed in the current state
 };
 
 // kNotApplied: the operation certainly had no effect. kUnknown: it may or may not have taken effect.

@@ -16,7 +16,7 @@ TEST(Fifo, IsADeque) {
     Fifo<std::string> fifo;
     std::deque<std::string> expected;
     for (int i = 0; i < 100'000; ++i) {
-        // Long stretches of growth and of decline.
+        // Alternate between long phases of growing and shrinking.
         if (chance() % 100 < (i / 10'000 % 2 == 0 ? 60u : 40u)) {
             const std::string value = std::to_string(i) + " and more than a string keeps inside";
             fifo.push_back(value);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A callable that may own move-only things (C++20 has no std::move_only_function). Called at most
-// as often as its target allows; an empty one must not be called.
+// A callable that may own move-only values (C++20 has no std::move_only_function). It may be called as often as its
+// target allows. Never call an empty one.
 #pragma once
 
 #include <memory>

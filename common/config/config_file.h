@@ -17,7 +17,7 @@ namespace millrace::config {
 struct FileEntry {
     std::string name;
     std::string value;
-    std::size_t line = 0;  // from 1
+    std::size_t line = 0;  // counted from 1
 };
 
 // Returns the entries in file order, each name once. Errors begin with "path:line: " and say what was expected.

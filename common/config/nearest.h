@@ -16,7 +16,7 @@ std::string shown(std::string_view text);
 std::size_t edit_distance(std::string_view a, std::string_view b);
 // Returns the known word that `word` misspells or abbreviates; empty if none is close.
 std::string nearest(std::string_view word, const std::vector<std::string>& known);
-// " Did you mean 'x'?", or nothing.
+// Returns " Did you mean 'x'?", or an empty string if no known word is close.
 std::string hint_for(std::string_view word, const std::vector<std::string>& known);
 
 }  // namespace millrace::config

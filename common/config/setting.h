@@ -27,12 +27,12 @@ namespace millrace::config {
 
 class SettingsSet;
 
-// One of the words that its setting lists.
+// One word from the setting's list of allowed words.
 struct Choice {
     std::string word;
     bool operator==(const Choice&) const = default;
 };
-// A name in the file system, not empty.
+// A non-empty file system path.
 struct Path {
     std::string text;
     bool operator==(const Path&) const = default;
@@ -70,9 +70,9 @@ public:
     virtual std::string placeholder() const = 0;
     // The type as the settings page shows it: "bytes", "duration in seconds".
     virtual std::string type() const = 0;
-    // "8MiB to 64GiB"; empty when every value of the type will do.
+    // The allowed range, such as "8MiB to 64GiB"; empty if every value of the type is allowed.
     virtual std::string allowed() const = 0;
-    // Empty when there is none.
+    // Empty if the setting has no default.
     virtual std::string default_text() const = 0;
     // The value in config file syntax. A secret shows as "(set)" or as an empty string.
     virtual std::string text() const = 0;
@@ -107,7 +107,7 @@ struct SettingRules {
     std::optional<T> min = std::nullopt;  // for ordered types only
     std::optional<T> max = std::nullopt;
     bool required = false;              // there is no default
-    const char* placeholder = nullptr;  // instead of the type's own
+    const char* placeholder = nullptr;  // overrides the type's placeholder in help text
     bool allow_empty = true;            // for strings only
 };
 template <>

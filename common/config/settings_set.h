@@ -63,11 +63,11 @@ public:
     const std::vector<SectionStart>& sections() const { return sections_; }
 
 protected:
-    // For a set that derives from another: this setting keeps its default and is not offered.
+    // Hides a setting inherited from a base set. The setting keeps its default.
     void leave_out(const SettingBase& setting);
     // Checks constraints between settings. Runs after each setting has passed its own checks.
     virtual Result<void> validate() const { return ok(); }
-    // "<culprit> and <culprit>: <what would be right>"
+    // Builds the error "<culprit> and <culprit>: <what would be valid>".
     static Error conflict(const SettingBase& one, const SettingBase& other, std::string_view right);
 
 private:
@@ -84,7 +84,7 @@ private:
     std::vector<SectionStart> sections_;
 };
 
-// Settings declared after it belong to it, until the next one.
+// A section contains the settings declared between it and the next section.
 class Section {
 public:
     Section(SettingsSet& owner, std::string title) {
@@ -92,7 +92,7 @@ public:
     }
 };
 
-// A table of the settings as Markdown, one per section under a "### " heading.
+// Formats the settings as Markdown, with one table per section under a "### " heading.
 std::string to_markdown(const SettingsSet& settings);
 
 }  // namespace millrace::config

@@ -24,9 +24,9 @@ constexpr ByteSize operator""_MiB(unsigned long long n) { return {n << 20}; }
 constexpr ByteSize operator""_GiB(unsigned long long n) { return {n << 30}; }
 }  // namespace literals
 
-// A whole number, alone (bytes) or with one of B, KB, MB, GB, TB (powers of 1000), KiB, MiB, GiB, TiB
-// (powers of 1024). Letters of either case; a blank may stand before the suffix.
-// Errors (kInvalidArgument) say what was expected, without quoting `text`.
+// Parses a whole number, either bare (bytes) or with one of B, KB, MB, GB, TB (powers of 1000), KiB, MiB, GiB, TiB
+// (powers of 1024). The suffix is case-insensitive, and a space may precede it. Errors (kInvalidArgument) say what was
+// expected, without quoting `text`.
 Result<ByteSize> parse_byte_size(std::string_view text);
 // Formats the size in the largest power of 1024 that divides it: "64MiB", "1000B", "0B".
 std::string to_string(ByteSize size);

@@ -53,8 +53,8 @@ inline constexpr std::size_t kQueuedBatchesMax = 10'000;
 inline constexpr std::size_t kQueuedBytesMax = 64 * 1024 * 1024;
 
 enum class Durability : std::uint8_t {
-    kBuffered,  // durable with the next flush() or kSynced write
-    kSynced,    // durable when the write returns. Only in stores with a log: kInvalidArgument elsewhere
+    kBuffered,  // durable after the next flush() or kSynced write
+    kSynced,    // durable when the write returns; kInvalidArgument unless the store has a log
 };
 
 struct Row {
@@ -71,20 +71,21 @@ struct PageLimit {
 
 struct Page {
     std::vector<Row> rows;  // in key order
-    // Where the next page begins: give it as `begin`, with the same `end`. Empty: there is no more.
+    // The start of the next page: pass it as `begin`, with the same `end`. Empty after the last page.
     std::optional<std::string> next;
 };
 
-// The smallest key above all keys that begin with `prefix`, as the end of a range; empty when there is none.
+// Returns the smallest key above all keys that begin with `prefix`, for use as a range's end; empty if there is none.
 std::string end_of_prefix(std::string_view prefix);
 
 class Reader {
 public:
     virtual ~Reader() = default;
 
-    // Empty: no such key.
+    // Returns nothing if the key does not exist.
     virtual Task<Result<std::optional<std::string>>> get(std::string key) = 0;
-    // In the order of `keys`, all at one point in time. kTooLarge above kMultiGetKeysMax.
+    // Returns the values in the order of `keys`, all as of one point in time. kTooLarge: more than kMultiGetKeysMax
+    // keys.
     virtual Task<Result<std::vector<std::optional<std::string>>>> multi_get(std::vector<std::string> keys) = 0;
     // Returns the first rows of [begin, end), all as of one point in time. An empty `end` means no upper bound. An
     // unreadable row fails the call; it is never silently omitted.
@@ -105,38 +106,38 @@ public:
         std::string name;
         std::uint64_t size = 0;
         std::uint32_t crc32c = 0;
-        // A file of this name, size and checksum never changes and may be shared by later pins of the same store;
-        // others (few and small) are particular to this pin.
+        // A shareable file, identified by name, size and checksum, never changes, so later pins of the same store may
+        // share it. The other files, which are few and small, belong to this pin only.
         bool shareable = false;
     };
 
     virtual ~PinnedFiles() = default;
 
     virtual const std::vector<File>& files() const = 0;
-    // At most `length` bytes, fewer only at the end of the file. `file` is an index into files().
+    // Reads `length` bytes, or fewer at the end of the file. `file` is an index into files().
     virtual Task<Result<Bytes>> read(std::size_t file, std::uint64_t offset, std::size_t length) = 0;
 };
 
 // One store's current sizes, and its counters since it was opened.
 struct Statistics {
     std::uint64_t unflushed_bytes = 0;  // in write buffers; on disk only in the log
-    std::uint64_t file_bytes = 0;       // of immutable files
+    std::uint64_t file_bytes = 0;       // the total size of the immutable files
     std::uint64_t files = 0;
-    std::uint64_t keys_about = 0;        // an estimate
+    std::uint64_t keys_about = 0;        // the estimated number of keys
     std::uint64_t index_bytes = 0;       // per-file index memory, outside the shared cache
-    std::uint64_t compaction_bytes = 0;  // still to rewrite; an estimate
-    std::uint64_t batches = 0;           // written
+    std::uint64_t compaction_bytes = 0;  // the estimated bytes that compaction still has to rewrite
+    std::uint64_t batches = 0;           // the number of batches written
     std::uint64_t groups = 0;            // groups of batches written together
     std::uint64_t slowed_writes = 0;     // writes that waited for background work
     std::uint64_t stuck_writes = 0;      // counts each full minute that a write waited
-    bool direct_io = false;              // requested and supported
+    bool direct_io = false;              // direct I/O was requested and is supported
 };
 
 class Store : public Reader {
 public:
-    // Batches take effect, and become durable, in the order of these calls. When it returns the batch is visible to
-    // every later read. An empty batch is a write too (kSynced: all before it is durable). Concurrent synced writes
-    // share one sync.
+    // Batches take effect, and become durable, in call order. Once the call returns, every later read sees the batch.
+    // An empty batch is a write too: with kSynced, it makes all earlier batches durable. Concurrent synced writes share
+    // one sync.
     virtual Task<Result<void>> write(WriteBatch batch, Durability durability, Purpose purpose = Purpose::kOrdinary) = 0;
     // Makes every batch durable whose write() was called before this call.
     virtual Task<Result<void>> flush() = 0;
@@ -146,13 +147,14 @@ public:
     virtual Task<Result<std::unique_ptr<PinnedFiles>>> pin_files() = 0;
     // Compacts all files and purges removed data. For tests and administration.
     virtual Task<Result<void>> compact() = 0;
-    // Reads all files against their checksums; the log was read when the store was opened. kCorrupt names the file.
+    // Verifies the checksums of all files. The log was already checked when the store was opened. kCorrupt names the
+    // file.
     virtual Task<Result<void>> verify() = 0;
 
     virtual Task<Result<Statistics>> statistics() = 0;
 
-    // Why ordinary writes are refused for lack of space; empty when they are not. As of the last write or
-    // look_at_space().
+    // Explains why ordinary writes are refused for lack of space; empty if they are accepted. Each write and each
+    // look_at_space() updates it.
     virtual std::string lack_of_space() const = 0;
     // Checks the free space and refills the reserve as far as possible. Writes do the same.
     virtual Task<Result<void>> look_at_space() = 0;
@@ -169,7 +171,8 @@ public:
 };
 
 struct StoreOptions {
-    // Created with its parents if missing, unless read_only. It must hold only the store's files.
+    // The store creates this directory and its parents if needed, unless read_only is set. The directory must hold only
+    // the store's files.
     std::string directory;
     // Enables the write-ahead log, which makes a batch durable with one sync. Use the same value on every open.
     bool log = false;
@@ -186,7 +189,7 @@ struct StoreOptions {
     std::size_t write_buffer_bytes = 16 * 1024 * 1024;
     // Background writes bypass the page cache if the file system supports that.
     bool direct_io = true;
-    // Free bytes of the file system below which ordinary writes are refused.
+    // The store refuses ordinary writes when the file system has fewer free bytes than this.
     std::uint64_t keep_free_bytes = 16 * 1024 * 1024;
     // Disk space reserved for writes that free space, and for the store's own files, once the disk is full. 0: no
     // reserve.
@@ -218,10 +221,10 @@ class Engine {
 public:
     virtual ~Engine() = default;  // destroy all its stores first
 
-    // kInUse names the process that has the directory; kCorrupt names the file; kUnsupported: written by another
-    // version or not by this engine; kNotFound; kNoSpace, kIo, kPermissionDenied. The runtime outlives the store.
+    // The runtime must outlive the store. Errors: kInUse (names the process that holds the directory), kCorrupt (names
+    // the file), kUnsupported (another version or engine wrote the data), kNotFound, kNoSpace, kIo, kPermissionDenied.
     virtual Task<Result<std::unique_ptr<Store>>> open(Runtime runtime, StoreOptions options) = 0;
-    // kAlreadyExists when there is a store in the directory; kInUse.
+    // Errors: kAlreadyExists (the directory already holds a store), kInUse.
     virtual Task<Result<std::unique_ptr<Restore>>> restore(Runtime runtime, std::string directory) = 0;
     // Removes the store, any unfinished restore, and the directory. Succeeds if there is no store. Errors: kInUse.
     virtual Task<Result<void>> destroy(Runtime runtime, std::string directory) = 0;

@@ -70,7 +70,7 @@ Task<Result<void>> WriteQueue::write(WriteBatch batch, Durability durability, Pu
     ++taken_;
     if (!writing_) {
         writing_ = true;
-        // Ends before the write that started it, or a later one, returns.
+        // This coroutine ends before the write that started it, or a later write, returns.
         spawn(executor_, [this]() -> Task<void> { return write_groups(); });
     }
     co_return co_await mine->done.wait();

@@ -31,7 +31,7 @@ public:
     // Errors: kTooLarge, kUnavailable (the queue is full), those of write_group. All calls must complete before
     // destruction.
     Task<Result<void>> write(WriteBatch batch, Durability durability, Purpose purpose = Purpose::kOrdinary);
-    // Completes when all writes called before have returned.
+    // Completes when all earlier write() calls have returned.
     Task<void> settled();
 
     std::uint64_t batches() const { return done_; }

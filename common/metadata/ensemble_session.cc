@@ -87,7 +87,7 @@ Task<Result<std::optional<ChangeId>>> EnsembleSession::fate_of(Nonce nonce) {
     if (state_ == SessionState::kExpired) co_return over();
     if (!slots_->where(nonce)) co_return Error{ErrorCode::kNotFound, "no write of unknown fate has this nonce"};
     MR_CO_TRY_VOID(co_await catch_up());
-    // Looked up again: another write may have taken the slot meanwhile.
+    // Look up the slot again, because another write may have taken it meanwhile.
     const std::optional<std::string> where = slots_->where(nonce);
     if (!where) co_return Error{ErrorCode::kNotFound, "no write of unknown fate has this nonce any more"};
     SessionRequest request;
@@ -133,7 +133,7 @@ Task<Result<void>> EnsembleSession::make_slots(Deadline deadline) {
     co_return co_await insist(WriteSlots::creation(session_), deadline);
 }
 
-// ---- What the transport reports ----
+// ---- Called by the transport ----
 
 Task<SessionState> EnsembleSession::state_changed(SessionState seen, Deadline deadline) {
     while (state_ == seen && !deadline.passed(runtime_.clock)) {

@@ -54,7 +54,7 @@ public:
     Task<Result<ChangeId>> multi(std::vector<Operation> operations, Nonce nonce);
     Task<Result<std::optional<ChangeId>>> fate_of(Nonce nonce);
     Task<SessionState> state_changed(SessionState seen, Deadline deadline);
-    // Ends the session, at the ensemble too if that can be reached.
+    // Ends the session locally, and on the ensemble too if it is reachable.
     virtual Task<void> close() = 0;
 
     // Expires the session locally: fails every call and notifies every watcher.
@@ -79,7 +79,7 @@ protected:
         std::vector<std::string> parents;  // watched for changes to their children
     };
 
-    // ---- What the transport does ----
+    // ---- Implemented by the transport ----
 
     // Called only while connected. The transport must follow up with replied() or fail_calls().
     virtual void send(std::uint64_t number, SessionRequest request) = 0;
@@ -89,13 +89,13 @@ protected:
     virtual Task<Result<void>> catch_up();
     virtual Error no_connection(Fate fate = Fate::kNotApplied) const;
 
-    // ---- What the transport reports ----
+    // ---- Called by the transport ----
 
     void connected(SessionId session);
     void suspended();
     void replied(std::uint64_t number, SessionReply reply);
     void told(EventKind kind, std::string path);
-    // Every running call ends now; writes have an unknown fate.
+    // Fails all running calls immediately. Writes fail with Fate::kUnknown.
     void fail_calls();
 
     // ---- Helpers for the transport ----
@@ -125,7 +125,7 @@ private:
     std::uint64_t last_call_ = 0;
     std::map<std::uint64_t, std::shared_ptr<Pending>> pending_;
     WatchTable watches_;
-    std::set<std::string> missing_;  // watched, and not there when last read
+    std::set<std::string> missing_;  // watched paths that did not exist when last read
     std::optional<WriteSlots> slots_;
     std::uint64_t tickets_ = 0;
     std::uint64_t serving_ = 0;

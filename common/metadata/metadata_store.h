@@ -52,7 +52,7 @@ inline constexpr Version kAnyVersion{-1};
 
 // Identifies a write. Ids increase in commit order, may have gaps and are never reused. 0: none.
 using ChangeId = StrongId<std::uint64_t, struct ChangeIdTag>;
-// 0: none.
+// 0 means no session.
 using SessionId = StrongId<std::uint64_t, struct SessionIdTag>;
 // The writer's unique tag for a write; 0: none. See MetadataStore::new_nonce().
 using Nonce = StrongId<std::uint64_t, struct NonceTag>;
@@ -60,12 +60,12 @@ using Nonce = StrongId<std::uint64_t, struct NonceTag>;
 struct Stat {
     Version version;
     std::uint32_t children = 0;
-    SessionId ephemeral_owner;  // none: the node is persistent
+    SessionId ephemeral_owner;  // 0 if the node is persistent
     // The write that created the node. It changes if the node is removed and created again.
     ChangeId created;
-    // The write that last created it or set its value.
+    // The last write that created the node or set its value.
     ChangeId changed;
-    // The write that last created it, or created or removed a child.
+    // The last write that created the node, or created or removed one of its children.
     ChangeId children_changed;
 
     bool operator==(const Stat&) const = default;
@@ -150,7 +150,7 @@ public:
     // - kTooLarge: the session already has thousands of watches.
     // - kIo, kCorrupt: embedded store only.
     Task<Result<Node>> get(std::string path, ReadOptions options = {});
-    // Empty: no such node.
+    // Returns nothing if the node does not exist.
     Task<Result<std::optional<Stat>>> stat(std::string path, ReadOptions options = {});
     // Names of the children, sorted.
     Task<Result<std::vector<std::string>>> children(std::string path, ReadOptions options = {});

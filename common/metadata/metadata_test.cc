@@ -42,11 +42,11 @@ TEST(MemoryMetadataStore, EndsAsToldWhenAFateIsSet) {
     EXPECT_FALSE(exists("/normal"));
 }
 
-// ---- What becomes of writes of unknown fate ----
+// ---- Writes of unknown fate ----
 
-// Goal: whatever the ensemble does to connections, a settled write happens once, and its answer is true.
-// Method: sessions on nodes of their own add to one counter by compare-and-set, and each leaves a node per addition; at
-// the end the counter is the number of additions that were said to have succeeded.
+// Goal: whatever the ensemble does to connections, a settled write takes effect once and reports its true outcome.
+// Method: sessions on separate machines increment one counter by compare-and-set, and create one node per increment. At
+// the end, the counter must equal the number of increments that reported success.
 class SettledWrites : public sim::SeededTest {};
 
 TEST_P(SettledWrites, HappenOnceOverBrokenConnections) {

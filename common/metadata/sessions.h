@@ -29,7 +29,7 @@ public:
     // Waits for the session after `seen`. Returns null if the deadline passes or no more sessions will open.
     virtual Task<std::shared_ptr<MetadataStore>> after(std::shared_ptr<MetadataStore> seen, Deadline deadline) = 0;
 
-    // Names the ensemble and says for how long it has not answered; empty: it answers.
+    // Names the ensemble and says how long it has been unreachable. Empty while it is reachable.
     virtual std::string trouble() const = 0;
 };
 
@@ -64,7 +64,7 @@ private:
     Open open_;
     std::shared_ptr<Opening> opening_ = std::make_shared<Opening>();
     std::shared_ptr<EnsembleStore> current_;
-    MonotonicTime away_since_ = runtime_.clock.now();  // while there is no connection
+    MonotonicTime away_since_ = runtime_.clock.now();  // when the connection was lost; valid while disconnected
     Signal changed_;
     Gate gate_;
 };

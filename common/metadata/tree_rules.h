@@ -27,7 +27,8 @@ inline constexpr std::size_t kOperationBytes = 128;
 // Implementations keep their private nodes below this path.
 inline constexpr std::string_view kReservedRoot = "/.mr";
 
-// "/" or "/a/b": names of 1..1,024 bytes without '/' and NUL, not "." or ".."; kMaxPathBytes altogether.
+// A valid path is "/" or like "/a/b", with at most kMaxPathBytes in total. Each name has 1..1,024 bytes, contains no
+// '/' or NUL, and is not "." or "..".
 Result<void> check_path(std::string_view path);
 // Like check_path(), but also rejects reserved paths.
 Result<void> check_user_path(std::string_view path);
@@ -62,10 +63,10 @@ public:
     Result<std::vector<TreeEvent>> apply(const std::vector<Operation>& operations, SessionId session, ChangeId id);
 
     struct Change {
-        std::optional<Stat> stat;          // empty: removed
-        std::optional<std::string> value;  // empty: as it was before
+        std::optional<Stat> stat;          // empty if the node was removed
+        std::optional<std::string> value;  // empty if the value is unchanged
     };
-    // By path, "/" among them when its children changed.
+    // The changes by path. Includes "/" if its children changed.
     const std::map<std::string, Change>& changed() const { return changed_; }
 
 private:

@@ -18,7 +18,7 @@ public:
     void add(Kind kind, const std::string& path, Watcher watcher);
     // Removes and returns the watchers that the event fires. The caller must call them.
     std::vector<Watcher> take(EventKind kind, const std::string& path);
-    // Removes and calls those watchers. Any watches that they set do not receive this event.
+    // Removes and calls the watchers that the event fires. Any watches that they set do not receive this event.
     void tell(EventKind kind, const std::string& path);
     // Notifies all watchers that the session is lost.
     void lose_all();

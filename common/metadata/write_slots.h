@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Write slots reveal whether a write of unknown fate took effect (docs/formats/metadata-store.md). A slot is an
+// Write slots reveal whether a write of unknown fate took effect (docs/formats/zookeeper.md). A slot is an
 // ephemeral node that only its session writes. Every multi also stores its nonce in a slot. Until the slot is reused,
 // its value shows whether that multi took effect, even if the multi left no other trace.
 // This class does only the bookkeeping. The caller creates the nodes when the session begins, and reads a slot with
@@ -18,7 +18,7 @@
 
 namespace millrace::metadata {
 
-// Multis of one session that may be under way at once; further ones wait.
+// The limit on a session's multis in flight. Further multis wait.
 inline constexpr std::size_t kWritesInFlightMax = 32;
 
 class WriteSlots {
@@ -42,7 +42,7 @@ public:
     std::optional<std::string> where(Nonce nonce) const;
     void settled(Nonce nonce);
 
-    // Whether a session can have written this value: nothing yet, or a nonce. Anything else is damage.
+    // Whether a slot's value is valid: empty or a nonce. Any other value is corrupt.
     static bool is_legal(const std::string& value);
     // Whether the slot's value is this nonce.
     static bool tells_of(const std::string& value, Nonce nonce);

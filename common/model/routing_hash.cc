@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// MurmurHash3_x64_128 in a form that takes its input in pieces, so that a text can be widened to
-// UTF-16 through a small buffer on the stack, however long it is.
+// An incremental MurmurHash3_x64_128, so that a text of any length can be converted to UTF-16 through a small stack
+// buffer.
 #include "common/model/routing_hash.h"
 
 #include <algorithm>
@@ -38,7 +38,7 @@ class Murmur3 {
 public:
     explicit Murmur3(std::int32_t seed) : h1_{static_cast<std::uint64_t>(static_cast<std::int64_t>(seed))}, h2_{h1_} {}
 
-    // Takes the whole blocks at the front of `bytes` and returns how many bytes that was.
+    // Hashes the whole blocks at the front of `bytes`, and returns the number of bytes consumed.
     std::size_t take_blocks(ByteView bytes) {
         const std::size_t whole = bytes.size() - bytes.size() % kBlockBytes;
         for (std::size_t at = 0; at < whole; at += kBlockBytes) {
@@ -76,7 +76,7 @@ private:
     std::uint64_t length_ = 0;
 };
 
-// UTF-16LE through a buffer that is handed to the hash whenever it is nearly full.
+// Converts text to UTF-16LE in a buffer, and hashes the buffer whenever it is nearly full.
 class Utf16Hasher {
 public:
     explicit Utf16Hasher(std::int32_t seed) : hash_{seed} {}
@@ -162,7 +162,7 @@ std::uint64_t murmur3_of_utf16(std::string_view text, std::int32_t seed) {
 }
 
 double position_of_hash(std::uint64_t hash) {
-    // 52 bits as the mantissa of a number in [1, 2): exact, and never rounds up to 1.0.
+    // Use 52 bits as the mantissa of a number in [1, 2). The result is exact and never rounds up to 1.0.
     return std::bit_cast<double>(0x3FF0000000000000 | (hash >> 12)) - 1.0;
 }
 

@@ -46,7 +46,7 @@ struct TableKeyVector {
     double with_zeros;  // if the seed's sign were not extended
 };
 
-// The seed is negative: it must fill both halves of the state with its sign.
+// The seed is negative, so it must be sign-extended into both halves of the state.
 TEST(TableKeyPosition, AgreesWithOtherClients) {
     for (const TableKeyVector& vector :
          {TableKeyVector{"00000000", 0.2518405200335543, 0.5307112488485723},
@@ -65,7 +65,7 @@ TEST(PositionOfHash, StaysBelowOne) {
     EXPECT_EQ(position_of_hash(~std::uint64_t{0}), 0.9999999999999998);
 }
 
-// The text is widened in pieces; wherever the pieces end, the result is that of the whole.
+// The hash converts the text to UTF-16 in pieces. The result must not depend on where the pieces end.
 TEST(RoutingHash, DoesNotDependOnHowALongKeyIsCut) {
     for (std::size_t ascii = 0; ascii < 1100; ++ascii) {
         const std::string key =

@@ -12,7 +12,7 @@ namespace {
 constexpr std::string_view kEpochMark = ".#epoch.";
 constexpr std::string_view kTransactionMark = "#transaction.";
 constexpr std::string_view kTransientMark = "#transient.";
-// 128 bits in hex follow both marks.
+// Both suffix markers are followed by a 128-bit id in hex.
 constexpr std::size_t kSuffixIdBytes = 32;
 
 // Java's hash code of the name of the function that maps segments to containers.
@@ -22,7 +22,7 @@ bool is_name_character(char c) {
     return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' || c == '-';
 }
 
-// For messages: short, and without bytes that would upset a terminal.
+// Quotes text for error messages: shortened, and without bytes that are unsafe for a terminal.
 std::string quoted(std::string_view text) {
     constexpr std::size_t kShown = 80;
     std::string out = "'";
@@ -57,7 +57,7 @@ Result<void> check_name(std::string_view what, std::string_view name, std::size_
     return ok();
 }
 
-// A number as we spell it: no sign, no leading zeros, below 2^31.
+// Parses a number in canonical form: no sign, no leading zeros, below 2^31.
 std::optional<std::int32_t> canonical_number(std::string_view text) {
     if (text.empty() || text.front() == '-' || (text.size() > 1 && text.front() == '0')) return std::nullopt;
     std::int32_t number = 0;

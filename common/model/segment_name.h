@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Names of scopes, streams and segments, and how they are spelled (docs/protocol/names.md).
-// Pure functions; any thread.
+// Names of scopes, streams and segments, and their syntax (docs/protocol/names.md). Pure functions; any thread.
 #pragma once
 
 #include <cstdint>
@@ -44,8 +43,8 @@ inline constexpr std::size_t kMaxInternalNameBytes = 255;
 // numbers and two suffixes with ids.
 inline constexpr std::size_t kMaxSegmentNameBytes = 1024;
 
-// 1..255 characters of [A-Za-z0-9.-]; a user name has at most 250, an internal one may start with
-// one '_' (such as _RG..., _MARK..., _system). kInvalidArgument names `what` and the culprit.
+// Checks that the name has 1..255 characters of [A-Za-z0-9.-]. A user name has at most 250, and an internal name may
+// start with one '_' (such as _RG..., _MARK..., _system). kInvalidArgument names `what` and the fault.
 Result<void> check_user_name(std::string_view what, std::string_view name);
 Result<void> check_internal_name(std::string_view what, std::string_view name);
 
@@ -56,7 +55,7 @@ struct ParsedSegmentName {
     StreamName stream;
     SegmentId segment;
 };
-// The inverse; also accepts the old form without ".#epoch." (epoch 0).
+// The inverse of segment_name(). Also accepts the old form without ".#epoch.", which means epoch 0.
 Result<ParsedSegmentName> parse_segment_name(std::string_view name);
 
 // Returns the name that all epochs, transactions and transient segments of one segment number share. Strips the
@@ -65,7 +64,7 @@ std::string_view container_hash_key(std::string_view segment_name);
 
 inline constexpr std::uint32_t kHashSlots = 4096;
 
-// 0 .. kHashSlots-1, the same for every name with the same container_hash_key().
+// Returns a slot in 0 .. kHashSlots-1. Names with the same container_hash_key() get the same slot.
 std::uint32_t hash_slot_of(std::string_view segment_name);
 
 // Returns the container that owns a segment. Each container owns a contiguous range of hash slots.

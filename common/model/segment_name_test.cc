@@ -94,7 +94,7 @@ TEST(ContainerHashKey, IsSharedByEpochsTransactionsAndTransients) {
     EXPECT_EQ(container_hash_key("a/b/0.#epoch.7#transaction." + id), "a/b/0");
     EXPECT_EQ(container_hash_key("a/b/0.#epoch.7#transient." + id + "." + id), "a/b/0");
     EXPECT_EQ(container_hash_key("a/b/0#transaction." + id), "a/b/0");
-    // Too short to be an id: part of the name.
+    // The suffix is too short to be an id, so it counts as part of the name.
     EXPECT_EQ(container_hash_key("a/b/0#transaction.abc"), "a/b/0#transaction.abc");
     EXPECT_EQ(container_hash_key("_system/_tables/streamsInScope"), "_system/_tables/streamsInScope");
 }

@@ -44,7 +44,7 @@ inline constexpr std::string_view kOffsetAtTag = "mr-time@";
 // A computed attribute: all bytes stored at or after `time_ms` lie at or beyond this offset.
 inline AttributeId offset_at_attribute(std::int64_t time_ms) { return tagged_attribute(kOffsetAtTag, time_ms); }
 
-// The inverse; empty for any other attribute.
+// The inverse of offset_at_attribute(); empty for any other attribute.
 inline std::optional<std::int64_t> time_of_attribute(const AttributeId& id) {
     BigEndianReader in{id.bytes};
     if (as_text(in.bytes(kOffsetAtTag.size())) != kOffsetAtTag) return std::nullopt;

@@ -15,8 +15,8 @@ struct CodePoint {
     std::size_t bytes;  // encoded length, at least 1
 };
 
-// The code point that starts at text[at]; {U+FFFD, 1} where none does (a stray, missing or overlong
-// byte, a surrogate, above U+10FFFF). REQUIRES: at < text.size().
+// Decodes the code point that starts at text[at]. Returns {U+FFFD, 1} for invalid UTF-8: a stray or missing byte, an
+// overlong form, a surrogate, or a value above U+10FFFF. REQUIRES: at < text.size().
 inline CodePoint code_point_at(std::string_view text, std::size_t at) {
     constexpr CodePoint kInvalid{kReplacementCharacter, 1};
     const auto lead = static_cast<unsigned char>(text[at]);

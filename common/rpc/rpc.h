@@ -33,7 +33,7 @@ inline constexpr std::size_t kBytesPerMetadataPair = 32;
 // Limit on an error's encoded text, which also travels in a header.
 inline constexpr std::size_t kMaxStatusTextBytes = 4 * 1024;
 
-// The status codes of gRPC that our services use; numbers are gRPC's.
+// The gRPC status codes that our services use, with gRPC's numbers.
 enum class StatusCode : std::uint8_t {
     kOk = 0,
     kCancelled = 1,
@@ -57,7 +57,7 @@ enum class StatusCode : std::uint8_t {
 StatusCode to_status(ErrorCode code);
 ErrorCode from_status(StatusCode code);
 
-// The fate of a call that ended with this status.
+// Whether a call that ended with this status may have taken effect.
 Fate fate_of(StatusCode code);
 
 // Returns the status that a server sends for a handler's error: normally to_status() of its code. Returns kInternal if
@@ -78,7 +78,7 @@ Result<void> check_metadata(const Metadata& metadata);
 struct Request {
     std::string method;  // "/package.Service/rpcName"
     std::string body;    // serialized message
-    Metadata metadata;   // the caller's; the library may add keys
+    Metadata metadata;   // set by the caller; the library may add keys
     std::string peer;
 };
 
@@ -93,7 +93,7 @@ public:
 
     // The listening address, with the port actually bound.
     virtual Endpoint local() const = 0;
-    // Refuses new calls, gives running ones until `deadline`, completes when all have ended.
+    // Refuses new calls and gives running ones until `deadline`. Completes when all calls have ended.
     virtual Task<void> close(Deadline deadline) = 0;
 };
 
@@ -106,7 +106,7 @@ public:
     // sending.
     virtual Task<Result<std::string>> call(std::string method, std::string body, Deadline deadline,
                                            Metadata metadata = {}) = 0;
-    // Outstanding calls end with kCancelled; completes when none is left.
+    // Cancels outstanding calls with kCancelled, and completes when all have ended.
     virtual Task<void> close() = 0;
 };
 
@@ -114,11 +114,10 @@ class Rpc {
 public:
     virtual ~Rpc() = default;
 
-    // `handlers` by full method name; `otherwise` answers every other method.
-    // Errors as Network::listen.
+    // `handlers` is keyed by full method name; `otherwise` answers every other method. Errors: see Network::listen().
     virtual Task<Result<std::unique_ptr<Server>>> serve(Endpoint listen, std::map<std::string, Handler> handlers,
                                                         Handler otherwise) = 0;
-    // Connects lazily and reconnects by itself.
+    // The channel connects lazily and reconnects automatically.
     virtual std::unique_ptr<Channel> channel(Endpoint target) = 0;
 };
 

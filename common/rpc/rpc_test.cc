@@ -51,12 +51,12 @@ TEST(RpcStatus, CutsATextThatNoHeaderCarriesAtAWholeCharacter) {
     EXPECT_EQ(cut("no stream 's/\xc3\xa9'"), "no stream 's/\xc3\xa9'");
     EXPECT_EQ(cut(std::string(kMaxStatusTextBytes, 'x')).size(), kMaxStatusTextBytes);
     EXPECT_EQ(cut(std::string(100'000, 'x')).size(), kMaxStatusTextBytes);
-    // Two bytes that travel as six.
+    // Each letter has two bytes, which take six when encoded.
     std::string letters;
     for (int i = 0; i < 50'000; ++i) letters += "\xc3\xa9";
     EXPECT_EQ(cut(letters).size(), kMaxStatusTextBytes / 6 * 2);
     EXPECT_EQ(cut("x" + letters).size(), 1 + (kMaxStatusTextBytes - 1) / 6 * 2);
-    // Not UTF-8 at all: no character ever begins.
+    // Invalid UTF-8: the text consists only of continuation bytes.
     EXPECT_EQ(cut(std::string(100'000, '\x80')).size(), kMaxStatusTextBytes / 3);
 }
 

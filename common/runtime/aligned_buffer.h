@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Memory aligned for direct I/O. Contents are uninitialised. Keep and reuse them: the first touch of
-// a page costs more than the copy into it.
+// Memory aligned for direct I/O. Contents are uninitialised. Keep and reuse these buffers: the first touch of a page
+// costs more than the copy into it.
 #pragma once
 
 #include <cstddef>
@@ -12,7 +12,7 @@
 
 namespace millrace {
 
-// Alignment of offsets, lengths and memory of direct I/O: the logical block of every disk we know.
+// The alignment of offsets, lengths and memory for direct I/O. It covers the logical block size of every disk we know.
 inline constexpr std::size_t kDirectAlignment = 4096;
 
 constexpr std::size_t align_up(std::size_t n) { return (n + kDirectAlignment - 1) & ~(kDirectAlignment - 1); }

@@ -9,7 +9,7 @@
 
 namespace millrace {
 
-// Whether the calling thread runs `executor` now. True for an executor of a kind that cannot tell.
+// Whether the calling thread is currently running `executor`. Returns true if the executor's type cannot tell.
 bool runs_on(const Executor& executor);
 
 }  // namespace millrace

@@ -31,7 +31,7 @@ template <class F, class R = std::invoke_result_t<F&>>
 Task<R> run_blocking(BlockingPool& pool, F work) {
     std::optional<R> result;
     co_await suspend([&pool, &result, &work](UniqueFunction<void()> resume) {
-        // `result` lives in the awaiting frame, which stays as it is until resume().
+        // `result` lives in the awaiting coroutine's frame, which stays valid until resume().
         pool.submit([&result, work = std::move(work), resume = std::move(resume)]() mutable {
             {
                 F mine = std::move(work);

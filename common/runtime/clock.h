@@ -40,8 +40,8 @@ public:
 
     // Posts `fire` to `executor` once, at or after `when`. Any thread.
     virtual TimerId schedule(MonotonicTime when, Executor executor, UniqueFunction<void()> fire) = 0;
-    // `fire` will not be called after this returns if called on the timer's executor. Unknown or
-    // fired ids are ignored.
+    // If called on the timer's executor, guarantees that `fire` will not run afterwards. Ignores unknown and already
+    // fired ids.
     virtual void cancel(TimerId timer) = 0;
 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Crossing executors: run a coroutine on another executor and come back with its result.
+// Runs a coroutine on another executor and returns its result to the caller's executor.
 #pragma once
 
 #include <optional>
@@ -19,7 +19,7 @@ template <class F, class R = typename std::invoke_result_t<F&>::value_type>
 Task<R> on(Executor other, F start) {
     std::optional<R> result;
     co_await suspend([&](UniqueFunction<void()> resume) {
-        // `result` lives in the awaiting frame, which stays as it is until resume().
+        // `result` lives in the awaiting coroutine's frame, which stays valid until resume().
         spawn(
             other,
             [&result, start = std::optional<F>{std::move(start)}, resume = std::move(resume)]() mutable -> Task<void> {

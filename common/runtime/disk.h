@@ -36,9 +36,9 @@ struct OpenOptions {
 
 class File {
 public:
-    virtual ~File() = default;  // closes
+    virtual ~File() = default;  // closes the file
 
-    // Reads into `into` from `offset`; fewer bytes than asked only at the end of the file.
+    // Reads into `into` from `offset`. Returns fewer bytes than requested only at the end of the file.
     virtual Task<Result<std::size_t>> read_at(std::uint64_t offset, MutableByteView into) = 0;
     // Writes all of `bytes`, extending the file as needed.
     virtual Task<Result<void>> write_at(std::uint64_t offset, ByteView bytes) = 0;
@@ -51,8 +51,8 @@ public:
     virtual Task<Result<void>> write_and_sync_here(std::uint64_t offset, ByteView bytes) {
         return write_and_sync(offset, bytes);
     }
-    // Makes the file exactly `length` bytes of zeros, really written (not merely reserved), and
-    // syncs: later overwrites then need no metadata and cannot meet a full disk.
+    // Fills the file with exactly `length` zero bytes and syncs it. The zeros are written, not just allocated, so later
+    // overwrites need no metadata update and cannot fail on a full disk.
     virtual Task<Result<void>> zero_fill(std::uint64_t length) = 0;
     virtual Task<Result<void>> truncate(std::uint64_t length) = 0;
     // Makes the file `length` bytes long and reserves disk blocks for all of it, including holes. New bytes read as
@@ -60,13 +60,13 @@ public:
     virtual Task<Result<void>> allocate(std::uint64_t length) = 0;
     virtual Task<Result<std::uint64_t>> size() = 0;
 
-    // Whether direct I/O was asked for and granted.
+    // Whether direct I/O was requested and is in use.
     virtual bool direct() const = 0;
     virtual const std::string& path() const = 0;
 };
 
 struct DiskSpace {
-    std::uint64_t free = 0;  // for this process
+    std::uint64_t free = 0;  // bytes available to this process
     std::uint64_t total = 0;
 };
 
@@ -83,7 +83,7 @@ public:
     virtual Task<Result<std::unique_ptr<File>>> open(std::string path, OpenOptions options) = 0;
     // Names (not paths) in a directory, sorted.
     virtual Task<Result<std::vector<std::string>>> list(std::string directory) = 0;
-    // Creates missing parents too; each new name is durable in its parent on return.
+    // Also creates missing parents. On return, each new directory entry is durable.
     virtual Task<Result<void>> create_directories(std::string path) = 0;
     virtual Task<Result<void>> rename(std::string from, std::string to) = 0;
     virtual Task<Result<void>> remove(std::string path) = 0;

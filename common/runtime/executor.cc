@@ -39,8 +39,8 @@ void post(const Executor& executor, UniqueFunction<void()> work) {
 }
 
 void spawn(const Executor& executor, UniqueFunction<Task<void>()> start) {
-    // co_spawn dispatches, so on the executor's own thread it would run the coroutine's first part
-    // inside this call; the post keeps callers free of that re-entrance.
+    // co_spawn dispatches: on the executor's own thread, it would start the coroutine inside this call. Posting first
+    // protects callers from that re-entrancy.
     boost::asio::post(executor, [executor, start = std::move(start)]() mutable {
         boost::asio::co_spawn(
             executor,

@@ -16,9 +16,9 @@ using Executor = boost::asio::any_io_executor;
 // Runs `work` on the executor later, never inside this call. Any thread.
 void post(const Executor& executor, UniqueFunction<void()> work);
 
-// Starts a root coroutine on the executor, later, never inside this call; `start` lives until the
-// coroutine has ended, so a capturing lambda is safe. An exception that escapes is a bug: it is printed and the process
-// aborts. Any thread. Prefer Gate::spawn, which lets the owner wait for the end.
+// Starts a root coroutine on the executor, later and never inside this call. `start` lives until the coroutine has
+// ended, so a capturing lambda is safe. An uncaught exception is a bug: the process prints it and aborts. Any thread.
+// Prefer Gate::spawn(), which lets the owner wait for the coroutine.
 void spawn(const Executor& executor, UniqueFunction<Task<void>()> start);
 
 // The executor that this coroutine runs on.

@@ -44,11 +44,11 @@ public:
     // kClosed once close() has begun.
     Result<Pass> enter();
 
-    // Runs a coroutine inside the gate; dropped silently when the gate is closed already.
+    // Runs a coroutine inside the gate. Does nothing if the gate is already closed.
     void spawn(const Executor& executor, UniqueFunction<Task<void>()> start);
 
-    // Refuses new passes, completes when none is left. The owner first cancels what its background
-    // work waits for. May be called more than once.
+    // Refuses new passes, and completes when all passes are released. The owner must first cancel whatever its
+    // background work is waiting for. Idempotent.
     Task<void> close();
     // Refuses new passes from now on, without waiting.
     void shut() { closed_ = true; }

@@ -15,7 +15,7 @@ namespace millrace {
 
 // A waiting take(). The code that removes it from the list must wake it.
 struct MemoryBudget::Waiter {
-    // Constant once it is in the list.
+    // These fields do not change once the waiter is in the list.
     std::shared_ptr<Core> core;
     std::size_t bytes = 0;
     // The code that removes the waiter sets these before the wake-up. Afterwards only the coroutine uses them.

@@ -17,7 +17,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// Stands still until the test moves it.
+// A clock that advances only when the test moves it.
 class BudgetClock final : public Clock {
 public:
     MonotonicTime now() const override { return now_; }
@@ -166,7 +166,7 @@ TEST_F(MemoryBudgetTest, EndsACancelledWaitAndThoseThatComeLater) {
     EXPECT_TRUE(second.result && !second.result->ok());
 }
 
-// The grant may be there before its waiter has been resumed; it is then neither lost nor kept.
+// A waiter may be cancelled after it got its grant but before it resumes. The grant must not be lost or leaked.
 TEST_F(MemoryBudgetTest, KeepsCountWhenAGrantAndACancelMeet) {
     Call& first = take(100);
     Call& second = take(50);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Endpoints as text.
+// Parses and formats endpoints.
 #include "common/runtime/network.h"
 
 #include <algorithm>

@@ -32,10 +32,10 @@ struct Endpoint {
 
 class ByteStream {
 public:
-    virtual ~ByteStream() = default;  // closes; no call may be outstanding
+    virtual ~ByteStream() = default;  // closes the stream; no call may be outstanding
 
-    // At least one byte, or 0 at the orderly end of the stream. One read at a time.
-    // Errors: kClosed (closed here), kUnavailable (broken by the other side or the network).
+    // Returns at least one byte, or 0 at a clean end of the stream. Only one read may run at a time. Errors: kClosed
+    // (this side closed the stream), kUnavailable (the peer or the network broke it).
     virtual Task<Result<std::size_t>> read_some(MutableByteView into) = 0;
     // Writes all pieces in order. Only one write may run at a time. The memory must stay valid until it completes.
     virtual Task<Result<void>> write(std::span<const ByteView> pieces) = 0;
@@ -52,9 +52,9 @@ public:
     // Declares that the owner closes the connection once the peer has read nothing for `limit`. Any lower-level timeout
     // then waits longer than that. Does nothing if the stream has no such timeout.
     virtual void allow_stall(std::chrono::nanoseconds /*limit*/) {}
-    // The connection as a non-blocking file descriptor, which the caller closes: for libraries that read and write by
-    // themselves. None where a connection has no descriptor, as in the simulation. REQUIRES: no call is outstanding,
-    // and none follows.
+    // Releases the connection as a non-blocking file descriptor, for libraries that do their own I/O. The caller must
+    // close it. Returns nothing if the connection has no descriptor, as in the simulation. REQUIRES: no call is
+    // outstanding, and none follows.
     virtual std::optional<int> release() { return std::nullopt; }
 
     // For log lines: the other side's address.
@@ -76,13 +76,13 @@ class Network {
 public:
     virtual ~Network() = default;
 
-    // The numeric addresses of a name, at least one, in the order in which to try them; a numeric address resolves to
-    // itself. kUnavailable names the host and the reason.
+    // Returns at least one numeric address, in the order to try them. A numeric address resolves to itself.
+    // kUnavailable names the host and the reason.
     virtual Task<Result<std::vector<std::string>>> resolve(std::string host, Deadline deadline) = 0;
     // Resolves and connects; TCP_NODELAY is set. kUnavailable names the endpoint and the reason.
     virtual Task<Result<std::unique_ptr<ByteStream>>> connect(Endpoint endpoint, Deadline deadline) = 0;
-    // "0.0.0.0" is every IPv4 address of the machine, "::" every address of both families.
-    // kInUse when the port is taken; kInvalidArgument for an address that is not ours.
+    // "0.0.0.0" means all IPv4 addresses of the machine, and "::" all addresses of both families. Errors: kInUse (the
+    // port is taken), kInvalidArgument (the address is not local).
     virtual Task<Result<std::unique_ptr<Listener>>> listen(Endpoint endpoint) = 0;
 };
 

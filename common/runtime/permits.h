@@ -48,7 +48,7 @@ public:
     }
 
 private:
-    // A waiting caller gets the permit while it is still taken, so that a new caller cannot get ahead of it.
+    // Hands the permit directly to a waiting caller, without freeing it, so that a new caller cannot jump the queue.
     void give_back() {
         if (waiting_ > handed_over_) {
             ++handed_over_;
@@ -60,7 +60,7 @@ private:
 
     const std::size_t limit_;
     std::size_t taken_ = 0;        // includes permits handed over
-    std::size_t waiting_ = 0;      // calls of take()
+    std::size_t waiting_ = 0;      // the number of waiting take() calls
     std::size_t handed_over_ = 0;  // permits given to waiters that have not resumed yet
     Signal given_back_;
 };

@@ -13,8 +13,7 @@ std::uint64_t Random::between(std::uint64_t low, std::uint64_t high) {
     MR_CHECK(low < high);
     const std::uint64_t last = high - low - 1;
     if (last == 0) return low;
-    // As few top bits as can hold `last`, drawn again while above it: exact, and below two draws on
-    // average.
+    // Rejection sampling on the fewest top bits that can hold `last`. It is unbiased and averages fewer than two draws.
     const int shift = std::countl_zero(last);
     for (;;) {
         const std::uint64_t drawn = next() >> shift;

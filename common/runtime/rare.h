@@ -20,11 +20,11 @@ public:
     virtual ~SimulationHook() = default;
     virtual bool rare(const char* name) = 0;
     virtual void probe(const char* name) = 0;
-    // A log line of level error, as it was written.
+    // Receives each log line of level error, unchanged.
     virtual void error_line(std::string_view line) = 0;
 };
 
-// Set by tests/sim around every step of a simulated world; null everywhere else.
+// tests/sim sets this during each step of a simulation. It is null at all other times.
 inline constinit thread_local SimulationHook* simulation_hook = nullptr;
 
 }  // namespace millrace

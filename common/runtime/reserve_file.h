@@ -43,8 +43,8 @@ public:
     bool whole() const { return held_ >= bytes_; }
 
 private:
-    // Null when it cannot be opened. Not kept open: a file system with an open file can be neither unmounted nor made
-    // read-only.
+    // Returns null if the file cannot be opened. The file is not kept open, because that would prevent unmounting the
+    // file system or making it read-only.
     Task<std::unique_ptr<File>> open(OpenMode mode);
 
     Disk& disk_;

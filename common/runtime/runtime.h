@@ -15,7 +15,7 @@
 namespace millrace {
 
 struct Runtime {
-    Executor executor;  // the shard's
+    Executor executor;  // the shard's executor
     Clock& clock;
     Disk& disk;
     Network& network;

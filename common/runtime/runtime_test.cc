@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The coroutine helpers on one thread, with a clock that the test moves by hand.
+// Tests the coroutine helpers on one thread, with a manually advanced clock.
 #include <memory>
 #include <stdexcept>
 #include <string>

@@ -54,7 +54,7 @@ Task<bool> Signal::wait_until(Clock& clock, MonotonicTime when) {
     }
     const Executor home = co_await this_executor();
     Clock::TimerId timer{};
-    // The lambda's references are into this frame, which lives until the wake-up.
+    // The lambda refers to this coroutine's frame, which lives until the wake-up.
     const bool notified = co_await completed_by([this, &clock, &home, &timer, when](auto handler) {
         const auto place = waiters_.emplace(waiters_.end());
         // The timer holds only a weak pointer, so it does nothing once the waiter has left the list or the Signal is

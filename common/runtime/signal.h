@@ -27,10 +27,10 @@ public:
 
     // Completes at the next notify.
     Task<void> wait();
-    // True when notified, false when `when` came first.
+    // Returns true if notified, or false on timeout at `when`.
     Task<bool> wait_until(Clock& clock, MonotonicTime when);
 
-    // Waiters resume through their executor, never inside this call; oldest first.
+    // Wakes waiters oldest first. They resume through their executor, never inside this call.
     void notify_one();
     void notify_all();
 
@@ -41,7 +41,7 @@ private:
     Waiters waiters_;
 };
 
-// One value, set once, awaited by one coroutine before or after it was set.
+// A value that is set once. One coroutine may await it, before or after it is set.
 template <class T>
 class OneShot {
 public:
@@ -55,7 +55,7 @@ public:
         while (!value_) co_await signal_.wait();
         co_return std::move(*value_);
     }
-    // Empty when `when` came first.
+    // Returns nothing on timeout at `when`.
     Task<std::optional<T>> wait_until(Clock& clock, MonotonicTime when) {
         while (!value_) {
             const bool notified = co_await signal_.wait_until(clock, when);

@@ -26,7 +26,7 @@ inline unsigned slot() {
     return mine != kNoSlot ? mine : take_slot();
 }
 
-// `atomic` belongs to a cell of slot `of`.
+// `atomic` must belong to a cell of the slot `of`.
 inline void add_to(std::atomic<std::uint64_t>& atomic, std::uint64_t amount, unsigned of) {
     if (of == kSharedSlot) [[unlikely]] {
         atomic.fetch_add(amount, std::memory_order_relaxed);

@@ -35,7 +35,7 @@ HttpResponse refusal(http::status status, std::string_view why) {
     return HttpResponse{static_cast<int>(status), "text/plain; charset=utf-8", std::string{why} + "\n"};
 }
 
-// The path of a request target: without query, and without scheme and host where a proxy's form is used.
+// Returns the path of a request target. Strips the query, and the scheme and host of a proxy-style target.
 std::string path_of(std::string_view target) {
     if (target.starts_with("http://")) {
         target.remove_prefix(std::string_view{"http://"}.size());
@@ -132,7 +132,7 @@ private:
 
     // `stream` lives until the caller's coroutine has ended.
     Task<void> serve(ByteStream& stream) {
-        // Cancelled on its executor, before `stream` ends.
+        // The timer is cancelled on its executor before `stream` is destroyed.
         const Clock::TimerId limit = close_after(stream, options_.request_time);
         stream.allow_stall(options_.request_time);
         bool whole = false;
@@ -223,7 +223,7 @@ private:
     HttpMetrics metrics_;
     std::uint64_t last_id_ = 0;
     std::map<std::uint64_t, Place> places_;  // the oldest first; at most connections_max
-    Signal changed_;                         // a connection ended, or closing began
+    Signal changed_;                         // notified when a connection ends or closing begins
     Gate gate_;
 };
 

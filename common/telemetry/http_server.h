@@ -38,7 +38,7 @@ class HttpServer {
 public:
     using Handler = std::function<HttpResponse()>;  // must not block
 
-    // `handlers` by path, such as "/metrics". Errors as Network::listen.
+    // `handlers` is keyed by path, such as "/metrics". Errors: see Network::listen().
     static Task<Result<std::unique_ptr<HttpServer>>> start(Runtime runtime, Endpoint listen,
                                                            std::map<std::string, Handler> handlers,
                                                            HttpServerOptions options = {});

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Over real sockets, with the client's bytes written out.
+// Tests the server over real sockets, with hand-written requests.
 #include <memory>
 #include <string>
 #include <vector>
@@ -66,7 +66,7 @@ protected:
         (void)co_await stream->write(pieces);
         co_return co_await read_to_end(*stream);
     }
-    // The whole answer to `request`, which is sent as it stands.
+    // Sends `request` verbatim and returns the whole response.
     std::string ask(std::string request) {
         return block_on(shard_.executor(), [this, request = std::move(request)]() { return exchange(request); });
     }
@@ -183,7 +183,7 @@ TEST_F(HttpServerTest, ClientThatNeverReadsItsReplyIsCutOff) {
         const std::string request = "GET /big HTTP/1.1\r\nHost: x\r\n\r\n";
         const std::vector<ByteView> pieces{as_bytes(request)};
         (void)co_await deaf->write(pieces);
-        // The only place is taken until the time is up.
+        // The only connection slot stays taken until its timeout.
         co_return co_await exchange("GET /health HTTP/1.1\r\nHost: x\r\n\r\n");
     });
     EXPECT_TRUE(answer.ends_with("fine\n")) << answer;
@@ -206,7 +206,7 @@ TEST_F(HttpServerTest, ConnectionsBeyondTheLimitWaitForAPlace) {
 }
 
 TEST_F(HttpServerTest, SlowConnectionsYieldToOthers) {
-    // They would keep their places for a minute each.
+    // Without yield_after, each stalled client would keep its slot for a minute.
     start({.connections_max = 3, .yield_after = 20ms, .request_time = 60s});
     const std::string answer = block_on(shard_.executor(), [this]() -> Task<std::string> {
         std::vector<std::unique_ptr<ByteStream>> hostile;
@@ -264,7 +264,7 @@ TEST_F(HttpServerTest, CloseEndsIdleConnections) {
         const std::string part = "GET /hea";
         const std::vector<ByteView> pieces{as_bytes(part)};
         (void)co_await idle->write(pieces);
-        // Answered, so the server has accepted what came before.
+        // Once this request is answered, the server has accepted all earlier connections.
         (void)co_await exchange("GET /health HTTP/1.1\r\nHost: x\r\n\r\n");
         co_await server_->close();
         server_.reset();

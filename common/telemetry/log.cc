@@ -39,7 +39,7 @@ spdlog::level::level_enum spdlog_level(Level level) {
 std::unique_ptr<spdlog::logger> make_stderr_logger() {
     auto made = std::make_unique<spdlog::logger>("millrace", std::make_shared<spdlog::sinks::stderr_sink_mt>());
     made->set_pattern("%Y-%m-%dT%H:%M:%S.%eZ %v", spdlog::pattern_time_type::utc);
-    made->set_level(spdlog::level::trace);  // enabled() decides
+    made->set_level(spdlog::level::trace);  // enabled() does the filtering
     made->flush_on(spdlog::level::trace);
     return made;
 }
@@ -142,7 +142,7 @@ void set_log_observer(Observer observer) {
 void write_in_background(BlockingPool& pool) {
     LogQueue& queue = process_log().queue;
     queue.start(pool);
-    // A sanitizer's or a test's own handler is left alone.
+    // Do not replace a handler that a sanitizer or a test has installed.
     const auto before = std::signal(SIGABRT, SIG_DFL);
     if (before == SIG_DFL) {
         queue_at_abort = &queue;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Log lines: a stable event phrase and key=value context, on stderr. Levels: error = data or service at stake, someone
-// should act; warn = handled, unusual; info = state changes; debug = per request. Nothing above debug per append.
+// Log lines: a stable event phrase and key=value context, on stderr. Levels: error (data or service is at risk, and an
+// operator should act), warn (unusual but handled), info (state changes), debug (per request). Per-append lines must
+// use debug.
 //
 //     MR_LOG_INFO("journal opened", {"directory", directory}, {"files", files});
 //     const log_line::Logger log_{{"container", id}, {"epoch", epoch}};  // bound to an object

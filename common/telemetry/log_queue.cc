@@ -19,7 +19,7 @@ void LogQueue::add(Site& site, std::int64_t wall_ns, std::string line) {
 
 bool LogQueue::within_limit(Site& site, std::int64_t wall_ns, std::string& line) {
     if (site.level == Level::kDebug) return true;
-    // Wall time may step back; then a new period begins too.
+    // If the wall clock steps back, start a new period too.
     const std::int64_t age = wall_ns - site.period_began_ns;
     if (site.lines == 0 || age < 0 || age >= Site::kPeriodNs) {
         site.period_began_ns = wall_ns;

@@ -23,7 +23,7 @@ namespace millrace::log_line {
 struct LogQueueOptions {
     std::size_t bytes_max;
     std::size_t error_reserve_bytes;
-    // May block. One call at a time; without a pool, under the queue's lock.
+    // May block. The queue makes one call at a time, and holds its lock during the call if there is no pool.
     std::function<void(Level level, std::int64_t wall_ns, const std::string& line)> write;
 };
 
@@ -38,7 +38,7 @@ public:
     LogQueue(const LogQueue&) = delete;
     LogQueue& operator=(const LogQueue&) = delete;
 
-    // `wall_ns` is now.
+    // `wall_ns` is the current time.
     void add(Site& site, std::int64_t wall_ns, std::string line);
 
     void start(BlockingPool& pool);
@@ -56,7 +56,7 @@ private:
         std::string text;
     };
 
-    // The rest: REQUIRES mutex_ held, except drain().
+    // The methods below, except drain(), require that mutex_ is held.
     bool within_limit(Site& site, std::int64_t wall_ns, std::string& line);
     void report_ended_periods(std::int64_t wall_ns);
     void report_overflow(std::int64_t wall_ns);
@@ -71,7 +71,7 @@ private:
     std::vector<Line> lines_;
     std::size_t bytes_ = 0;  // size of lines_ plus the lines being written
     bool draining_ = false;
-    std::atomic<bool> idle_{true};  // !draining_
+    std::atomic<bool> idle_{true};  // always equals !draining_
     std::vector<Site*> dropping_;
     std::uint64_t overflowed_ = 0;  // lines dropped since the last overflow report
     LogQueueCounts counts_;

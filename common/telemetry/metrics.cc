@@ -98,7 +98,7 @@ Series& series_of(const std::string& name, Kind kind, const std::string& help, c
         family.kind = kind;
         family.help = help;
     }
-    // One name, one kind: Prometheus refuses a page that says otherwise.
+    // Each name must have a single kind, or Prometheus rejects the page.
     MR_CHECK(family.kind == kind);
     if (family.series.size() >= kSeriesMax && !family.series.contains(labels)) {
         Labels other = labels;
@@ -118,7 +118,7 @@ void append_number(std::string& page, double value) {
     } else {
         std::array<char, 32> text;
         char* const limit = text.data() + text.size();
-        // Whole numbers without an exponent, and 0.0001 rather than 1e-04.
+        // Print whole numbers without an exponent, and 0.0001 rather than 1e-04.
         const bool small = std::abs(value) < 1;
         const auto end = small ? std::to_chars(text.data(), limit, value, std::chars_format::general).ptr
                                : std::to_chars(text.data(), limit, value).ptr;
@@ -139,7 +139,7 @@ void append_escaped(std::string& page, std::string_view text, bool quotes) {
     }
 }
 
-// {a="b",le="0.5"}; nothing without labels.
+// Formats labels as {a="b",le="0.5"}. Returns an empty string if there are none.
 std::string label_text(const Labels& labels, std::string_view bound = {}) {
     std::string text;
     for (const auto& [label, value] : labels) {

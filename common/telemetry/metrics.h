@@ -2,8 +2,8 @@
 //
 // The metrics of the process, rendered in Prometheus' text format. Names are millrace_<room>_<what>_<unit>, with the
 // unit "total" last for counters: millrace_segmentstore_append_bytes_total. Labels are bounded: a container id, never a
-// segment. Counting takes no lock and contends with no other thread. Metrics live as long as the process; make them
-// once and keep the reference, best in a struct <Thing>Metrics that the thing owns. Any thread.
+// segment. Counting takes no lock and contends with no other thread. Metrics live as long as the process; create them
+// once and keep the references, ideally in a struct <Class>Metrics that the class owns. Any thread.
 #pragma once
 
 #include <array>
@@ -58,12 +58,12 @@ class Histogram {
 public:
     static constexpr std::size_t kBoundsMax = 31;
 
-    // At most kBoundsMax, ascending; a last bucket without a bound is added.
+    // `bounds` holds at most kBoundsMax ascending values. The histogram adds a final, unbounded bucket.
     explicit Histogram(std::vector<double> bounds);
     void observe(double value);
 
     struct Snapshot {
-        std::vector<std::uint64_t> counts;  // by bucket, not cumulative; one more than bounds
+        std::vector<std::uint64_t> counts;  // per bucket, not cumulative; has one more entry than the bounds
         double sum = 0;
     };
     Snapshot snapshot() const;
@@ -92,14 +92,14 @@ Counter& counter(const std::string& name, const std::string& help, const Labels&
 Gauge& gauge(const std::string& name, const std::string& help, const Labels& labels = {});
 // A counter that is kept elsewhere, such as by the kernel, and copied from there.
 Gauge& sampled_counter(const std::string& name, const std::string& help, const Labels& labels = {});
-// For durations in seconds leave `bounds` out.
+// For durations in seconds, omit `bounds`.
 Histogram& histogram(const std::string& name, const std::string& help, const Labels& labels = {},
                      const std::vector<double>& bounds = {});
 
 // Counts errors by code. A code's series appears with its first error.
 class ErrorCounters {
 public:
-    // `name` such as "millrace_controller_errors_total".
+    // `name` is the metric's name, such as "millrace_controller_errors_total".
     ErrorCounters(std::string name, std::string help, Labels labels = {});
     void count(ErrorCode code);
 
@@ -111,8 +111,8 @@ private:
     std::array<std::atomic<Counter*>, kCodes> counters_{};
 };
 
-// `refresh` runs at the beginning of each render(), on the thread that calls it, until the handle is gone: for gauges
-// that cost too much to keep up to date all the time. It must not render, nor make or drop such handles.
+// Runs `refresh` at the start of each render(), on the rendering thread, for as long as this object lives. Use it for
+// gauges that are too costly to keep up to date. `refresh` must not render, or create or destroy a ScrapeHook.
 class [[nodiscard]] ScrapeHook {
 public:
     explicit ScrapeHook(std::function<void()> refresh);
@@ -125,16 +125,16 @@ private:
     const std::function<void()> refresh_;
 };
 
-// Everything, in Prometheus' text exposition format 0.0.4, sorted by name and labels.
+// Renders all metrics in Prometheus' text exposition format 0.0.4, sorted by name and labels.
 std::string render();
 
 struct MetricAbout {
     std::string name;
     std::string type;                 // "counter", "gauge", "histogram"
-    std::vector<std::string> labels;  // names
+    std::vector<std::string> labels;  // the label names
     std::string help;
 };
-// Every family that was made so far, sorted by name.
+// Returns every metric family created so far, sorted by name.
 std::vector<MetricAbout> all_metrics();
 
 }  // namespace millrace::telemetry

@@ -46,8 +46,8 @@ public:
     // the next receive, so that the connection can reuse its memory.
     Task<Result<FrameRun>> receive_run();
 
-    // Queues bytes to send: whole frames, or consecutive parts of one frame. Never waits.
-    // Dropped silently once the connection is over or the stream ended by close_after_drain().
+    // Queues bytes to send: whole frames, or consecutive parts of one frame. Never waits. Silently drops the bytes once
+    // the connection has ended or close_after_drain() has half-closed it.
     void send(ByteBuffer frames);
     void send(Bytes part);
     // Queues a whole frame. A large Bytes payload is sent without a copy; a ByteView is always copied.
@@ -79,7 +79,7 @@ public:
     // complete, even if another begins at once.
     void expect_more(const char* what);
 
-    // `ended` is called once, inside the call that ends the connection: for owners that wait elsewhere.
+    // Calls `ended` once, inside the call that ends the connection. Use it if the owner is waiting on something else.
     void on_end(UniqueFunction<void()> ended) { on_end_ = std::move(ended); }
 
     // receiving(): receive() is waiting for the peer. inside_frame(): part of a frame has arrived.
@@ -88,14 +88,14 @@ public:
     std::uint64_t received_bytes() const { return received_bytes_; }
     std::size_t receive_buffer_bytes() const { return in_.capacity(); }
 
-    // Stops both directions now; what is queued may be lost. Waits for the background writer and for
-    // receive() and drained() to end.
+    // Closes both directions immediately; queued bytes may be lost. Waits for the background writer, receive() and
+    // drained() to end.
     Task<void> close();
     // Closes gracefully: writes the queue, half-closes, and discards input until the peer closes too. Closing with
     // unread bytes would reset the connection and lose the last reply. Gives up at `deadline`, or one second after
     // writing the queue. Meanwhile receive() returns no more frames.
     Task<void> close_after_drain(Deadline deadline);
-    // Ends receive(), drained() and the writer with `reason`, without waiting. The first reason stays.
+    // Fails receive(), drained() and the writer with `reason`, and returns immediately. Only the first reason is kept.
     void shut(Error reason);
 
     bool over() const { return over_.has_value(); }
@@ -138,7 +138,7 @@ private:
     void end(EndReason why, Error reason);
     Error reason_it_is_over() const;
 
-    // connection_watch.cc
+    // Defined in connection_watch.cc.
     void watch_soon();
     void watch_later();
     void set_watch(std::chrono::nanoseconds after);
@@ -163,8 +163,8 @@ private:
     bool waiting_for_budget_ = false;
     MonotonicTime large_since_;  // when the current large frame began
     std::uint64_t large_bytes_seen_ = 0;
-    std::uint64_t received_bytes_ = 0;   // total
-    std::uint64_t received_frames_ = 0;  // total
+    std::uint64_t received_bytes_ = 0;   // total since the connection opened
+    std::uint64_t received_frames_ = 0;  // total since the connection opened
     bool receiving_ = false;
     const char* more_expected_ = nullptr;
     MonotonicTime more_expected_since_;
@@ -172,7 +172,7 @@ private:
     std::uint64_t more_frames_seen_ = 0;
 
     SendQueue queue_;
-    std::uint64_t written_bytes_ = 0;  // total
+    std::uint64_t written_bytes_ = 0;  // total since the connection opened
     bool writing_ = false;             // write_loop() is running
     bool flush_posted_ = false;
     bool draining_ = false;

@@ -22,21 +22,21 @@ inline constexpr std::size_t kMaxQueuedFrameBytes = wire::kFrameHeaderBytes + wi
 // Each connection gets this much receive buffer outside the budget: 160 MB for 10,000 connections.
 inline constexpr std::size_t kBaseReceiveBytes = 16 * 1024;
 
-// Why a connection ended. The first reason counts.
+// Why a connection ended. Only the first reason is kept.
 enum class EndReason : std::uint8_t {
     kClosedHere,        // close(), or drained and closed
-    kByOwner,           // the owner called shut(), for example over a frame's content
+    kByOwner,           // the owner called shut(), for example because of a frame's content
     kPeerEnded,         // the peer closed cleanly between frames
     kPeerEndedInFrame,  //
-    kBroken,            // by the network or by the peer's reset
+    kBroken,            // a network failure or a reset by the peer
     kBadLength,         // a header announced a negative or oversized length
-    kNothingCame,       // no frame's header within first_frame_limit
+    kNothingCame,       // no frame header arrived within first_frame_limit
     kFrameStalled,      // the rest of a frame, or of an expect_more() item, arrived too slowly
     kWriteStalled,      // the peer stopped reading
     kSendQueueFull,     // the send queue overflowed
-    kSilent,            // nothing came within silence_limit
-    kNoMemory,          // a frame waited too long for the process's budget of received bytes
-    kTooSlowForMemory,  // it held budget that others waited for, and its bytes came too slowly
+    kSilent,            // nothing arrived within silence_limit
+    kNoMemory,          // a frame waited too long for memory from the receive budget
+    kTooSlowForMemory,  // a frame arrived too slowly while it held budget that others were waiting for
 };
 inline constexpr std::size_t kEndReasons = 13;
 // "peer_ended", for metrics.
@@ -67,7 +67,7 @@ struct ConnectionResources {
     ConnectionCounters counters;
     // drained() waits while the unsent bytes of all connections exceed this. 0: no limit.
     std::size_t queued_bytes_max = 0;
-    std::size_t reserved_bytes = 0;  // SendReservation
+    std::size_t reserved_bytes = 0;  // the total of all SendReservations
     Signal queued_less{};            // notified when crowded() or full() becomes false
 
     bool crowded() const { return queued_bytes_max != 0 && counters.queued_bytes > queued_bytes_max; }
@@ -86,14 +86,14 @@ struct ConnectionResources {
 
 // A limit of zero means no limit.
 struct ConnectionOptions {
-    // A frame that announces more ends the connection with kBadRequest.
+    // A frame that announces a larger payload ends the connection with kBadRequest.
     std::size_t max_payload_bytes = wire::kMaxReceivedPayload;
     // Maximum size of a read, except for the rest of a larger frame. The buffer starts smaller and grows with the
     // traffic, so a quiet connection uses little memory.
     std::size_t receive_buffer_bytes = 256 * 1024;
-    // Callers wait with drained(send_queue_bytes) before they send another frame, so no more than
-    // this and one largest frame (kMaxQueuedFrameBytes) is ever queued. A send() that finds more than
-    // that closes the connection with kTooLarge: the peer does not read and the caller did not wait.
+    // Callers wait with drained(send_queue_bytes) before they send another frame, so the queue never exceeds this size
+    // plus one maximal frame (kMaxQueuedFrameBytes). If send() finds a larger queue, it closes the connection with
+    // kTooLarge, because the peer is not reading and the caller did not wait.
     std::size_t send_queue_bytes = 4 * 1024 * 1024;
 
     // Timeout for the first frame's header. Set it on the accepting side: clients send Hello at once.

@@ -41,7 +41,7 @@ void put_frame(std::int32_t type, ByteView payload, ByteBuffer& out) {
     writer.bytes(payload);
 }
 
-// Frames of all small sizes and now and then a larger one, the payload made from the dice.
+// Generates frames of all small sizes and an occasional larger one, with random payloads.
 ByteBuffer frames_of(Dice& dice, int count, std::vector<Bytes>& payloads, std::size_t large) {
     ByteBuffer out;
     for (int i = 0; i < count; ++i) {
@@ -68,7 +68,7 @@ TEST(Connection, ReceivesAllWholeFramesOfOneRead) {
             EXPECT_EQ((*frames)[0].type, wire::FrameType{7});
             EXPECT_EQ(as_text((*frames)[0].payload), "one");
             EXPECT_TRUE((*frames)[1].payload.empty());
-            // All of one read lies in one piece of memory.
+            // All frames from one read share one buffer.
             EXPECT_EQ((*frames)[2].payload.data(), (*frames)[0].payload.data() + 3 + 8 + 8);
         }
         ends.peer->arrive(from_hex("01 61"));
@@ -78,11 +78,10 @@ TEST(Connection, ReceivesAllWholeFramesOfOneRead) {
     });
 }
 
-// However the bytes arrive, and whether frames are kept or dropped at once, their contents are right
-// and stay so while more arrives.
+// Frames stay intact while more bytes arrive, however the input is split and whether or not the caller keeps them.
 TEST(Connection, KeepsFramesIntactHoweverBytesArrive) {
     struct Way {
-        std::size_t portion;  // 0: at random
+        std::size_t portion;  // 0 means random sizes
         std::size_t buffer;
         bool keep;
     };
@@ -125,8 +124,7 @@ TEST(Connection, KeepsFramesIntactHoweverBytesArrive) {
     }
 }
 
-// Frames are read and dropped by another thread while the connection goes on using memory that
-// nobody holds any more.
+// Another thread reads and releases frames while the connection reuses the released memory.
 TEST(Connection, ReusesMemoryOnlyWhenOtherThreadsAreDoneWithIt) {
     AsioRuntime other{AsioRuntimeOptions{.seed = 2}};
     other.start_thread("other");
@@ -141,7 +139,7 @@ TEST(Connection, ReusesMemoryOnlyWhenOtherThreadsAreDoneWithIt) {
             at += size;
         }
         std::size_t received = 0;
-        std::size_t wrong = 0;  // the other thread's until it has ended
+        std::size_t wrong = 0;  // only the other thread uses this until it exits
         while (received < payloads.size()) {
             auto frames = co_await ends.connection.receive();
             EXPECT_TRUE(frames);
@@ -512,7 +510,7 @@ TEST(Connection, ReceivesRunsWithoutCountingReferences) {
     });
 }
 
-// The smallest frames are many times larger as values than on the wire.
+// A tiny frame takes many times more memory as a Frame object than on the wire.
 TEST(Connection, BoundsTheFramesOfOneRun) {
     run([](Runtime runtime) -> Task<void> {
         Ends ends{runtime};
@@ -553,7 +551,7 @@ TEST(Connection, TellsThePeerTheEndAndReadsOnUntilItHasEndedToo) {
     });
 }
 
-// A stream may read what it was given until its write() has ended, also after close().
+// A stream may read the caller's buffers until its write() completes, even after close().
 TEST(Connection, KeepsWhatIsBeingWrittenUntilTheWriteHasEnded) {
     class LateStream final : public ByteStream {
     public:

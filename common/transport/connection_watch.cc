@@ -37,7 +37,7 @@ void Connection::watch_later() {
     if (const auto interval = idle_interval(); interval.count() > 0) set_watch(interval);
 }
 
-// The check interval of an idle connection; 0: never.
+// The interval between checks of an idle connection; 0 means no checks.
 std::chrono::nanoseconds Connection::idle_interval() const {
     constexpr std::chrono::nanoseconds kNever{0};
     const auto quarter = options_.silence_limit / 4;

@@ -20,9 +20,9 @@ inline constexpr wire::Hello kOurHello{.high_version = 16, .low_version = 5};
 // kUnsupported names the versions of both sides.
 Result<void> check_compatible(const wire::Hello& peer);
 
-// The client's part: sends our Hello and waits for a compatible answer. Returns the frames that came
-// with the answer, if any. After an error the connection is over. `connection` lives until the end.
-// Errors: kTimedOut; kBadRequest (another frame came first); kUnsupported; as Connection::receive.
+// The client's side of the handshake: sends our Hello and waits for a compatible answer. Returns any frames that
+// arrived with the answer. An error ends the connection. `connection` must outlive the call. Errors: kTimedOut,
+// kBadRequest (another frame came first), kUnsupported, and those of Connection::receive().
 Task<Result<std::vector<wire::Frame>>> client_hello(Connection& connection, Deadline deadline);
 
 // The server's part: answers a Hello. After an error, call close_after_drain() so that the peer gets the answer.

@@ -81,7 +81,7 @@ public:
     std::size_t most_pool_bytes() const { return most_pool_bytes_; }
 
     std::vector<Ended> ended;
-    // Instead of the echo.
+    // If set, handles each run of frames instead of the echo.
     std::function<Task<bool>(Connection&, const FrameRun&)> serve_run;
 
 private:
@@ -164,7 +164,7 @@ protected:
         return peer_node_.runtime().network.connect(Endpoint{"server", kPort},
                                                     Deadline::after(peer_node_.runtime().clock, 60s));
     }
-    // Writes in the background, as far as the server takes it. The stream lives until the test ends.
+    // Writes in the background, as much as the server accepts. The stream lives until the test ends.
     void write(ByteStream& stream, ByteBuffer bytes) {
         world_.spawn([&stream, bytes = std::move(bytes)]() -> Task<void> {
             const ByteView view = bytes.view();
@@ -174,7 +174,7 @@ protected:
     bool ended_within(std::size_t count, std::chrono::nanoseconds limit) {
         return world_.run_until([this, count] { return server_->ended.size() >= count; }, limit);
     }
-    // One honest frame there and back.
+    // Sends one valid frame and checks that the server echoes it.
     bool echoes(std::size_t payload_bytes, std::chrono::nanoseconds limit) {
         auto done = std::make_shared<bool>(false);
         auto good = std::make_shared<bool>(false);
@@ -272,11 +272,11 @@ TEST_P(HostilePeers, APeerThatNeverReadsCostsItsQueueAndIsCutOff) {
     EXPECT_TRUE(server.ended.empty());
     EXPECT_GT(server.counters().queued_bytes, 0u);
     EXPECT_TRUE(echoes(1000, 10s));
-    ASSERT_TRUE(ended_within(2, 60s));  // the echo's client is the first
+    ASSERT_TRUE(ended_within(2, 60s));  // the connection from echoes() ends first
     EXPECT_EQ(server.ended[1].why, EndReason::kWriteStalled);
-    // The bound, one frame more, and what is being written.
+    // The queue may hold its limit, plus one frame, plus the write in progress.
     EXPECT_LE(server.counters().most_queued_bytes, options_.send_queue_bytes + 60 * kKiB);
-    // Bytes that wait to be sent lie where they were received, and count there.
+    // Queued echoes stay in their receive buffers, so they count against the receive budget.
     EXPECT_LE(server.budget().most_taken(), 8 * kMiB);
 }
 
@@ -308,7 +308,7 @@ TEST_P(HostilePeers, ManyPeersThatNeverReadShareOneBound) {
     EXPECT_GT(server.counters().ended_by(EndReason::kWriteStalled), 0u);
 }
 
-// The rest of an append that was begun may be large, and the line slow.
+// The frame that completes an append may be large and arrive slowly. The server must not treat it as stalled.
 TEST_P(HostilePeers, WhatIsExpectedMayComeSlowlyInOneFrame) {
     EchoServer& server = serve();
     std::size_t served = 0;
@@ -334,7 +334,7 @@ TEST_P(HostilePeers, WhatIsExpectedMayComeSlowlyInOneFrame) {
     }
     EXPECT_TRUE(world_.run_until([&] { return served == 2; }, 120s));
     EXPECT_TRUE(server.ended.empty());
-    // KeepAlives are no reason to wait for longer.
+    // KeepAlives do not extend the time limit.
     server.serve_run = [](Connection& connection, const FrameRun&) -> Task<bool> {
         connection.expect_more("an append block");
         co_return true;
@@ -343,7 +343,7 @@ TEST_P(HostilePeers, WhatIsExpectedMayComeSlowlyInOneFrame) {
         world_.after(std::chrono::seconds{i}, [this, &slow] { write(slow, frame_of(4, 10, std::byte{1})); });
     }
     ASSERT_TRUE(ended_within(1, 80s));
-    world_.run_for(40s);  // the last of them
+    world_.run_for(40s);  // let the remaining writes run
     EXPECT_EQ(server.ended[0].why, EndReason::kFrameStalled);
 }
 
@@ -388,7 +388,7 @@ TEST_P(HostilePeers, EveryHelloIsAnsweredAndAWrongOneEndsTheConnectionAfterItsAn
     EXPECT_EQ(server.ended[0].why, EndReason::kClosedHere);
 }
 
-// Thousands of connections, each with a large frame of which it sent a part.
+// Thousands of connections each send part of a large frame.
 TEST_P(HostilePeers, HalfReceivedFramesOfThousandsStayWithinTheBudget) {
     constexpr std::size_t kPeers = 2000;
     constexpr std::size_t kBudget = 16 * kMiB;
@@ -404,7 +404,7 @@ TEST_P(HostilePeers, HalfReceivedFramesOfThousandsStayWithinTheBudget) {
                 put_header(3, kMiB, part);
                 part.append(ByteBuffer(20 * kKiB, std::byte{1}));
                 const ByteView view = part.view();
-                // Ends when the server ends the connection; none of the rest is ever sent.
+                // The peer never sends the rest of the frame, and waits until the server closes the connection.
                 (void)co_await (*stream)->write(std::span{&view, 1});
                 std::byte nothing;
                 while (true) {
@@ -433,10 +433,10 @@ TEST_P(HostilePeers, HalfReceivedFramesOfThousandsStayWithinTheBudget) {
     EXPECT_EQ(server.budget().taken(), 0u);
 }
 
-// Peers that hold memory and send nothing are cut off as soon as others wait for it, so these get their turn.
+// The server disconnects silent peers that hold memory as soon as other peers wait for it.
 TEST_P(HostilePeers, AnHonestLargeFrameGetsItsTurnBehindHogs) {
     constexpr std::size_t kHogs = 20;
-    EchoServer& server = serve(16 * kMiB);  // for eight frames at a time
+    EchoServer& server = serve(16 * kMiB);  // enough for eight frames at a time
     for (std::size_t i = 0; i < kHogs; ++i) {
         ByteBuffer part;
         put_header(3, kMiB, part);
@@ -446,12 +446,12 @@ TEST_P(HostilePeers, AnHonestLargeFrameGetsItsTurnBehindHogs) {
     ASSERT_TRUE(world_.run_until([&] { return server.budget().waiting() > 0; }, 10s));
     EXPECT_TRUE(echoes(kMiB, 25s));
     EXPECT_GT(server.counters().ended_by(EndReason::kTooSlowForMemory), 0u);
-    // Nobody waits any more, so the last hogs are only cut off as stalled.
+    // No peer waits for memory any more, so only the stall timeout disconnects the last hogs.
     ASSERT_TRUE(ended_within(kHogs + 1, 70s));
     EXPECT_GT(server.counters().ended_by(EndReason::kFrameStalled), 0u);
 }
 
-// Large frames of many honest peers at once, with memory for a few: all get through, nobody is cut.
+// Many well-behaved peers send large frames at once, with memory for only a few. All succeed, and none is disconnected.
 TEST_P(HostilePeers, HonestPeersShareTheBudgetInTurn) {
     constexpr int kPeers = 20;
     EchoServer& server = serve(2 * kMiB);
@@ -478,8 +478,8 @@ TEST_P(HostilePeers, HonestPeersShareTheBudgetInTurn) {
     EXPECT_EQ(server.counters().ended_by(EndReason::kPeerEnded), static_cast<std::uint64_t>(kPeers));
 }
 
-// The client's end: keep-alives go out when nothing comes, are answered, and keep a quiet connection; a peer that
-// vanished in silence is noticed.
+// A client sends keep-alives when it receives nothing, and the answers keep an idle connection open. The client also
+// detects a peer that has vanished silently.
 TEST_P(HostilePeers, KeepAlivesKeepAQuietConnectionAndTellASilentOne) {
     EchoServer& server = serve();
     std::unique_ptr<Connection> client;
@@ -498,7 +498,7 @@ TEST_P(HostilePeers, KeepAlivesKeepAQuietConnectionAndTellASilentOne) {
     });
     world_.run_for(10min);
     EXPECT_FALSE(over);
-    EXPECT_GE(server.counters().received_frames, 54u);  // every 10 s, kept to the second
+    EXPECT_GE(server.counters().received_frames, 54u);  // one every 10 s, accurate to a second
     EXPECT_LE(server.counters().received_frames, 61u);
     world_.network().silence("server", "peer");
     ASSERT_TRUE(world_.run_until([&] { return over.has_value(); }, 2min));
@@ -507,8 +507,8 @@ TEST_P(HostilePeers, KeepAlivesKeepAQuietConnectionAndTellASilentOne) {
     world_.run([&] { return client->close(); });
 }
 
-// Frames of all sizes both ways over a network that breaks connections: what arrives is right and in order, and every
-// connection ends with a reason on both sides.
+// Frames of all sizes travel both ways over a network that breaks connections. The frames that arrive are intact and in
+// order, and both sides end every connection with a reason.
 TEST_P(HostilePeers, EchoesAreRightOrTheConnectionEndsOverABreakingNetwork) {
     world_.network().options().break_one_in = 100;
     EchoServer& server = serve();
@@ -556,7 +556,7 @@ TEST_P(HostilePeers, EchoesAreRightOrTheConnectionEndsOverABreakingNetwork) {
     EXPECT_TRUE(world_.run_until([&] { return server.counters().open == 0; }, 10min));
 }
 
-// The last reply arrives whole although the peer goes on sending what nobody reads.
+// The last reply arrives intact, although the peer keeps sending bytes that the server never reads.
 TEST_P(HostilePeers, TheLastReplyIsNotLostWhenTheServerCloses) {
     EchoServer& server = serve();
     server.serve_run = [this](Connection& connection, const FrameRun&) -> Task<bool> {

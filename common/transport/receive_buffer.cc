@@ -60,7 +60,7 @@ Result<void> ReceiveBuffer::cut_frames(FrameRun& run) {
 std::size_t ReceiveBuffer::make_room() {
     const bool usual = memory_ && !memory_->large;
     if (here() == 0) {
-        // The memory of a single large frame is not kept for small ones.
+        // Do not reuse a large frame's buffer for small frames.
         if (usual && memory_->capacity >= buffer_bytes_ && !shared()) {
             begin_ = end_ = 0;
         } else if (!usual || memory_->capacity - end_ < std::min(kLeastReadBytes, memory_->capacity)) {

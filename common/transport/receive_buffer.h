@@ -43,7 +43,7 @@ public:
     bool inside_frame() const { return begin_ != end_; }
     // The incomplete frame has a grant of its own.
     bool has_large_frame() const { return memory_ && memory_->large; }
-    std::size_t frame_bytes() const { return frame_bytes_; }  // as far as it is known
+    std::size_t frame_bytes() const { return frame_bytes_; }  // the incomplete frame's size, as far as it is known
     std::size_t capacity() const { return memory_ ? memory_->capacity : 0; }
 
 private:
@@ -54,7 +54,7 @@ private:
         MemoryBudget::Grant grant;  // released with the last slice
         std::byte* data = nullptr;
         std::size_t capacity = 0;
-        bool large = false;  // made for one frame
+        bool large = false;  // allocated for a single frame
     };
 
     std::size_t here() const { return end_ - begin_; }

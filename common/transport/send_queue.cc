@@ -86,7 +86,7 @@ std::span<const ByteView> SendQueue::take(std::size_t bytes_max) {
         const ByteView view = first.view();
         const std::size_t room = bytes_max - taken_bytes_;
         if (view.size() > room) {
-            // Shared from here on, so that both parts keep it alive.
+            // Convert the piece to shared memory, so that both of its parts keep it alive.
             if (first.shared.empty()) first.shared = Bytes{std::move(first.own)};
             Piece& part = out_.emplace_back();
             part.shared = first.shared.slice(first.begin, room);

@@ -48,7 +48,7 @@ private:
     void seal();
 
     std::deque<Piece> pieces_;
-    ByteBuffer small_;  // after pieces_
+    ByteBuffer small_;  // small frames, which follow pieces_ in send order
     std::size_t small_before_ = 0;
     ByteBuffer spare_;  // memory for the next small_
     std::size_t bytes_ = 0;

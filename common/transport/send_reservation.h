@@ -13,7 +13,7 @@ namespace millrace::transport {
 
 class SendReservation {
 public:
-    // `resources` may be null, and outlives this.
+    // `resources` may be null; otherwise it must outlive this object.
     SendReservation(ConnectionResources* resources, std::size_t bytes) : resources_{resources}, bytes_{bytes} {
         if (resources_ != nullptr) resources_->reserved_bytes += bytes_;
     }

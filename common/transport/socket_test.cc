@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The same connection over the kernel's sockets.
+// Tests Connection over the kernel's sockets.
 #include <gtest/gtest.h>
 
 #include <memory>
@@ -133,7 +133,7 @@ TEST(Sockets, CarryLargeFrames) {
 TEST(Sockets, EndWhenThePeerNeverReads) {
     testing::run([](Runtime runtime) -> Task<void> {
         auto pair = co_await connected(runtime, ConnectionOptions{.send_queue_bytes = 100'000});
-        // The kernel takes some; beyond that everything stays queued.
+        // The kernel buffers some bytes; the rest stay in the send queue.
         for (int i = 0; i < 1'000'000 && !pair.server->over(); ++i) {
             pair.server->send(Bytes{ByteBuffer(50'000, std::byte{1})});
             co_await yield();
@@ -144,12 +144,12 @@ TEST(Sockets, EndWhenThePeerNeverReads) {
     });
 }
 
-// A stream closed on unread bytes is reset, and a reset destroys what the peer has not read yet.
+// Closing a stream with unread bytes resets it, and a reset discards the bytes that the peer has not read yet.
 TEST(Sockets, BringTheLastReplyAlthoughThePeerStillSends) {
     testing::run([](Runtime runtime) -> Task<void> {
         for (int round = 0; round < 10; ++round) {
             auto pair = co_await connected(runtime, {});
-            // More than both sockets hold, so that the peer is in the middle of it.
+            // Send more than both socket buffers hold, so that the peer is still sending when the server closes.
             const Bytes request{ByteBuffer(100'000, std::byte{7})};
             for (int i = 0; i < 100; ++i) pair.client->send_frame(wire::FrameType{7}, request);
             EXPECT_TRUE(co_await pair.server->receive());

@@ -27,7 +27,7 @@ struct AppendWriter {
     std::string segment;
 };
 
-// The bytes of one append, in up to three slices of the frames they came in; none is empty.
+// The bytes of one append, as up to three non-empty slices of the frames that carried them.
 class AppendData {
 public:
     void add(Bytes piece) {
@@ -39,7 +39,7 @@ public:
     std::span<const Bytes> pieces() const { return {pieces_.data(), count_}; }
     std::size_t size() const { return size_; }
     bool empty() const { return size_ == 0; }
-    // One slice: the only piece itself, or a copy of all.
+    // Returns the data as one slice. Copies only if there are several pieces.
     Bytes joined() const;
 
 private:
@@ -63,19 +63,19 @@ struct Append {
 
 class AppendAssembler {
 public:
-    // More writers on one connection are refused. The clients we know stop at 2,000 themselves.
+    // The limit on writers per connection. All known clients limit themselves to 2,000.
     static constexpr std::size_t kMaxWriters = 4096;
 
     AppendAssembler() = default;
     AppendAssembler(AppendAssembler&&) = default;
     AppendAssembler& operator=(AppendAssembler&&) = default;
 
-    // The writer appends to `segment` from now on and its event numbers may start anywhere from 0.
-    // Also refused: a segment name above kMaxSegmentNameBytes, an open block.
+    // Directs the writer's appends to `segment`. Its event numbers may restart at any value >= 0. The call also fails
+    // if the segment name exceeds kMaxSegmentNameBytes or a block is open.
     Result<std::shared_ptr<const AppendWriter>> setup_append(const SetupAppend& message);
     // Opens a block; its AppendBlockEnd comes next.
     Result<void> append_block(AppendBlock message);
-    // Completes the open block, or is an append by itself when there is none.
+    // Completes the open block. If no block is open, the message is a complete append by itself.
     Result<Append> append_block_end(AppendBlockEnd message);
     // Self-contained appends of one event and of raw bytes, respectively. Both fail while a block is open.
     Result<Append> conditional_append(ConditionalAppend message);
@@ -83,9 +83,9 @@ public:
     // Padding has no effect, but fails while a block is open.
     Result<void> padding() const;
 
-    // The present set-up of a writer, or nothing.
+    // Returns the writer's current set-up, or null.
     std::shared_ptr<const AppendWriter> find(const WriterId& writer) const;
-    // Frees the writer's place. It must be set up again before its next append.
+    // Frees the writer's slot. The writer must be set up again before its next append.
     void forget(const WriterId& writer) {
         recent_ = nullptr;
         writers_.erase(writer);

@@ -257,7 +257,7 @@ TEST(AppendAssembler, DoesNotDependOnWhereReceivedBytesEnd) {
         AppendAssembler assembler = set_up();
         std::vector<Append> appends;
         std::size_t at = 0;
-        // First what came before `end`, then all.
+        // Deliver the bytes before `end` first, then all of them.
         for (const std::size_t received : {end, all.size()}) {
             while (received - at >= kFrameHeaderBytes) {
                 const FrameHeader header = read_frame_header(all.view().subspan(at, kFrameHeaderBytes));

@@ -13,10 +13,10 @@ enum class Sender : std::uint8_t {
     kClient,  // a client or a controller
     kServer,
     kBoth,
-    kNested,  // never a frame of its own: at the end of an AppendBlock
+    kNested,  // never a standalone frame; appears only at the end of an AppendBlock
 };
 
-// X(name, code, sender). `name` is a struct of messages/*.h and, with a k in front, a FrameType.
+// X(name, code, sender). `name` is a struct in messages/*.h, and k<name> is its FrameType.
 #define MR_WIRE_MESSAGES(X)                 \
     X(Hello, -127, kBoth)                   \
     X(StorageChunksListed, -6, kServer)     \

@@ -103,7 +103,7 @@ public:
         const auto there = static_cast<std::int64_t>(reader_.remaining());
         const std::int32_t whole = reader_.i32();
         const std::int32_t size = reader_.i32();
-        if (size == 0) return;  // neither bytes nor a version
+        if (size == 0) return;  // an empty key has neither bytes nor a version
         if (size < 0 || whole > there) {
             reader_.fail();
             return;

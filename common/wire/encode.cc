@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Encoding in two walks over a message's fields: one bounds the size, so that the buffer grows at
-// most once, one writes through a plain pointer.
+// Encoding walks a message's fields twice. The first walk bounds the size, so that the buffer grows at most once. The
+// second writes through a plain pointer.
 #include <algorithm>
 #include <cstring>
 #include <utility>

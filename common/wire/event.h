@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Events inside a segment: i32 0, i32 payload length, payload; big-endian. A convention of clients:
-// the segment store never looks (docs/protocol/wire.md, "Events inside a segment").
-// Thread rule: an object belongs to one thread at a time.
+// The framing of events inside a segment: i32 0, i32 payload length, payload; big-endian. This is a convention among
+// clients; the segment store never parses it (docs/protocol/wire.md, "Events inside a segment"). Thread rule: an object
+// belongs to one thread at a time.
 #pragma once
 
 #include <array>
@@ -38,7 +38,7 @@ public:
 
     // The total size of the returned events, with headers. This is the next event's offset in the input.
     std::uint64_t consumed_bytes() const { return consumed_bytes_; }
-    // Bytes of the next event that are here already.
+    // The number of buffered bytes of the next event.
     std::size_t pending_bytes() const { return header_.size() + payload_.size(); }
 
 private:

@@ -27,7 +27,7 @@ inline constexpr std::size_t kExtensionHeaderBytes = 24;
 inline constexpr std::size_t kMaxExtensionBody = kMaxSentPayload - kExtensionHeaderBytes;
 
 struct ExtensionFrame {
-    FrameType type{};  // is_extension()
+    FrameType type{};  // must satisfy is_extension()
     bool is_reply = false;
     std::uint16_t version = 1;        // the body's layout version, from 1
     std::uint16_t least_version = 1;  // the oldest reader version that understands the body

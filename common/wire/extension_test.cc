@@ -23,7 +23,7 @@ ByteBuffer extension_bytes(const ExtensionFrame& frame) {
     return out;
 }
 
-// Makes the checksum fit again, after a change.
+// Recomputes the checksum after a change.
 Frame with_true_checksum(FrameType type, ByteBuffer payload) {
     ByteBuffer summed;
     BigEndianWriter{summed}.i32(static_cast<std::int32_t>(type));

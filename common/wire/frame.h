@@ -24,7 +24,7 @@ struct FrameHeader {
     std::int32_t length = 0;  // the announced payload length, not yet checked
 };
 
-// REQUIRES: kFrameHeaderBytes bytes.
+// REQUIRES: `bytes` holds kFrameHeaderBytes bytes.
 inline FrameHeader read_frame_header(ByteView bytes) {
     BigEndianReader reader{bytes};
     const auto type = static_cast<FrameType>(reader.i32());

@@ -48,17 +48,16 @@ using Message = detail::VariantOf<void MR_WIRE_MESSAGES(MR_WIRE_ALTERNATIVE)>::T
 template <class T>
 concept MessageType = detail::is_alternative<T, Message>;
 
-// Whether clients send it to servers.
+// Whether clients send this message type to servers.
 template <MessageType T>
 inline constexpr bool kIsRequest = sender_of(T::kType) == Sender::kClient;
 
 FrameType type_of(const Message& message);
 
-// Payloads keep sharing the frame's memory. kUnsupported: a type code that we do not know;
-// kBadRequest: the payload does not hold what its type says (the detail names field and byte), or
-// the type never stands alone (Event). Strings become valid UTF-8 whatever arrives: malformed bytes
-// are kBadRequest, half surrogate pairs become U+FFFD.
-// Memory: at most five times the payload's size besides the payload itself.
+// Payloads share the frame's memory. Decoded strings are always valid UTF-8: malformed bytes cause kBadRequest, and
+// unpaired surrogates become U+FFFD. Allocates at most five times the payload's size. Errors: kUnsupported (an unknown
+// type code); kBadRequest (the payload does not match its type, and the detail names the field and byte; or the type
+// never stands alone, like Event).
 Result<Message> decode(const Frame& frame);
 // Decodes a payload that lies in `memory`. The message's byte fields share that memory.
 Result<Message> decode(FrameType type, ByteView payload, const Bytes& memory);
@@ -84,11 +83,11 @@ std::vector<Bytes> encode_in_pieces(const T& message);
 // without a copy. Ignores `message.data`.
 void encode_segment_read_around(const SegmentRead& message, std::size_t data_bytes, ByteBuffer& before,
                                 ByteBuffer& after);
-// Everything before the data of an AppendBlock; `data_bytes` bytes follow and nothing else.
+// Encodes the part of an AppendBlock before its data. The caller must send exactly `data_bytes` bytes after it.
 void encode_append_block_before(const WriterId& writer, std::size_t data_bytes, ByteBuffer& before);
 
-// "request_id=7 segment="s/t/0" data=<13 bytes 00000000...>": the fields for people. Payloads, long
-// strings and lists are abbreviated; tokens never appear, only how long they are.
+// "request_id=7 segment="s/t/0" data=<13 bytes 00000000...>": the fields in human-readable form. Payloads, long strings
+// and lists are abbreviated; tokens show only their length.
 std::string describe(const Message& message);
 // Quotes, escapes and shortens any text to fit on one line.
 std::string quoted(std::string_view text);

@@ -60,7 +60,7 @@ TEST(Messages, IgnoreTrailingBytes) {
     Dice dice{3};
     for (std::size_t kind = 0; kind < kKinds; ++kind) {
         const Message message = random_message(kind, dice);
-        // These end where their frame ends; there is nothing that could trail.
+        // These messages extend to the end of their frame, so they cannot have trailing bytes.
         if (std::holds_alternative<Padding>(message) || std::holds_alternative<PartialEvent>(message) ||
             std::holds_alternative<AppendBlock>(message)) {
             continue;
@@ -130,7 +130,7 @@ TEST(Messages, TakeMissingTrailingFieldsAsTheirDefaults) {
     expect(ReadTableEntries{1, "s", "t", 2, args}, 18, ReadTableEntries{1, "s", "t", 2, {data, {}, {}}});
 }
 
-// Measures as it goes, and notes where fields begin that older peers leave out.
+// Counts a message's bytes, and records the offset of each field that older peers omit.
 class AbsenceFinder {
 public:
     bool since(int) {
@@ -208,7 +208,7 @@ TEST(Messages, OfEveryOlderPeerMeanTheSameAsWithDefaults) {
             },
             random_message(kind, dice, 20));
     }
-    EXPECT_EQ(cuts, 36u);  // as many as docs/protocol/wire.md has +N fields
+    EXPECT_EQ(cuts, 36u);  // the number of +N fields in docs/protocol/wire.md
 }
 
 // Checks that a decoded message survives another round trip.
@@ -269,7 +269,7 @@ TEST(Messages, SurviveEverySingleByteMutation) {
     Dice dice{5};
     for (std::size_t kind = 0; kind < kKinds; ++kind) {
         const Frame frame = frame_of(frame_bytes(random_message(kind, dice, 12)));
-        // Memory of just this size, so that a sanitizer sees every step beyond it.
+        // Use an exactly sized buffer, so that a sanitizer catches overruns.
         std::vector<std::byte> mutated(frame.payload.data(), frame.payload.data() + frame.payload.size());
         const Frame same{frame.type, Bytes{nullptr, mutated}};
         for (std::size_t at = 0; at < mutated.size(); ++at) {
@@ -298,22 +298,22 @@ TEST(Messages, SurviveRandomPayloads) {
 }
 
 TEST(Messages, RefuseAnAnnouncedLengthBeyondThePayload) {
-    // A blob of 2 GiB - 1, of a negative length, and a string of 65,535 bytes, none of them there.
+    // These announce missing data: a blob of 2 GiB - 1, a blob of negative length, and a string of 65,535 bytes.
     for (const std::string_view hex :
          {"00000004 00000018 112233445566778899aabbccddeeff00 00000000 7fffffff",
           "00000004 00000018 112233445566778899aabbccddeeff00 00000000 ffffffff",
           "00000015 0000000a 0000000000000001 ffff",
-          // Counts of 2 Gi - 1, -1 and one too many, of names, versions, keys and entries.
+          // Lists of names, versions, keys and entries, with counts of 2 Gi - 1, -1, and one too many.
           "0000005a 00000013 0000000000000001 000173 7fffffff 00000000", "0000004b 0000000c 0000000000000001 ffffffff",
           "0000004b 00000014 0000000000000001 00000002 0000000000000000",
           "00000054 00000017 0000000000000001 000173 00000002 0000000c 00000000",
           "0000004f 0000001f 0000000000000001 000173 7fffffff 0000000c 00000000 00000004 00000000",
-          // A key and a value that say more than is there, and a key of a negative length.
+          // A key and a value whose lengths exceed the frame, and a key of negative length.
           "0000004e 0000001e 0000000000000001 000173 0000 00000001 0000000d 00000002 6161 00000000",
           "0000004e 00000019 0000000000000001 000173 0000 00000001 0000000c ffffffff",
           "0000004e 00000022 0000000000000001 000173 0000 00000001 00000020 00000001 61 0000000000000000",
           "0000004f 0000001f 0000000000000001 000173 00000001 0000000c 00000000 00000020 00000000",
-          // An event of another type, of a negative length, and one that is not all there.
+          // An event of the wrong type, one of negative length, and an incomplete one.
           "00000005 00000028 112233445566778899aabbccddeeff00 0000000000000001 0000000000000000 00000001 00000000",
           "00000005 00000028 112233445566778899aabbccddeeff00 0000000000000001 0000000000000000 00000000 ffffffff",
           "00000005 00000029 112233445566778899aabbccddeeff00 0000000000000001 0000000000000000 00000000 00000002 "
@@ -438,7 +438,7 @@ TEST(Messages, AreDescribedWithoutTheirTokens) {
               "request_id=1 segment=\"s\" entries=[1: {key=<1 byte 6b> version=-1 value=<0 bytes>}]");
     EXPECT_EQ(describe(TableEntriesUpdated{1, std::vector<std::int64_t>(9)}),
               "request_id=1 versions=[9: {0}, {0}, {0}, {0}, {0}, {0}, {0}, {0}, ...]");
-    // No message shows what is in its token.
+    // No message's description reveals its token.
     Dice dice{10};
     for (std::size_t kind = 0; kind < kKinds; ++kind) {
         std::visit(

@@ -127,7 +127,7 @@ Rows generated_rows() {
 
 struct Regenerated {
     std::string page;
-    std::vector<std::string> problems;  // only an author can mend these, by adding or removing a row
+    std::vector<std::string> problems;  // an author must fix these by adding or removing a row
 };
 
 // Replaces each row of a table whose last column is "fields" with the generated row of the name in its first cell.

@@ -18,7 +18,7 @@ bool all_plain(std::string_view text) {
     for (; i + 8 <= text.size(); i += 8) {
         std::uint64_t eight;
         std::memcpy(&eight, text.data() + i, sizeof eight);
-        // Bytes of 1 .. 7F have no high bit, nor does any after subtracting 1; only a 0 borrows.
+        // A byte in 0x01 .. 0x7F has no high bit, before or after subtracting 1. Only a zero byte borrows.
         if (((eight | (eight - 0x0101010101010101)) & 0x8080808080808080) != 0) return false;
     }
     return std::all_of(text.begin() + static_cast<std::ptrdiff_t>(i), text.end(), is_plain);

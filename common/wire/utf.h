@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Strings on the wire: a 16-bit count of bytes, then "modified UTF-8", in which NUL takes two bytes
-// and a character beyond U+FFFF is a pair of surrogates of three bytes each (docs/protocol/wire.md).
-// Inside, strings are UTF-8. Pure functions; any thread.
+// Strings on the wire: a 16-bit count of bytes, then "modified UTF-8", in which NUL takes two bytes and a character
+// beyond U+FFFF is a pair of surrogates of three bytes each (docs/protocol/wire.md). In memory, strings are UTF-8. Pure
+// functions; any thread.
 #pragma once
 
 #include <cstddef>
@@ -21,8 +21,8 @@ inline std::size_t utf_size_bound(std::string_view text) {
     return 2 + (text.size() < kMaxUtfBytes / 3 ? text.size() * 3 : kMaxUtfBytes);
 }
 
-// Writes count and bytes, cut after the last character that fits, and returns the end.
-// REQUIRES: utf_size_bound(text) bytes of room.
+// Writes the count and the bytes, truncated after the last character that fits, and returns the end pointer. REQUIRES:
+// `out` has room for utf_size_bound(text) bytes.
 std::byte* encode_utf(std::string_view text, std::byte* out);
 
 // Decodes `bytes`, which exclude the count. Returns false if they are malformed. Also accepts the four-byte forms of

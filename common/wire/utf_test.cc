@@ -18,7 +18,7 @@ std::string utf_hex(std::string_view text) {
     return to_hex(out);
 }
 
-// Decodes from memory of exactly that size.
+// Decodes from an exactly sized buffer.
 bool from_utf_hex(std::string_view hex, std::string& text) {
     return decode_utf(Bytes::copy_of(from_hex(hex).view()), text);
 }
@@ -78,20 +78,20 @@ TEST(Utf, RefusesMalformedBytes) {
 
 TEST(Utf, SendsInvalidUtf8AsReplacementCharacters) {
     EXPECT_EQ(utf_hex("a\xFF"), "000461efbfbd");
-    EXPECT_EQ(utf_hex(std::string(40'000, '\xFF')).substr(0, 4), "ffff");  // 21,845 of three bytes
+    EXPECT_EQ(utf_hex(std::string(40'000, '\xFF')).substr(0, 4), "ffff");  // 21,845 characters of three bytes each
 }
 
 TEST(Utf, CutsLongStringsAfterTheLastCharacterThatFits) {
     EXPECT_EQ(utf_hex(std::string(65'535, 'x')).substr(0, 4), "ffff");
     EXPECT_EQ(utf_hex(std::string(70'000, 'x')).size(), 2 * (2 + 65'535));
-    // 65,530 bytes and then six that do not fit; nothing of the pair is sent.
+    // After 65,530 bytes, a six-byte surrogate pair does not fit. Neither half of the pair is sent.
     const std::string text = std::string(65'530, 'x') + "\xF0\x9F\x98\x80";
     EXPECT_EQ(utf_hex(text).substr(0, 4), "fffa");
     EXPECT_EQ(utf_hex(std::string(65'529, 'x') + "\xF0\x9F\x98\x80").substr(0, 4), "ffff");
     EXPECT_EQ(utf_hex(std::string(65'534, 'x') + "\xC3\xA9").substr(0, 4), "fffe");
 }
 
-// Whatever arrives, what comes out is UTF-8 that encodes and decodes to itself.
+// For any input, the output is valid UTF-8 that survives a round trip.
 TEST(Utf, SurvivesRandomBytes) {
     testing::Dice dice{1};
     int accepted = 0;

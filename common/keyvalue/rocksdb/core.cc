@@ -22,7 +22,7 @@ constexpr std::chrono::minutes kStuck{1};
 
 rocksdb::Slice slice(std::string_view text) { return {text.data(), text.size()}; }
 
-// RocksDB's own form of a group, built once and perhaps written in several attempts.
+// Converts a group to a RocksDB batch. The batch is built once, even if writing it takes several attempts.
 rocksdb::WriteBatch merge(const DbHandle& handle, const WriteQueue::Group& group) {
     std::size_t bytes = 0;
     for (const WriteBatch& batch : group.batches) bytes += batch.bytes() + 16 * batch.count();
@@ -46,7 +46,7 @@ rocksdb::WriteBatch merge(const DbHandle& handle, const WriteQueue::Group& group
                     status = merged.DeleteRange(slice(stored_key(key)), slice(stored_end(value)));
                     break;
             }
-            MR_CHECK(status.ok());  // memory only
+            MR_CHECK(status.ok());  // cannot fail: it only writes to memory
         });
     }
     return merged;
@@ -79,7 +79,7 @@ Result<void> flush_handle(DbHandle& handle) {
         status = sync_log(handle);
     } else {
         rocksdb::FlushOptions options;
-        options.allow_write_stall = true;  // no writer of ours waits inside RocksDB
+        options.allow_write_stall = true;  // our writers never block inside RocksDB
         status = handle.db->Flush(options);
     }
     if (!status.ok()) return to_error(status, "flushing " + handle.options.directory).with_unknown_fate();
@@ -90,7 +90,7 @@ Result<void> flush_handle(DbHandle& handle) {
 
 void FailureListener::OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* status) {
     if (reason == rocksdb::BackgroundErrorReason::kCompaction && status->IsNoSpace()) {
-        // Its inputs are still there, and it is tried again.
+        // The compaction's input files still exist, and RocksDB retries it.
         *status = rocksdb::Status::OK();
         return;
     }
@@ -298,7 +298,7 @@ Task<Result<void>> Core::look_at_space() {
 }
 
 void Core::release_soon(UniqueFunction<void(DbHandle&)> release) {
-    // Refused once the gate is shut: then close() releases everything.
+    // If the gate is already shut, this does nothing, and close() releases everything.
     gate_.spawn(runtime_.executor, [self = shared_from_this(), release = std::move(release)]() mutable -> Task<void> {
         if (!self->handle_) co_return;
         co_await run_blocking(self->runtime_.blocking,

@@ -50,13 +50,14 @@ struct DbHandle {
     std::shared_ptr<const SharedParts> shared;
     StoreOptions options;
     bool direct_io = false;
-    std::unique_ptr<Directory> directory;  // declared before the database: its lock goes last
-    std::unique_ptr<SpaceGuard> space;     // likewise
+    // Declared before the database, so that the directory's lock is released last.
+    std::unique_ptr<Directory> directory;
+    std::unique_ptr<SpaceGuard> space;  // must also outlive the database
     std::shared_ptr<FailureListener> listener;
     std::unique_ptr<rocksdb::DB> db;
-    std::atomic<std::uint64_t> synced_through{0};  // a sequence number of the log
+    std::atomic<std::uint64_t> synced_through{0};  // the log is synced up to this sequence number
 
-    // Blocks.
+    // This call blocks.
     static Result<std::shared_ptr<DbHandle>> open(std::shared_ptr<const SharedParts> shared, StoreOptions options);
 };
 
@@ -90,7 +91,7 @@ public:
 
     struct Pin {
         std::vector<PinnedFiles::File> files;
-        std::map<std::string, Bytes> small;  // kept in memory instead of being read
+        std::map<std::string, Bytes> small;  // small files, which are served from memory
     };
     Task<Result<Pin>> pin();
     Task<Result<Bytes>> read_pinned(std::string name, std::uint64_t file_bytes, std::uint64_t offset,
@@ -128,7 +129,7 @@ private:
     Gate gate_;
 };
 
-// The keys of the database: a letter, then the caller's key (docs/formats/keyvalue.md).
+// A database key is a one-letter prefix followed by the caller's key (docs/formats/keyvalue.md).
 inline constexpr char kUserKeys = 'k';
 inline std::string stored_key(std::string_view key) { return std::string{kUserKeys}.append(key); }
 // Converts the end of a range. An empty `end` maps to just past all user keys.

@@ -25,7 +25,7 @@ Result<void> sync_names(rocksdb::FileSystem& files, const std::string& directory
 }
 
 Result<void> make_with_parents(rocksdb::FileSystem& files, const std::string& path) {
-    // "/a/b": "/a", then "/a/b".
+    // For "/a/b", visit "/a" and then "/a/b".
     for (std::size_t end = path.find('/', 1);; end = path.find('/', end + 1)) {
         const std::string part = path.substr(0, end);
         if (!files.FileExists(part, kPlain, nullptr).ok()) {
@@ -47,7 +47,8 @@ std::string name_of_holder(rocksdb::FileSystem& files, const std::string& direct
     return "process " + std::string{pid.substr(0, pid.find('\n'))};
 }
 
-// Not synced: it matters only while the process lives. On a full disk the next process does not learn the pid.
+// The file is not synced, because it matters only while the process lives. On a full disk, other processes do not learn
+// the pid.
 Result<void> write_pid(rocksdb::FileSystem& files, const std::string& directory) {
     std::unique_ptr<rocksdb::FSWritableFile> file;
     rocksdb::IOStatus status = files.NewWritableFile(pid_path(directory), rocksdb::FileOptions{}, &file, nullptr);
@@ -100,7 +101,7 @@ Result<std::unique_ptr<Directory>> Directory::take(std::shared_ptr<rocksdb::File
     const rocksdb::IOStatus locked = files->LockFile(lock_path, kPlain, &lock, nullptr);
     if (!locked.ok()) {
         const Error error = to_error(locked, "locking " + lock_path);
-        // RocksDB has no subcode for it: it says "lock hold by current process" or what fcntl said.
+        // RocksDB has no subcode for a held lock. Its message is "lock hold by current process" or fcntl's error.
         const std::string words = locked.ToString();
         if (words.find("lock hold by current process") != std::string::npos ||
             words.find("Resource temporarily unavailable") != std::string::npos) {
@@ -174,7 +175,7 @@ bool Directory::grants_direct_io() {
     if (granted) {
         AlignedBuffer block{kDirectAlignment};
         std::memset(block.data(), 0, block.size());
-        // Some file systems grant it at open and refuse it at first use.
+        // Some file systems accept direct I/O at open and refuse it at first use.
         granted = file->PositionedAppend(rocksdb::Slice{reinterpret_cast<const char*>(block.data()), block.size()}, 0,
                                          kPlain, nullptr)
                       .ok() &&

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A store's directory (docs/formats/keyvalue.md): LOCK and PID of its owner, `db` with RocksDB's files, `restoring`
-// while a restore is under way. All through RocksDB's file system, so that tests can put a failing one in its place.
-// Thread rule: everything here blocks; a thread of the blocking pool, one at a time.
+// A store's directory (docs/formats/keyvalue.md). It holds the owner's LOCK and PID files, `db` with RocksDB's files,
+// and `restoring` during a restore. All I/O goes through RocksDB's file system interface, so that tests can inject
+// failures. Thread rule: every call blocks; use one thread of the blocking pool at a time.
 #pragma once
 
 #include <rocksdb/file_system.h>
@@ -39,7 +39,7 @@ public:
     Result<void> remove_unmade_store();
     // Removes the store, its auxiliary files and the directory, and releases the lock.
     Result<void> destroy();
-    // Whether files can be written there without the page cache.
+    // Whether the directory's file system supports direct I/O.
     bool grants_direct_io();
 
     Result<void> sync(const std::string& directory);
@@ -56,7 +56,7 @@ private:
     rocksdb::FileLock* lock_;
 };
 
-// Exactly `length` bytes of a file from `offset`, or to its end when that comes first.
+// Reads `length` bytes from `offset`, or fewer at the end of the file.
 Result<ByteBuffer> read_piece(rocksdb::FileSystem& files, const std::string& path, std::uint64_t offset,
                               std::size_t length);
 

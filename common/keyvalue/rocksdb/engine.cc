@@ -182,7 +182,7 @@ Result<std::shared_ptr<DbHandle>> DbHandle::open(std::shared_ptr<const SharedPar
                                                      : rocksdb::DB::Open(db_options, db_path, &opened);
     if (!status.ok()) return to_error(status, what);
     handle->db.reset(opened);
-    // RocksDB syncs its own directory, not the one that holds it.
+    // RocksDB syncs its own directory, but not the parent directory.
     if (!untouched) MR_TRY_VOID(handle->directory->sync(handle->directory->path()));
     MR_TRY_VOID(check_format(*handle));
     return handle;

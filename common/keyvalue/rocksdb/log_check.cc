@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// RocksDB's log: blocks of 32 KiB; in each, records {masked crc32c u32, length u16, type u8, payload}; a record that
-// does not fit is cut into a first, middle and last one; a rest of less than 7 bytes is zeros. A whole record is a
-// batch: {sequence u64, count u32, entries}. All integers little-endian.
+// RocksDB's log consists of 32 KiB blocks of records: {masked crc32c u32, length u16, type u8, payload}. A record that
+// does not fit is split into first, middle and last fragments. If fewer than 7 bytes remain in a block, they are zeros.
+// A whole record is a batch: {sequence u64, count u32, entries}. All integers are little-endian.
 #include "common/keyvalue/rocksdb/log_check.h"
 
 #include <algorithm>
@@ -24,7 +24,7 @@ enum : std::uint8_t { kFull = 1, kFirst = 2, kMiddle = 3, kLast = 4 };
 constexpr std::uint8_t kLogDataEntry = 3;
 constexpr std::uint8_t kMark = 's';
 constexpr std::size_t kMarkBytes = 9;
-// Batch header, entry type, length of the mark, the mark.
+// The sizes of the batch header, the entry type, the mark's length and the mark.
 constexpr std::size_t kHeadBytes = 8 + 4 + 1 + 1 + kMarkBytes;
 
 std::uint32_t masked(std::uint32_t crc) { return ((crc >> 15) | (crc << 17)) + 0xa282ead8U; }
@@ -117,7 +117,7 @@ private:
     bool head_looked_at_ = false;
     bool inside_ = false;
     std::uint64_t last_of_this_ = 0;
-    std::optional<std::uint64_t> last_good_;  // last sequence number before the broken place
+    std::optional<std::uint64_t> last_good_;  // the last sequence number before the damage
     std::optional<std::uint64_t> broken_at_;
     bool lost_ = false;
 };

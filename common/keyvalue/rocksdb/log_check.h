@@ -17,13 +17,13 @@
 
 namespace millrace::keyvalue {
 
-// Notes in a batch, as its first entry, up to where the log is synced. REQUIRES: the batch is empty.
+// Records, as the batch's first entry, how far the log is synced. REQUIRES: the batch is empty.
 void put_synced_through(rocksdb::WriteBatch& batch, std::uint64_t sequence);
 
 // Fails with kCorrupt, naming the file and offset, if a synced record is broken. This call blocks.
 Result<void> check_logs(rocksdb::FileSystem& files, const std::string& db_path);
 
-// The manifest has the format of a log. kCorrupt unless `bytes` consists of whole records with their checksums.
+// The manifest uses the log format. Fails with kCorrupt unless `bytes` consists of whole records with valid checksums.
 Result<void> check_manifest(const std::string& path, ByteView bytes);
 
 }  // namespace millrace::keyvalue

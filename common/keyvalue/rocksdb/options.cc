@@ -50,7 +50,7 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     options.max_write_buffer_number = 4;
     options.arena_block_size =
         std::min<std::size_t>(256 * 1024, std::max<std::size_t>(4096, store.write_buffer_bytes / 8));
-    // Each new key of a table is looked up first. A filter spares it the search of the write buffer.
+    // A table looks up each new key first. The filter saves that lookup from searching the write buffer.
     options.memtable_whole_key_filtering = !store.log;
     options.memtable_prefix_bloom_size_ratio = store.log ? 0 : 0.01;
     options.max_open_files = 128;
@@ -62,7 +62,7 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     table.format_version = 5;
     options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
 
-    // Background.
+    // Background jobs.
     options.max_background_jobs = std::max(2, shared.engine_options.background_threads);
     options.rate_limiter = shared.rate_limiter;
     options.use_direct_io_for_flush_and_compaction = direct_io;
@@ -70,7 +70,7 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     options.wal_bytes_per_sync = 1024 * 1024;
     options.level_compaction_dynamic_level_bytes = true;
     options.target_file_size_base = 16 * 1024 * 1024;
-    // Every pin includes the whole manifest, which grows with each flush until it starts anew.
+    // Every pin includes the whole manifest, which grows with each flush until RocksDB rolls it over.
     options.max_manifest_file_size = 4 * 1024 * 1024;
     // Each container with a table has a store without a log. The default would take 4 MiB of disk for each.
     if (!store.log) options.manifest_preallocation_size = 64 * 1024;

@@ -19,7 +19,7 @@ struct SharedParts {
     SharedParts(const EngineOptions& options, rocksdb::Env* environment);
 
     const EngineOptions engine_options;
-    rocksdb::Env* const env;  // never ends
+    rocksdb::Env* const env;  // never destroyed
     const std::shared_ptr<rocksdb::Cache> cache;
     const std::shared_ptr<rocksdb::WriteBufferManager> write_buffers;
     const std::shared_ptr<rocksdb::RateLimiter> rate_limiter;  // may be null

@@ -18,8 +18,8 @@ rocksdb::ReadOptions reading_at(const rocksdb::Snapshot* snapshot) {
     return options;
 }
 
-// Whether all rows from the store's keys `begin` to before `end` can be read. While it looks for removed ranges RocksDB
-// 7.8 passes over files that it cannot read and reports success (rocksdb pull request 11782, mended in 8.7).
+// Checks that all rows in [begin, end) are readable; the bounds are the store's keys. While RocksDB 7.8 looks for
+// removed ranges, it skips unreadable files and reports success (rocksdb pull request 11782, fixed in 8.7).
 rocksdb::Status check_readable(DbHandle& handle, rocksdb::ReadOptions options, const std::string& begin,
                                const std::string& end) {
     options.ignore_range_deletions = true;
@@ -33,7 +33,7 @@ rocksdb::Status check_readable(DbHandle& handle, rocksdb::ReadOptions options, c
 rocksdb::Slice as_slice(const std::string& text) { return {text.data(), text.size()}; }
 std::string_view as_view(const rocksdb::Slice& slice) { return {slice.data(), slice.size()}; }
 
-// Ends one DisableFileDeletions(). Before RocksDB 9 this took a flag, and true, the default, ended them all.
+// Undoes one DisableFileDeletions(). Before RocksDB 9, the call took a flag whose default, true, undid all of them.
 template <typename Database>
 void allow_file_deletions(Database& db) {
     if constexpr (requires { db.EnableFileDeletions(false); }) {
@@ -69,7 +69,7 @@ Result<Core::Pin> list_files(DbHandle& handle) {
     if (!status.ok()) return to_error(status, "listing the files of " + handle.options.directory);
     Core::Pin pin;
     for (rocksdb::LiveFileStorageInfo& file : files) {
-        // Everything was flushed, so no log is needed; options are given at each open.
+        // Skip the log, because everything was flushed, and the options files, because each open sets the options.
         const bool table = file.file_type == rocksdb::kTableFile;
         if (!table && file.file_type != rocksdb::kDescriptorFile && file.file_type != rocksdb::kCurrentFile) continue;
         PinnedFiles::File pinned{file.relative_filename, file.size, 0, table};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The engine on embedded RocksDB (docs/formats/keyvalue.md). RocksDB's headers stay out of here.
+// The engine on embedded RocksDB (docs/formats/keyvalue.md). This header must not include RocksDB's headers.
 #pragma once
 
 #include <memory>

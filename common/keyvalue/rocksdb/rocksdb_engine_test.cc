@@ -38,7 +38,7 @@ private:
     std::filesystem::path path_;
 };
 
-// RocksDB on the machine's own file system, or on one that can lose power.
+// RocksDB on the real file system, or on one that simulates power loss.
 class RocksHarness final : public Harness {
 public:
     RocksHarness(std::uint64_t seed, bool faulty) : random_{seed} {
@@ -152,11 +152,11 @@ struct RocksDbEngine : testing::Test {
     }
 
     RocksHarness harness{1, true};
-    std::unique_ptr<Clock> clock;  // another one than the harness has
+    std::unique_ptr<Clock> clock;  // separate from the harness's clock
     std::unique_ptr<Store> store;
 };
 
-// A minute in a hundredth of a second.
+// A clock on which a minute passes in 10 ms of real time.
 class FastClock final : public Clock {
 public:
     explicit FastClock(Clock& real) : real_{real} {}
@@ -214,7 +214,7 @@ TEST_F(RocksDbEngine, UnsyncedBatchesMayTearWithoutBeingDamage) {
         ASSERT_TRUE(put("k" + std::to_string(i), std::string(100, 'v'), Durability::kBuffered).ok());
     close();
     flip(files(".log").back(), 400);
-    // close() synced them, but no record behind says so.
+    // close() synced these batches, but no later record proves that.
     open(options(true));
     EXPECT_EQ(*get("first"), "");
     EXPECT_EQ(*get("k9"), std::nullopt);
@@ -223,7 +223,7 @@ TEST_F(RocksDbEngine, UnsyncedBatchesMayTearWithoutBeingDamage) {
 TEST_F(RocksDbEngine, AFailedSyncStopsTheStore) {
     open(options(true));
     ASSERT_TRUE(put("a", "1", Durability::kSynced).ok());
-    harness.disk().fail_in(2, FaultDisk::Fault::kIo);  // the write, its sync
+    harness.disk().fail_in(2, FaultDisk::Fault::kIo);  // call 1 is the write, call 2 its sync
     const Result<void> failed = put("a", "2", Durability::kSynced);
     ASSERT_FALSE(failed.ok());
     EXPECT_TRUE(failed.error().is(ErrorCode::kIo)) << failed.error().to_string();
@@ -317,7 +317,7 @@ TEST_F(RocksDbEngine, OnAFullDiskWhatMakesRoomGoesOn) {
     EXPECT_EQ(std::filesystem::file_size(small.directory + "/reserve"), small.reserve_bytes);
 }
 
-// As after an upgrade from a version that had no reserve.
+// This happens after an upgrade from a version that had no reserve.
 TEST_F(RocksDbEngine, OnANearlyFullDiskANewReserveIsSharedAndWhatMakesRoomGoesOn) {
     StoreOptions small = options(true);
     small.write_buffer_bytes = 4 * 1024 * 1024;
@@ -378,7 +378,7 @@ TEST_F(RocksDbEngine, DamagedTablesAreNamed) {
     close();
     const auto tables = files(".sst");
     ASSERT_FALSE(tables.empty());
-    // The largest; another one holds the format only, and without it the store would not even open.
+    // Corrupt the largest file. Another file holds only the format marker, without which the store would not open.
     flip(*std::max_element(tables.begin(), tables.end(),
                            [](const auto& a, const auto& b) {
                                return std::filesystem::file_size(a) < std::filesystem::file_size(b);
@@ -424,7 +424,7 @@ TEST_F(RocksDbEngine, AScanIsNeverShorterForWhatItCannotRead) {
     auto tables = files(".sst");
     std::erase_if(tables, [](const auto& table) { return std::filesystem::file_size(table) < 1024 * 1024; });
     ASSERT_GT(tables.size(), 1U) << "the level has one file only";
-    // The first block of a file that is not the first of its level.
+    // Corrupt the first block of a file that is not the first of its level.
     flip(tables[1], 20);
     for (const bool removes_ranges : {false, true}) {
         large.removes_ranges = removes_ranges;
@@ -466,7 +466,7 @@ TEST_F(RocksDbEngine, AWriteThatMustWaitBlocksNoThread) {
             ++*ended;
         }
     });
-    // Reads go on, on the same two threads, until the writer is seen to wait.
+    // Keep reading on the same two threads until the statistics show that the writer has stalled.
     std::uint64_t slowed = 0;
     while (slowed == 0) {
         const auto statistics = run_in(harness, [this] { return store->statistics(); });

@@ -16,7 +16,8 @@ constexpr std::uint64_t kLeastSpace = 2 * kGuardMiB;
 constexpr std::uint64_t kNewestMost = 4 * kGuardMiB;
 // While space is short, flush whenever the log has grown by this much.
 constexpr std::uint64_t kShortLog = kGuardMiB;
-// Larger than any disk. The guard limits compactions by declaring all of it but the available room a buffer.
+// Larger than any disk. The guard limits compactions by telling RocksDB to keep all of this, except the available
+// space, as a buffer.
 constexpr std::uint64_t kAllSpace = 1ull << 60;
 
 }  // namespace
@@ -74,7 +75,7 @@ void SpaceGuard::wrote(rocksdb::DB& database, std::size_t bytes) {
     rocksdb::FlushOptions soon;
     soon.wait = false;
     soon.allow_write_stall = true;
-    // A failure shows in the background as well, where it stops the store.
+    // Ignore errors: a failure is also reported in the background, where it stops the store.
     database.Flush(soon).PermitUncheckedError();
 }
 

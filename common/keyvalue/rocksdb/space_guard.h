@@ -33,7 +33,7 @@ public:
     // Admits a write of `bytes`, or fails with kNoSpace.
     Result<void> admit(rocksdb::DB& database, Purpose purpose, std::size_t bytes);
     void wrote(rocksdb::DB& database, std::size_t bytes);
-    // See Store.
+    // See Store::look_at_space().
     void look();
     std::string lack() const;
 
@@ -44,7 +44,7 @@ private:
     const std::shared_ptr<rocksdb::FileSystem> files_;
     const std::string directory_;
     const std::uint64_t keep_free_;
-    const std::shared_ptr<SpaceReserve> reserve_;  // null: none
+    const std::shared_ptr<SpaceReserve> reserve_;  // null if there is no reserve
     std::unique_ptr<rocksdb::Env> environment_;
     std::shared_ptr<rocksdb::SstFileManager> compactions_;
     std::atomic<std::uint64_t> free_{0};       // free bytes at the last check, after refilling the reserve

@@ -25,7 +25,7 @@ const IOOptions kPlainCall;
 
 constexpr std::uint64_t up_to_block(std::uint64_t bytes) { return (bytes + kDiskBlock - 1) / kDiskBlock * kDiskBlock; }
 
-// RocksDB tells a full disk apart from other errors, but not a quota that is used up.
+// RocksDB recognizes a full disk, but not an exhausted quota.
 IOStatus with_quota(IOStatus status) {
     if (!status.IsIOError() || status.IsNoSpace()) return status;
     std::string words = status.ToString();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What every engine must do. A test program of an implementation includes this header once, instantiates the suite with
+// Conformance tests for engines. Each implementation's test includes this header once, instantiates the suite with
 // a factory of its own, and may run histories with other seeds and faults:
 //     INSTANTIATE_TEST_SUITE_P(RocksDb, KeyValueConformance, testing::Values(factory));
 #pragma once
@@ -25,7 +25,7 @@ protected:
     ~KeyValueConformance() override { close(); }
 
     Harness& harness() { return *harness_; }
-    // Runs a coroutine that returns a Result to its end.
+    // Runs a coroutine to completion and returns its Result.
     template <class F, class R = typename std::invoke_result_t<F&>::value_type>
     R run(F body) {
         return run_in(*harness_, std::move(body));
@@ -81,7 +81,7 @@ protected:
         return result.ok() ? ErrorCode{} : result.error().code();
     }
 
-    // All of a pin's files, into a new directory.
+    // Copies all pinned files into a new directory.
     void copy(PinnedFiles& pin, const std::string& to) {
         const Result<void> copied = run([this, &pin, to]() -> Task<Result<void>> {
             MR_CO_TRY(const std::unique_ptr<Restore> restore,
@@ -154,7 +154,7 @@ TEST_P(KeyValueConformance, RemovesRangesWithAndWithoutAnEnd) {
     ASSERT_TRUE(write(batch).ok());
     WriteBatch some;
     some.remove_range("b", "c");
-    some.remove_range("z", "a");  // empty
+    some.remove_range("z", "a");  // an empty range
     ASSERT_TRUE(write(some).ok());
     EXPECT_EQ(keys("", ""), "a c \xff\xff ");
     WriteBatch rest;
@@ -182,7 +182,7 @@ TEST_P(KeyValueConformance, ScansInOrderByPages) {
         begin = *page->next;
     }
     EXPECT_EQ(pages, (std::vector<std::size_t>{30, 30, 30, 10}));
-    // 15 bytes a row.
+    // Each row has 15 bytes.
     EXPECT_EQ(scan("k", "l", PageLimit{.rows = 1000, .bytes = 45})->rows.size(), 3U);
     EXPECT_EQ(scan("k", "l", PageLimit{.rows = 1000, .bytes = 1})->rows.size(), 1U);
     EXPECT_EQ(scan("k1100", "l")->rows.size(), 0U);

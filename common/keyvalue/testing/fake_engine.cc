@@ -101,7 +101,7 @@ public:
         co_return co_await flush_through(last_);
     }
 
-    // Everything in one layer.
+    // Merges all layers into one.
     Task<Result<void>> compact() {
         MR_CO_TRY_VOID(check_writable());
         MR_CO_TRY(const Gate::Pass pass, enter());
@@ -177,7 +177,7 @@ private:
     }
 
     void stop(const Error& error) {
-        // The process is over, which is no failure of the store.
+        // kClosed means that the process has ended, which is not a failure of the store.
         if (failed_ || error.is(ErrorCode::kClosed)) return;
         failed_ = error;
         failed_changed_.notify_all();
@@ -222,7 +222,7 @@ private:
 
     std::uint64_t flushed() const { return last_ - unflushed_.size(); }
 
-    // All batches up to this one are on disk when it returns ok.
+    // On success, all batches up to `batch` are on disk.
     Task<Result<void>> flush_through(std::uint64_t batch, bool in_background = false) {
         while (flushed() < batch) {
             if (failed_) co_return unavailable();
@@ -241,7 +241,7 @@ private:
         co_return failed_ ? Result<void>{unavailable()} : ok();
     }
 
-    // The first `count` unflushed batches become a layer.
+    // Writes the first `count` unflushed batches as a new layer.
     Task<Result<void>> flush_once(std::size_t count, bool in_background) {
         WriteBatch merged;
         for (std::size_t i = 0; i < count; ++i) {
@@ -267,7 +267,7 @@ private:
         FakeManifest next = manifest_;
         MR_CO_TRY_VOID(co_await add_layer(next, encode_layer(merged)));
         MR_CO_TRY_VOID(co_await commit(next));
-        // What a bug left out comes with the next flush.
+        // If a planted bug left data out, the next flush writes it.
         const bool honest = !in_background || !(fake_.bugs.keeps_dropped_batch || fake_.bugs.splits_batch);
         for (std::size_t i = honest ? 0 : 1; i < count; ++i) {
             unflushed_bytes_ -= unflushed_.front().bytes();
@@ -287,7 +287,7 @@ private:
         co_return done;
     }
 
-    // REQUIRES: flushing_.
+    // REQUIRES: flushing_ is set.
     Task<Result<void>> merge_layers_inside() {
         if (manifest_.layers.size() < 2) co_return ok();
         // Merge the stored layers, because the rows in memory may include unflushed batches.
@@ -336,7 +336,7 @@ private:
     std::shared_ptr<FakeRows> rows_;
     std::deque<WriteBatch> unflushed_;
     std::size_t unflushed_bytes_ = 0;
-    std::uint64_t free_ = UINT64_MAX;  // as of the last look
+    std::uint64_t free_ = UINT64_MAX;  // free bytes at the last check
     std::uint64_t last_ = 0;           // the number of the newest batch
     bool flushing_ = false;
     Signal flushed_changed_;
@@ -453,7 +453,7 @@ public:
         co_return std::unique_ptr<PinnedFiles>{std::make_unique<FakePin>(core_, std::move(pinned))};
     }
     Task<Result<void>> compact() override { return core_->compact(); }
-    // It reads everything when it opens, and keeps it in memory.
+    // There is nothing to verify: the fake reads all files when it opens, and keeps the rows in memory.
     Task<Result<void>> verify() override {
         MR_CO_TRY(const Gate::Pass pass, core_->enter());
         co_return co_await core_->read_delay();
@@ -537,7 +537,7 @@ public:
         }
         Result<FakeState> state = co_await load_fake(runtime.disk, options.directory, options.read_only);
         if (!state && state.error().is(ErrorCode::kNotFound)) {
-            // Layers without a manifest never were a store.
+            // Layers without a manifest do not count as a store.
             MR_CO_TRY_VOID(co_await replace_file(runtime.disk, options.directory, kFakeManifestName,
                                                  Bytes{FakeManifest{}.encode()}));
             state = co_await load_fake(runtime.disk, options.directory, false);

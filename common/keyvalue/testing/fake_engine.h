@@ -15,8 +15,8 @@ namespace millrace::keyvalue {
 
 // Planted bugs that tests of a store, or of code built on one, must catch.
 struct FakeBugs {
-    bool keeps_dropped_batch = false;  // a flush in the background leaves out a batch and takes the one behind it
-    bool splits_batch = false;         // a flush in the background takes half of its last batch
+    bool keeps_dropped_batch = false;  // a background flush skips a batch but writes the next one
+    bool splits_batch = false;         // a background flush writes only half of its last batch
     bool flushes_later = false;        // flush() returns at once and flushes in the background
 };
 

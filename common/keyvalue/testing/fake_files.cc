@@ -23,7 +23,7 @@ Error damaged(const std::string& path, const char* what) {
     return {ErrorCode::kCorrupt, "the file " + path + " is damaged: " + what};
 }
 
-// What lies between magic and checksum.
+// Returns the bytes between the magic number and the checksum.
 Result<ByteView> unseal(const std::string& path, ByteView bytes, std::uint32_t magic) {
     if (bytes.size() < 8) return damaged(path, "too short");
     LittleEndianReader end{bytes.last(4)};

@@ -38,7 +38,7 @@ inline constexpr const char* kFakeManifestName = "MANIFEST";
 
 ByteBuffer encode_layer(const WriteBatch& batch);
 
-// Whole files. `memory` of what is written stays until the call ends.
+// Read and write whole files. The data to write must stay valid until the call ends.
 Task<Result<ByteBuffer>> read_whole_file(Disk& disk, std::string path);
 Task<Result<void>> write_whole_file(Disk& disk, std::string path, Bytes contents);
 // Writes a temporary file and renames it, so a crash leaves either the old or the new contents.

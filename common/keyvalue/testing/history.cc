@@ -136,7 +136,7 @@ private:
     }
     WriteBatch random_batch() {
         WriteBatch batch;
-        // The number of the batch makes each state different from the one before.
+        // Including the batch number makes each state differ from the previous one.
         for (std::uint64_t i = random_.between(0, 8); i > 0; --i) {
             const std::string key = random_key();
             if (random_.one_in(10))
@@ -160,7 +160,7 @@ private:
         store_ = std::move(opened).value();
     }
 
-    // Writes go out without waiting for each other; the model has them in the order of the calls.
+    // Writes run concurrently. The model records them in call order.
     struct Written {
         std::uint64_t number = 0;
         bool synced = false;
@@ -242,7 +242,7 @@ private:
             co_await both.close();
         });
         if (!crashed) {
-            // As if it had been an ordinary step.
+            // The harness cannot crash, so run the writes as an ordinary step.
             harness_.run([this, all, batches] { return write_all(all, batches, options_.log); });
         }
         if (*flushed) model_.durable(before);
@@ -330,7 +330,7 @@ private:
             co_return co_await restore->finish();
         });
         if (!check(copied, "copying")) return;
-        model_.durable(model_.written());  // a pin flushes
+        model_.durable(model_.written());  // pinning flushes the store
         StoreOptions options;
         options.directory = to;
         options.log = options_.log;

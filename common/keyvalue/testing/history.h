@@ -25,12 +25,12 @@ public:
     virtual Runtime runtime() = 0;
     // An existing directory for the test's stores.
     virtual std::string directory() = 0;
-    // Runs a coroutine on the runtime's executor to its end.
+    // Runs a coroutine to completion on the runtime's executor.
     virtual void run(UniqueFunction<Task<void>()> body) = 0;
     // Runs `body` and cuts the power during it or at its end. `body` must finish even on a dead disk, and the caller
     // must still close the old stores. Returns false, without running it, if the harness cannot crash.
     virtual bool crash_during(UniqueFunction<Task<void>()> body) = 0;
-    // Whether an error's detail says which process has a directory.
+    // Whether an error's detail names the process that holds a directory.
     virtual bool names_pid(const std::string& detail) = 0;
     // The length of a random history. About one step in ten is a crash.
     virtual int steps() const { return 300; }

@@ -103,7 +103,7 @@ TEST_F(QueueTest, RefusesWhenTooMuchWaits) {
     ASSERT_TRUE(world.run_until([this] { return groups.size() == 1; }, std::chrono::seconds{1}));
     WriteBatch large;
     for (int i = 0; i < 5; ++i) large.put(std::to_string(i), std::string(kValueBytesMax, 'v'));
-    write(std::move(large), Durability::kBuffered, results);  // alone, whatever its size
+    write(std::move(large), Durability::kBuffered, results);  // an empty queue accepts a batch of any size
     write(batch_of("b"), Durability::kBuffered, results);
     world.run_for(std::chrono::milliseconds{1});
     EXPECT_EQ(*results, std::vector<ErrorCode>{ErrorCode::kUnavailable});

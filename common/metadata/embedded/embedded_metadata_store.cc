@@ -384,7 +384,7 @@ Task<Result<std::optional<Stat>>> EmbeddedStore::do_stat(std::string path, ReadO
     co_return found.stat;
 }
 
-// Stat, names and position at one point in time.
+// Reads the stat, the children's names and the position atomically.
 Task<Result<EmbeddedStore::Listed>> EmbeddedStore::list(std::string path) {
     MR_CO_TRY(const std::unique_ptr<keyvalue::Snapshot> snapshot, co_await rows_->snapshot());
     std::vector<std::string> keys{std::string{kPositionKey}, stat_key(path)};

@@ -43,8 +43,8 @@ public:
                                                                      std::shared_ptr<keyvalue::Engine> engine,
                                                                      EmbeddedOptions options);
 
-    // Refuses new calls, completes the running ones, closes the files; the session is expired. Must have completed
-    // before destruction. May be called again.
+    // Refuses new calls, completes the running ones, closes the files and expires the session. Must have completed
+    // before destruction. Idempotent.
     virtual Task<void> close() = 0;
 
     // See the methods of the same name in keyvalue::Store.

@@ -39,7 +39,7 @@ private:
 
 using Opened = Result<std::unique_ptr<EmbeddedMetadataStore>>;
 
-// A process with a store, which can be opened again.
+// A simulated process with a store that can be reopened.
 class Machine {
 public:
     Machine(std::uint64_t seed, std::shared_ptr<keyvalue::Engine> engine, std::string directory)
@@ -134,13 +134,13 @@ INSTANTIATE_TEST_SUITE_P(Embedded, MetadataHistories, testing::Values(kOnFake, k
 // Records the outcomes of concurrent writers, to check them after a restart.
 struct Ledger {
     static constexpr int kWriters = 4;
-    std::map<int, ChangeId> acknowledged;  // by number
+    std::map<int, ChangeId> acknowledged;  // keyed by the change's number
     std::set<int> refused;                 // certainly not applied
     int begun = 0;
     int writing = kWriters;
 };
 
-// Each change leaves a node of its own and sets two others to its number.
+// Each change creates its own node and sets two shared nodes to its number.
 Task<void> write_ledger(MetadataStore& store, std::shared_ptr<Ledger> ledger, int most) {
     while (ledger->begun < most) {
         const int number = ledger->begun++;
@@ -197,7 +197,7 @@ Task<void> check_ledger(MetadataStore& store, const Ledger& ledger) {
 
 class EmbeddedCrash : public sim::SeededTest {};
 
-// Goal: after a crash at any moment everything that was acknowledged is there, and nothing in part.
+// Goal: after a crash at any moment, every acknowledged change survives, and no change is partly applied.
 TEST_P(EmbeddedCrash, LosesNothingAcknowledgedAndTearsNothing) {
     Machine machine{seed(), keyvalue::make_fake_engine(), "/metadata"};
     machine.start();
@@ -281,7 +281,7 @@ TEST(EmbeddedMetadataStore, RefusesOrdinaryChangesOnAFullDiskAndKeepsReading) {
     EXPECT_EQ(refused.error().fate(), Fate::kNotApplied);
     EXPECT_NE(machine.store->lack_of_space().find("free some space"), std::string::npos);
     EXPECT_EQ(machine.get("/there")->value, "value");
-    // At the same time, so that they could share a batch.
+    // Write concurrently, so that the changes could share a batch.
     const auto results = std::make_shared<std::vector<bool>>();
     for (const Purpose purpose : {Purpose::kMakesRoom, Purpose::kOrdinary, Purpose::kMakesRoom}) {
         machine.world().spawn_on(machine.node(), [store = machine.store.get(), results, purpose]() -> Task<void> {

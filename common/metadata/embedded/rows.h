@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The rows of the embedded store (docs/formats/metadata-store.md). Paths are legal ones. Pure; any thread.
+// Encodes the rows of the embedded store (docs/formats/metadata-store.md). All paths must be valid. Pure; any thread.
 #pragma once
 
 #include <string>
@@ -25,7 +25,7 @@ std::string value_key(std::string_view path);
 std::string ephemeral_key(std::string_view path);
 
 std::string encode_stat(const Stat& stat);
-// kCorrupt.
+// kCorrupt: the row is malformed.
 Result<Stat> decode_stat(std::string_view path, std::string_view row);
 std::string encode_position(ChangeId id);
 Result<ChangeId> decode_position(std::string_view row);

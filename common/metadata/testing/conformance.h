@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What every metadata store must do. A test program of an implementation includes this header once
+// Conformance tests for metadata stores. Each implementation's test includes this header once
 // and instantiates the suite with a factory of its own:
 //     INSTANTIATE_TEST_SUITE_P(Embedded, MetadataConformance, testing::Values(factory), factory_name);
 //     INSTANTIATE_TEST_SUITE_P(Embedded, MetadataHistories, testing::Values(factory), factory_name);
@@ -31,7 +31,7 @@ protected:
     void run(UniqueFunction<Task<void>()> body) { harness_->run(std::move(body)); }
     ConformanceHarness& harness() { return *harness_; }
 
-    // Each is a root coroutine of its own, so that a test reads as a list of steps.
+    // Each helper runs its own root coroutine, so that a test reads as a list of steps.
     Result<ChangeId> create(std::string path, std::string value = "", Lifetime lifetime = Lifetime::kPersistent) {
         return multi_now({Create{std::move(path), std::move(value), lifetime}});
     }
@@ -434,7 +434,7 @@ TEST_P(MetadataConformance, AWatcherMayReadAndWatchAgain) {
     ASSERT_TRUE(create("/a", "0").ok());
     auto seen = std::make_shared<std::vector<std::string>>();
     run([this, seen]() -> Task<void> {
-        // Each event is followed by a read that watches again, so nothing is missed in between.
+        // After each event, a read sets the watch again, so no change is missed.
         auto changed = std::make_shared<Signal>();
         auto events = std::make_shared<int>(0);
         spawn(harness().executor(), [this]() -> Task<void> {

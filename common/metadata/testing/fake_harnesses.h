@@ -42,7 +42,7 @@ private:
     std::map<SessionId, ChangeId> ended_;
 };
 
-// Every session on a node of its own.
+// Runs each session on its own simulated machine.
 class SimulatedHarness final : public ConformanceHarness {
 public:
     explicit SimulatedHarness(std::uint64_t seed, Defect defect = Defect::kNone)

@@ -20,11 +20,11 @@ class ConformanceHarness {
 public:
     virtual ~ConformanceHarness() = default;
 
-    // The first session. Well-behaved until trouble() was called.
+    // The first session. It has no faults until trouble() is called.
     virtual MetadataStore& store() = 0;
     virtual Executor executor() = 0;
     virtual Clock& clock() = 0;
-    // Runs a coroutine to its end.
+    // Runs a coroutine to completion.
     virtual void run(UniqueFunction<Task<void>()> body) = 0;
     // Closes the first session and opens another, like a restarted process. Returns false if the store is not
     // persistent.

@@ -231,8 +231,8 @@ private:
 
     struct Place {
         const History::Read* read;
-        std::size_t lowest;   // the first state that fits
-        std::size_t highest;  // and the last
+        std::size_t lowest;   // the first state that matches
+        std::size_t highest;  // the last state that matches
     };
 
     void check_reads() {

@@ -23,7 +23,7 @@ struct History {
         Nonce nonce;
         std::uint64_t began = 0;
         std::uint64_t ended = kNever;  // kNever: the caller never learned the outcome
-        std::optional<ChangeId> id;    // it took effect
+        std::optional<ChangeId> id;    // set if the write took effect
         std::optional<ErrorCode> refused;
     };
     enum class ReadKind : std::uint8_t { kGet, kStat, kChildren };

@@ -63,7 +63,7 @@ Result<void> MemoryMetadataStore::check_connected(Fate fate) const {
     return ok();
 }
 
-// Every call yields once, so that callers meet the interleavings of a real store.
+// Every call yields once, so that callers see the interleavings of a real store.
 
 Task<Result<Node>> MemoryMetadataStore::do_get(std::string path, ReadOptions options) {
     co_await yield();

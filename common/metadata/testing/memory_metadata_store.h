@@ -35,14 +35,14 @@ public:
         kNormal,
         kLost,            // not applied; the caller gets kUnavailable with unknown fate
         kAppliedUnheard,  // applied; the caller gets the same error
-        kRefused,         // not applied; kUnavailable, certainly not applied
+        kRefused,         // not applied; the caller gets kUnavailable with Fate::kNotApplied
     };
 
     explicit MemoryMetadataStore(Clock& clock,
                                  std::shared_ptr<MemoryEnsemble> ensemble = std::make_shared<MemoryEnsemble>());
     ~MemoryMetadataStore() override;
 
-    // Asked for every multi, with its number from 0. Default: all normal.
+    // `fate` decides the outcome of each multi, given its number from 0. By default, every multi runs normally.
     void set_fate(std::function<Outcome(std::uint64_t)> fate) { fate_ = std::move(fate); }
     // From now on every call fails like a lost connection, as after a crash of the caller's process.
     void cut_off(bool value);
@@ -51,7 +51,7 @@ public:
 
     std::uint64_t multis() const { return multis_; }
     std::size_t nodes() const { return ensemble_->tree.paths().size(); }
-    // Every path, in order; for messages and invariants.
+    // Returns all paths, sorted. For messages and invariant checks.
     std::vector<std::string> paths() const { return ensemble_->tree.paths(); }
     // Bypasses all injected faults. Returns null if the node does not exist.
     const Node* peek(const std::string& path) const { return ensemble_->tree.find(path); }

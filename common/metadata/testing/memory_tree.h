@@ -22,7 +22,7 @@ class MemoryTree final : public StatReader {
 public:
     MemoryTree() { nodes_["/"] = Node{}; }
 
-    // Null: no such node.
+    // Returns null if the node does not exist.
     const Node* find(std::string_view path) const {
         const auto found = nodes_.find(path);
         return found == nodes_.end() ? nullptr : &found->second;
@@ -31,13 +31,13 @@ public:
         const Node* node = find(path);
         return node == nullptr ? std::optional<Stat>{} : std::optional<Stat>{node->stat};
     }
-    // Sorted, without the reserved one.
+    // Returns the children's names, sorted, without the reserved node.
     std::vector<std::string> names(std::string_view path) const;
-    // All but the root and what is reserved, in order.
+    // Returns all paths, sorted, except the root and reserved paths.
     std::vector<std::string> paths() const;
     std::vector<std::string> ephemerals(SessionId owner) const;
 
-    // Changes nothing: the transaction still has to be applied.
+    // Computes the transaction without changing the tree. The caller must still apply it.
     Result<TreeTransaction> decide(const std::vector<Operation>& operations, SessionId session, ChangeId id);
     void apply(const TreeTransaction& transaction);
 

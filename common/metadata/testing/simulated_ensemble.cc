@@ -49,7 +49,7 @@ public:
         end();
     }
 
-    // ---- What the servers say ----
+    // ---- Messages from the servers ----
 
     void connected(std::shared_ptr<SimulatedConnection> connection, SessionId session) override {
         if (state() == SessionState::kExpired) {

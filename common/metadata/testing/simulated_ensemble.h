@@ -28,7 +28,7 @@
 
 namespace millrace::metadata {
 
-// Planted, to see whether tests would notice.
+// Deliberate bugs, to check that the tests detect them.
 enum class Defect : std::uint8_t {
     kNone,
     kDropsWatch,          // occasionally drops an event
@@ -38,10 +38,10 @@ enum class Defect : std::uint8_t {
     kTearsMulti,           // omits a multi's last operation
     kResurrectsEphemeral,  // an ended session's ephemeral node reappears later
     kLeavesEphemeral,      // an ended session's ephemeral node stays
-    kSkipsSync,            // Freshness::kLatest shows what the follower happens to have
+    kSkipsSync,            // Freshness::kLatest returns the follower's possibly stale state
     kGoesBackInTime,       // a session connects to a follower that lags behind what it has seen
     kLosesSlot,            // the nonce of a write is not stored with it
-    kAppliesLate,          // a write of a broken connection can take effect after the session is connected again
+    kAppliesLate,          // a write from a broken connection can take effect after the session has reconnected
 };
 inline constexpr std::size_t kDefectCount = 12;
 std::string_view to_string(Defect defect);
@@ -105,12 +105,12 @@ public:
     const Node* peek(const std::string& path) const;
     std::vector<std::string> paths() const;
     std::optional<ChangeId> applied(Nonce nonce) const;
-    // Empty while the session lives.
+    // The change that ended the session; empty while the session is alive.
     std::optional<ChangeId> ended(SessionId session) const;
     ChangeId last_change() const;
     // Fault counts, so that a test can check that faults occurred.
     std::uint64_t breaks() const;
-    std::uint64_t unheard() const;  // writes that took effect, and whose reply was lost
+    std::uint64_t unheard() const;  // writes that took effect but whose reply was lost
 
 private:
     std::shared_ptr<Servers> servers_;

@@ -14,7 +14,7 @@ SimulatedEnsemble::Servers::Servers(Executor executor, Clock& clock, std::uint64
     MR_CHECK(given.followers > 0);
 }
 
-// ---- Time and chance ----
+// ---- Time and randomness ----
 
 void SimulatedEnsemble::Servers::at(MonotonicTime when, UniqueFunction<void()> work) {
     clock_.schedule(when, executor_, [self = shared_from_this(), work = std::move(work)]() mutable { work(); });

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The servers' half of the simulated ensemble; simulated_ensemble.h says what it does.
-// Thread rule: the ensemble's executor; connect() and send() also from those of clients (all on one thread).
+// The server side of the simulated ensemble; simulated_ensemble.h describes its behaviour. Thread rule: the ensemble's
+// executor. Clients' executors may also call connect() and send(), because all run on one thread.
 #pragma once
 
 #include <deque>
@@ -41,12 +41,12 @@ struct SimulatedReply {
 
 struct SimulatedConnection;
 
-// A client's end. Called on its executor.
+// The client's end of a connection. Its methods run on the client's executor.
 class SimulatedClient {
 public:
     virtual ~SimulatedClient() = default;
     virtual void connected(std::shared_ptr<SimulatedConnection> connection, SessionId session) = 0;
-    virtual void refused() = 0;  // the session is over
+    virtual void refused() = 0;  // the session has ended
     virtual void broken(std::uint64_t connection) = 0;
     virtual void replied(std::uint64_t request, SimulatedReply reply) = 0;
     virtual void told(EventKind kind, std::string path) = 0;
@@ -63,7 +63,7 @@ struct SimulatedConnection {
     MonotonicTime up;
     MonotonicTime down;
     std::deque<SimulatedRequest> requests;
-    bool waiting = false;  // for the leader
+    bool waiting = false;  // waiting for the leader
     std::set<std::string> node_watches;
     std::set<std::string> children_watches;
 };
@@ -86,7 +86,7 @@ public:
     std::chrono::nanoseconds a_while(std::chrono::nanoseconds most);
 
     SimulatedOptions options;
-    MemoryTree tree;  // the leader's
+    MemoryTree tree;  // the leader's tree
     ChangeId last_change;
     std::map<Nonce, ChangeId> applied;
     std::uint64_t breaks = 0;

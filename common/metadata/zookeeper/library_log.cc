@@ -64,7 +64,7 @@ std::string reason_in(std::string_view line) {
         const std::size_t end = line.find(')', number);
         if (begin != std::string_view::npos && end != std::string_view::npos && begin < end) {
             const std::string_view text = line.substr(begin + 1, end - begin - 1);
-            // The client's words for a connection that the server closed.
+            // The ZooKeeper client reports this text when the server closed the connection.
             if (text == "Host is down") return "the server closed the connection";
             return std::string{text};
         }

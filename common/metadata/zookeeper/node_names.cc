@@ -27,7 +27,7 @@ std::uint32_t next_character(std::string_view text, std::size_t& at) {
     return character;
 }
 
-// As org.apache.zookeeper.common.PathUtils.
+// Follows org.apache.zookeeper.common.PathUtils.
 bool is_legal(std::uint32_t c) {
     return c >= 0x20 && !(c >= 0x7F && c <= 0x9F) && !(c >= 0xD800 && c <= 0xF8FF) && c < 0xFFF0;
 }

@@ -27,7 +27,7 @@ public:
 
 private:
     std::string cluster_;
-    std::string ledgers_;  // empty: not mapped
+    std::string ledgers_;  // empty if the ledgers are not mapped
 };
 
 // "/a" is below "/a" and "/", "/ab" is not below "/a".

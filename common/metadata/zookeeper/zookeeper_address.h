@@ -18,7 +18,7 @@ struct ZooKeeperAddress {
     static constexpr std::size_t kServersMax = 16;
 
     std::vector<Endpoint> servers;
-    std::string path;  // the cluster's, not "/"
+    std::string path;  // the cluster's root path; never "/"
 
     // kInvalidArgument says what is wrong and shows an example.
     static Result<ZooKeeperAddress> parse(std::string_view text);

@@ -60,7 +60,7 @@ struct LibraryCall {
     SessionRequest request;
     std::vector<zoo_op_result_t> results = {};  // output of a multi
     ::Stat slot{};                              // output of a multi's last operation
-    bool synced = false;                        // a sync goes before the read
+    bool synced = false;                        // a sync precedes the read
     int sync_code = ZOK;                        // output
 };
 
@@ -134,7 +134,7 @@ public:
     Task<Result<void>> open(MonotonicTime began, MonotonicTime& notice, Deadline deadline);
     Task<void> close() override;
 
-    // ---- From the client's threads, posted ----
+    // ---- Posted from the client's threads ----
 
     void answered(std::uint64_t number, int code, SessionReply reply);
     void state_reported(int state, SessionId session);
@@ -232,7 +232,7 @@ void on_event(zhandle_t* handle, int type, int state, const char* path, void* co
 
 // ---- Opening and closing ----
 
-// Resolves the servers' names and starts the client, which goes on to try them by itself.
+// Resolves the servers' names and starts the client, which then keeps trying the servers on its own.
 Task<void> ZooKeeperSession::connect(Deadline deadline) {
     std::string hosts;
     for (const Endpoint& server : options_.address.servers) {
@@ -336,7 +336,7 @@ Task<void> ZooKeeperSession::close() {
     end();
     zhandle_t* const handle = std::exchange(handle_, nullptr);
     if (handle == nullptr) co_return;
-    // Waits for the client's threads, and a moment for the server.
+    // This waits for the client's threads, and briefly for the server.
     co_await run_blocking(runtime_.blocking, [handle] { return zookeeper_close(handle); });
     calls_.clear();
 }

@@ -22,7 +22,7 @@ namespace millrace::metadata {
 
 struct ZooKeeperOptions {
     ZooKeeperAddress address;
-    // Where BookKeeper keeps its ledgers: neither below the address's path nor above it.
+    // The path of BookKeeper's ledgers. It must not lie above or below the address's path.
     std::string ledgers = "/ledgers";
     // The ensemble expires a session that is silent for this long. Servers may negotiate another value.
     std::chrono::milliseconds session_timeout{10'000};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The store on Debian's ZooKeeper servers, which the test starts on a loopback address. A proxy in front of each
-// session loses connections, requests and replies. Without the server only the pure parts are tested.
+// Tests the store against Debian's ZooKeeper servers, which the test starts on a loopback address. A proxy in front of
+// each session drops connections, requests and replies. If the server is not installed, only the pure parts are tested.
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 
 #include <gtest/gtest.h>
@@ -43,7 +43,7 @@ public:
         if (!ensemble) ensemble = std::make_unique<Ensemble>(servers);
         return *ensemble;
     }
-    // A seed takes up to a second here.
+    // Use few seeds, because each takes up to a second.
     void SetUp() override { ::setenv("MILLRACE_SEEDS", "10", 0); }
     void TearDown() override { running_.clear(); }
 
@@ -52,7 +52,7 @@ private:
 };
 testing::Environment* const kEnsembles = testing::AddGlobalTestEnvironment(new Ensembles);
 
-// A path of its own on the server, and sessions that each have a connection of their own.
+// Each harness uses its own path on the server, and each session has its own connection.
 class ZooKeeperHarness final : public ConformanceHarness {
 public:
     explicit ZooKeeperHarness(std::uint64_t seed, std::size_t servers = 1)
@@ -172,7 +172,7 @@ std::vector<HarnessFactory> real(std::size_t servers) {
 GTEST_ALLOW_UNINSTANTIATED_PARAMETERIZED_TEST(MetadataConformance);
 GTEST_ALLOW_UNINSTANTIATED_PARAMETERIZED_TEST(MetadataHistories);
 INSTANTIATE_TEST_SUITE_P(Real, MetadataConformance, testing::ValuesIn(real(1)), factory_name);
-// MILLRACE_ZOOKEEPER_SERVERS=3: sessions move from one server to another. Three take more time to start.
+// With MILLRACE_ZOOKEEPER_SERVERS=3, sessions move between servers. Three servers take longer to start.
 INSTANTIATE_TEST_SUITE_P(Real, MetadataHistories,
                          testing::ValuesIn(real(sim::number_from_environment("MILLRACE_ZOOKEEPER_SERVERS", 1))),
                          factory_name);
@@ -321,7 +321,7 @@ bool is_connected_to(const Endpoint& server) {
 
 TEST_F(ZooKeeperStore, ACallThatMeetsABreakingConnectionEndsBeforeTheNextOne) {
     run([this]() -> Task<void> {
-        // With such a timeout the client alone would wait for up to 40 s.
+        // With this session timeout, the ZooKeeper client on its own would wait for up to 40 s.
         ZooKeeperMetadataStore* const patient = co_await harness().open(seconds{60});
         ConnectionProxy& proxy = harness().proxy(*patient);
         proxy.lose_replies(true);
@@ -483,7 +483,7 @@ TEST_F(ZooKeeperStore, RefusesMoreWatchesThanItCouldSetAgain) {
             break;
         }
         EXPECT_GT(watches, 500);
-        // All of them survive a reconnect, and then there is room for others.
+        // All watches survive a reconnect. Afterwards there is room for new ones.
         proxy().refuse(true);
         proxy().cut();
         co_await reach(store(), SessionState::kSuspended);
@@ -538,7 +538,7 @@ TEST_F(ZooKeeperStore, RefusesATreeThatIsNotItsOwn) {
     });
 }
 
-// ---- What needs no server ----
+// ---- Tests that need no server ----
 
 TEST(ZooKeeperAddress, IsReadAndWritten) {
     const auto one = ZooKeeperAddress::parse("zk1:2181,10.0.0.2:2182,[::1]:2183/a/b");

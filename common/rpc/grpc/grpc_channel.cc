@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Calls fail fast while the server cannot be reached, and the library tries its addresses again every
-// 100 ms to 1 s: the caller decides whether to try again.
+// Calls fail fast while the server is unreachable, and the caller decides whether to retry. Meanwhile gRPC tries to
+// reconnect every 100 ms to 1 s.
 #include "common/rpc/grpc/grpc_channel.h"
 
 #include <grpcpp/client_context.h>
@@ -30,7 +30,7 @@ struct OutgoingCall {
     grpc::ByteBuffer reply;
     grpc::Status status;  // gRPC sets it before it completes the tag
     std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader;
-    OneShot<bool> done;  // on the executor
+    OneShot<bool> done;  // used only on the executor
 };
 
 Result<std::string> channel_body(const grpc::ByteBuffer& buffer) {

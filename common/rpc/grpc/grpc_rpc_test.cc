@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The real library on loopback: what gRPC does with our bytes, errors, deadlines and ports.
+// Tests real gRPC on loopback: payloads, errors, deadlines and ports.
 #include "common/rpc/grpc/grpc_rpc.h"
 
 #include <gtest/gtest.h>
@@ -102,7 +102,7 @@ protected:
     std::unique_ptr<Rpc> rpc_;
     std::vector<std::unique_ptr<Server>> servers_;
     std::vector<std::unique_ptr<Channel>> channels_;
-    // On the executor.
+    // Used only on the executor.
     int waiting_ = 0;
     bool released_ = false;
     Signal changed_;
@@ -197,7 +197,7 @@ TEST_F(GrpcRpc, TimesOutWithUnknownFate) {
     ASSERT_FALSE(late.ok());
     EXPECT_TRUE(late.error().is(ErrorCode::kTimedOut)) << late.error().to_string();
     EXPECT_EQ(late.error().fate(), Fate::kUnknown);
-    // The server goes on with others, and the abandoned handler ends without harm.
+    // The server keeps serving other calls, and the abandoned handler ends harmlessly.
     EXPECT_EQ(*call(to, "/t.T/echo", "x"), "x");
 }
 
@@ -255,7 +255,7 @@ TEST_F(GrpcRpc, RefusesCallsBeyondItsNumberUntilOthersEnd) {
 TEST_F(GrpcRpc, RefusesBodiesBeyondItsMemoryUntilOthersEnd) {
     Channel& to = channel(*serve({"127.0.0.1", 0}));
     const std::string body(kMaxMessageBytes - 100, 'x');
-    constexpr int kFit = 16;  // of 64 MiB
+    constexpr int kFit = 16;  // this many bodies fit into 64 MiB
     std::vector<Result<std::string>> replies;
     Result<std::string> refused;
     run([&, this]() -> Task<bool> {

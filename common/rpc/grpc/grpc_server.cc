@@ -149,7 +149,7 @@ public:
         });
     }
 
-    // On the executor.
+    // Runs on the executor.
     void run(std::shared_ptr<Call> call, Request request) {
         Result<Gate::Pass> pass = gate_.enter();
         if (!pass) {
@@ -182,7 +182,7 @@ private:
         for (bool failing = false;;) {
             Result<std::unique_ptr<ByteStream>> stream = co_await listener_->accept();
             if (closing_) co_return;
-            if (!stream) {  // such as too many open files
+            if (!stream) {  // for example, too many open files
                 if (!failing) MR_LOG_WARN("cannot accept a gRPC connection", {"reason", stream.error().detail()});
                 failing = true;
                 co_await sleep_for(runtime_.clock, kAcceptRetry);
@@ -226,7 +226,7 @@ void Call::accept() {
 }
 
 void Call::on_accepted(bool ok) {
-    if (!ok) {  // the server shuts down
+    if (!ok) {  // the server is shutting down
         Poller::drop(ended_tag_);
         return;
     }

@@ -12,7 +12,7 @@
 
 namespace millrace::rpc {
 
-// `connections`: as GrpcOptions.
+// For `connections`, see GrpcOptions.
 Task<Result<std::unique_ptr<Server>>> start_grpc_server(Runtime runtime, Endpoint listen, std::size_t connections,
                                                         std::map<std::string, Handler> handlers, Handler otherwise);
 

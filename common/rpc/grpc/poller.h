@@ -42,7 +42,7 @@ private:
 
     std::unique_ptr<grpc::CompletionQueue> queue_;
     std::mutex mutex_;
-    bool closed_ = false;  // under mutex_
+    bool closed_ = false;  // guarded by mutex_
     std::thread thread_;
 };
 

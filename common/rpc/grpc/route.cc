@@ -29,7 +29,7 @@ grpc::ChannelArguments arguments_of(const Endpoint& server, const ChannelOptions
     arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, authority_of(server));
     arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
     arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000);
-    arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // also the time a connect may take
+    arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // also the connect timeout
     arguments.SetInt(GRPC_ARG_CLIENT_IDLE_TIMEOUT_MS, to_ms(options.idle_max));
     // The keep-alive timeout also sets TCP_USER_TIMEOUT, but only if pings are enabled.
     arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, to_ms(options.ping_after));

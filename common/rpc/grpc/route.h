@@ -39,7 +39,7 @@ public:
     Task<bool> replace(RoutePtr failed, Deadline deadline);
     // Reports that a route stayed silent for a whole call. Later calls get a new connection.
     void distrust(const RoutePtr& silent);
-    // Ends find() and replace().
+    // Aborts any waiting find() or replace().
     void close();
 
 private:

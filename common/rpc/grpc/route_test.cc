@@ -23,7 +23,7 @@ TEST(RouteTarget, HasAllAddressesInOneFamily) {
     EXPECT_EQ(target_of({"fe80::1%eth0"}, 1), "ipv6:[fe80::1%25eth0]:1");
 }
 
-// The machine's network with names of our own.
+// The real network, with host names that the test defines.
 class NamedNetwork final : public Network {
 public:
     explicit NamedNetwork(Network& inner) : inner_{inner} {}
@@ -45,8 +45,8 @@ private:
     Network& inner_;
 };
 
-// Forwards connections to a server. Like a firewall it can forget those that it has: both ends may send on, and nothing
-// arrives.
+// Forwards connections to a server. Like a firewall, it can forget existing connections: both ends can keep sending,
+// but nothing arrives.
 class Firewall {
 public:
     Firewall(Runtime runtime, Endpoint server) : runtime_{runtime}, server_{std::move(server)} {}
@@ -81,7 +81,7 @@ public:
         }
         co_await gate_.close();
     }
-    const std::string& seen() const { return seen_; }  // all bytes, of both directions
+    const std::string& seen() const { return seen_; }  // all bytes, in both directions
 
 private:
     struct Connection {
@@ -139,7 +139,7 @@ protected:
         return block_on(runtime_.executor(), std::move(start));
     }
 
-    // /t.T/who answers `name`; /t.T/wait nothing, until the server ends.
+    // /t.T/who returns `name`. /t.T/wait does not answer until the server stops.
     Endpoint serve(std::string name, Endpoint listen = {"127.0.0.1", 0}) {
         return run([&]() -> Task<Endpoint> {
             std::map<std::string, Handler> handlers;

@@ -89,11 +89,12 @@ private:
     struct Due {
         MonotonicTime when;
         TimerId id;
-        // std's heaps have the largest on top; equal times fire in the order of scheduling.
+        // The standard heap keeps its largest element on top, so reverse the order. Equal times fire in scheduling
+        // order.
         bool operator<(const Due& other) const { return when != other.when ? when > other.when : id > other.id; }
     };
 
-    // On the shard.
+    // Runs on the shard.
     void set_alarm() {
         MonotonicTime at;
         {
@@ -108,8 +109,8 @@ private:
         });
     }
 
-    // On the shard. A timer stays in timers_ until its function is about to run on its executor, so
-    // that cancel() there still prevents it.
+    // Runs on the shard. A timer stays in timers_ until its function is about to run on its executor, so that cancel()
+    // there still prevents it.
     void fire_due() {
         std::vector<std::pair<TimerId, Executor>> due;
         {
@@ -139,14 +140,14 @@ private:
     }
 
     boost::asio::io_context* const io_;
-    // On the shard only.
+    // Used only on the shard.
     std::optional<boost::asio::steady_timer> alarm_;
 
     Mutex mutex_;
     TimerId last_id_ MR_GUARDED_BY(mutex_) = 0;
     std::unordered_map<TimerId, Timer> timers_ MR_GUARDED_BY(mutex_);
     std::vector<Due> heap_ MR_GUARDED_BY(mutex_);
-    // When the alarm rings, or will once set_alarm() has run.
+    // The time for which the alarm is set, or will be once set_alarm() has run.
     MonotonicTime alarm_at_ MR_GUARDED_BY(mutex_) = MonotonicTime::max();
 };
 

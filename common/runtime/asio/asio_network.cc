@@ -35,7 +35,7 @@ using boost::system::error_code;
 
 constexpr auto kAwaitTuple = boost::asio::as_tuple(boost::asio::use_awaitable);
 
-// Far below the kernel's limit of 1024, and 4 KiB of stack.
+// This is far below the kernel's limit of 1024, and takes 4 KiB of stack.
 constexpr std::size_t kPiecesPerSend = 256;
 
 // A listener for both families sees IPv4 peers in IPv6's notation, ::ffff:10.0.0.1.
@@ -52,7 +52,7 @@ Endpoint endpoint_of(const tcp::endpoint& endpoint) {
 struct Unsent {
     std::span<const ByteView> pieces;
     std::size_t sent_of_first = 0;
-    std::size_t sent = 0;  // in all
+    std::size_t sent = 0;  // total bytes sent so far
 
     void advance(std::size_t count) {
         sent += count;
@@ -69,7 +69,8 @@ struct Unsent {
     }
 };
 
-// One non-blocking send; 0 or errno. Not a coroutine, so that the array is on the stack and not in a frame.
+// Makes one non-blocking send and returns 0 or errno. Not a coroutine, so that the array is on the stack and not in a
+// frame.
 int send_some(int fd, Unsent& unsent) {
     std::array<iovec, kPiecesPerSend> vectors;
     std::size_t count = 0;
@@ -247,7 +248,7 @@ private:
 
 using Addresses = std::vector<address>;
 
-// Blocks.
+// This call blocks.
 Result<Addresses> look_up(const std::string& host) {
     addrinfo hints{};
     hints.ai_family = AF_UNSPEC;
@@ -336,7 +337,7 @@ public:
             wanted.address(boost::asio::ip::address_v4::any());  // the machine has no IPv6
             acceptor.open(wanted.protocol(), error);
         } else if (every_address && !error) {
-            acceptor.set_option(boost::asio::ip::v6_only{false}, error);  // whatever the system's default is
+            acceptor.set_option(boost::asio::ip::v6_only{false}, error);  // override the system's default
         }
         if (!error) acceptor.set_option(tcp::acceptor::reuse_address{true}, error);
         if (!error) acceptor.bind(wanted, error);

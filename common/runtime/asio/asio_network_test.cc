@@ -31,7 +31,7 @@ class AsioNetworkTest : public testing::Test {
 protected:
     AsioNetworkTest() { runtime_.start_thread("shard"); }
 
-    // Runs a test's coroutine on the shard; what it holds is destroyed there.
+    // Runs a test's coroutine on the shard, and destroys its state there too.
     template <class F>
     void on_shard(F start) {
         block_on(runtime_.executor(), [start = std::move(start)]() mutable -> Task<bool> {
@@ -135,7 +135,7 @@ TEST_F(AsioNetworkTest, ReleasesAConnectionAsADescriptor) {
         MR_CHECK(fd.has_value());
         EXPECT_NE(::fcntl(*fd, F_GETFL) & O_NONBLOCK, 0);
         EXPECT_EQ(::send(*fd, "hello", 5, MSG_NOSIGNAL), 5);
-        pair.far.reset();  // no longer its connection
+        pair.far.reset();  // the stream no longer owns the descriptor
         ::close(*fd);
         EXPECT_EQ(co_await read_to_end(*pair.near), "hello");
         pair.near->close();
@@ -207,7 +207,7 @@ TEST_F(AsioNetworkTest, BrokenByTheOtherSideIsUnavailable) {
         Pair pair = co_await connected();
         const std::vector<ByteView> pieces{as_bytes("unread")};
         EXPECT_TRUE((co_await pair.near->write(pieces)).ok());
-        pair.far.reset();  // closed with bytes unread: a reset
+        pair.far.reset();  // closing with unread bytes resets the connection
         Result<void> written = ok();
         while (written.ok()) {
             written = co_await pair.near->write(pieces);
@@ -289,7 +289,7 @@ TEST_F(AsioNetworkTest, ListenErrorsHaveTheirCode) {
         auto taken = co_await network_.listen(listener->local());
         EXPECT_TRUE(taken.error().is(ErrorCode::kInUse));
         EXPECT_NE(taken.error().detail().find(listener->local().to_string()), std::string::npos);
-        // TEST-NET-1 belongs to nobody (RFC 5737).
+        // TEST-NET-1 addresses are never assigned (RFC 5737).
         auto foreign = co_await network_.listen(Endpoint{"192.0.2.1", 0});
         EXPECT_TRUE(foreign.error().is(ErrorCode::kInvalidArgument)) << foreign.error().to_string();
         auto unknown = co_await network_.listen(Endpoint{"nowhere.invalid", 0});

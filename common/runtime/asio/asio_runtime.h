@@ -32,7 +32,7 @@ public:
     explicit AsioRuntime(AsioRuntimeOptions options = {});
     AsioRuntime(const AsioRuntime&) = delete;
     AsioRuntime& operator=(const AsioRuntime&) = delete;
-    // Stops and joins, lets blocking calls finish, then destroys coroutines that still wait.
+    // Stops the shard, joins its thread, lets blocking calls finish, and then destroys any suspended coroutines.
     ~AsioRuntime();
 
     // Any thread. Each part of the bundle has its own thread rule.
@@ -56,14 +56,14 @@ private:
     std::unique_ptr<Parts> parts_;
 };
 
-// Catches SIGTERM and SIGINT for as long as it lives; at most one object in a process.
-// Thread rule: the runtime's executor.
+// Catches SIGTERM and SIGINT while it exists. A process may have only one instance. Thread rule: the runtime's
+// executor.
 class TerminationSignals {
 public:
     explicit TerminationSignals(AsioRuntime& runtime);
     ~TerminationSignals();
 
-    // The number of the next signal; empty after cancel(), also for calls that begin after it.
+    // Returns the number of the next signal. After cancel(), current and later calls return nothing.
     Task<std::optional<int>> wait();
     void cancel();
 

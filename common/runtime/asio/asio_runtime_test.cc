@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Threads, timers and the life of a runtime.
+// Tests threads, timers, and a runtime's startup and shutdown.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -114,7 +114,7 @@ TEST(AsioRuntime, WhatBlockingWorkOwnsIsGoneWhenItReturns) {
     EXPECT_EQ(left, 0);
 }
 
-// Opening a FIFO that nobody writes hangs as a file system that went away does.
+// Opening a FIFO without a writer hangs, like a call to an unreachable file system.
 TEST(AsioRuntime, WhatHangsOnTheRemoteDiskDoesNotHoldUpTheOther) {
     const std::string fifo = ::testing::TempDir() + "millrace-fifo-" + std::to_string(::getpid());
     ASSERT_EQ(::mkfifo(fifo.c_str(), 0600), 0);

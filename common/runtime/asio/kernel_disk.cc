@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Thread rule: the functions that take an OpenFile or a path block and run on the pool; all they
-// share with other threads is the descriptor and one atomic.
+// Thread rule: functions that take an OpenFile or a path are blocking and run on the pool. They share only the
+// descriptor and one atomic with other threads.
 #include "common/runtime/asio/kernel_disk.h"
 
 #include <fcntl.h>
@@ -31,11 +31,11 @@ namespace millrace {
 namespace {
 
 constexpr std::size_t kZeroBlockBytes = 1024 * 1024;
-// In .bss, never written: reading it costs no memory.
+// This array lives in .bss and is never written, so reading it costs no memory.
 alignas(kDirectAlignment) std::byte zero_block[kZeroBlockBytes];
 
-// Runs `work` on the pool and resumes the awaiting coroutine with its result. Unlike run_blocking it
-// carries the coroutine's handler along: two allocations in all, on the latency path of every append.
+// Runs `work` on the pool and resumes the awaiting coroutine with its result. Unlike run_blocking(), it passes the
+// coroutine's handler along, so it needs only two allocations. That matters on the latency path of every append.
 template <class F, class R = std::invoke_result_t<F&>>
 Task<R> on_disk_thread(BlockingPool& pool, F work) {
     return boost::asio::async_initiate<const boost::asio::use_awaitable_t<>, void(R)>(
@@ -233,7 +233,7 @@ class KernelFile final : public File {
 public:
     KernelFile(BlockingPool& pool, std::shared_ptr<OpenFile> file) : pool_{pool}, file_{std::move(file)} {}
 
-    // Jobs share the descriptor, so that it cannot be closed and reused under one of them.
+    // Jobs share ownership of the descriptor, so that it cannot be closed and reused while a job runs.
     Task<Result<std::size_t>> read_at(std::uint64_t offset, MutableByteView into) override {
         check_direct_arguments(*file_, offset, into.data(), into.size());
         return on_disk_thread(pool_, [file = file_, offset, into] { return read_fully(*file, offset, into); });
@@ -391,7 +391,7 @@ Result<std::unique_ptr<DirectoryLock>> take_lock(const std::string& directory) {
     const std::string path = directory + "/LOCK";
     const int fd = uninterrupted([&] { return ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644); });
     if (fd < 0) return disk_error(errno, "open", path);
-    // Bound to the open file, not to the process: a second lock in this process conflicts too.
+    // This lock belongs to the open file, not to the process, so a second lock in this process conflicts too.
     struct flock whole{};
     whole.l_type = F_WRLCK;
     whole.l_whence = SEEK_SET;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Files through POSIX calls on a pool of threads. A call is one hop to the pool and one back.
+// Implements Disk with POSIX calls on a thread pool. Each call costs one switch to the pool and one back.
 #pragma once
 
 #include <memory>

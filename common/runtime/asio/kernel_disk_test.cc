@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Real files in a directory of the test's own.
+// Tests real files in a temporary directory.
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -86,7 +86,7 @@ TEST_F(KernelDiskTest, DirectFilesWriteAndReadAligned) {
 }
 
 TEST_F(KernelDiskTest, FileSystemsWithoutDirectAccessFallBackHonestly) {
-    // Neither /proc nor pipes know O_DIRECT for files like this one; the open must still succeed.
+    // This /proc file, like a pipe, does not support O_DIRECT. The open must still succeed.
     const auto file = open("/proc/self/status", OpenMode::kReadOnly, true);
     EXPECT_FALSE(file->direct());
     AlignedBuffer into{2 * kDirectAlignment};
@@ -190,7 +190,7 @@ TEST_F(KernelDiskTest, WritesInFlightTogetherAllArrive) {
     for (std::uint64_t i = 0; i < kWrites; ++i) EXPECT_EQ(all[i * 100 + 99], static_cast<char>('0' + i));
 }
 
-// Without the fixture, whose directory the dying process would leave behind.
+// This test avoids the fixture, because the dying process would leave its directory behind.
 TEST(KernelDisk, MisalignedDirectCallsAreABugEvenWhereDirectWasNotGranted) {
     GTEST_FLAG_SET(death_test_style, "threadsafe");
     AsioRuntime runtime;

@@ -17,7 +17,7 @@ constexpr std::size_t kShardsMax = 256;
 }  // namespace
 
 std::size_t default_shards() {
-    const std::size_t processors = std::thread::hardware_concurrency();  // 0: unknown
+    const std::size_t processors = std::thread::hardware_concurrency();  // 0 if unknown
     return std::clamp<std::size_t>(processors, 2, kShardsMax + 1) - 1;
 }
 
@@ -25,7 +25,7 @@ Shards::Shards(std::size_t count, AsioRuntimeOptions each) {
     MR_CHECK(count >= 1 && count <= kShardsMax);
     for (std::size_t shard = 0; shard < count; ++shard) {
         AsioRuntimeOptions options = each;
-        // The same seed for all would make them draw the same numbers.
+        // Vary the seed, or all shards would draw the same numbers.
         if (options.seed) *options.seed += shard;
         shards_.push_back(std::make_unique<AsioRuntime>(options));
         if (shard > 0) shards_.back()->start_thread("mr-shard-" + std::to_string(shard));

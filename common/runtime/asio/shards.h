@@ -14,7 +14,7 @@
 
 namespace millrace {
 
-// All processors but one, which the disk's and other blocking threads share; at least one.
+// One shard per processor, minus one processor for the disk and other blocking threads. At least one shard.
 std::size_t default_shards();
 
 class Shards {

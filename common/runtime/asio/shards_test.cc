@@ -34,7 +34,7 @@ TEST(Shards, EachRunsOnAThreadOfItsOwn) {
     EXPECT_EQ(result, 3);
 }
 
-// A counter that belongs to a shard and is touched there only: the thread sanitizer would see otherwise.
+// Only the owning shard touches the counter. ThreadSanitizer would report any other access.
 TEST(Shards, KeepWhatTheyOwnToThemselves) {
     constexpr int kCallers = 8;
     constexpr int kCalls = 200;
@@ -53,7 +53,7 @@ TEST(Shards, KeepWhatTheyOwnToThemselves) {
                 }
             });
         }
-        // Another shard crosses to the same owner.
+        // A third shard calls into the same owner.
         co_await on(shards.bundle(2).executor, [&counted, owner]() -> Task<bool> {
             for (int call = 0; call < kCalls; ++call) {
                 co_await on(owner, [&counted]() -> Task<int> { co_return ++counted; });

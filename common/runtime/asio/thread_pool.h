@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Threads for calls that block. Threads start when work finds none idle, up to the maximum, and
-// then stay. Work is taken in the order it came. Any thread.
+// A thread pool for blocking calls. It starts a thread when work arrives and none is idle, up to the maximum, and never
+// shrinks. Work starts in FIFO order. Any thread.
 #pragma once
 
 #include <cstddef>
@@ -23,7 +23,7 @@ public:
 
     void submit(UniqueFunction<void()> work) override;
 
-    // Runs what was submitted and joins the threads. Work submitted later is destroyed, not run.
+    // Runs all submitted work and joins the threads. Work submitted later is destroyed without running.
     void close();
 
 private:

@@ -20,7 +20,7 @@ namespace millrace::transport::testing {
 // The test's side. Shared, because the connection owns the stream itself.
 class FakePeer {
 public:
-    // One read_some brings at most one portion.
+    // Queues input. Each read_some() returns at most one portion.
     void arrive(ByteView portion) {
         incoming_.push_back(Bytes::copy_of(portion));
         changed_.notify_all();

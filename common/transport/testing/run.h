@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Runs the coroutine of a test to its end on an event loop of its own.
+// Runs a test's coroutine to completion on its own event loop.
 #pragma once
 
 #include <utility>
@@ -19,7 +19,7 @@ void run(Body body) {
     });
 }
 
-// Until `done` holds, lets everything else run.
+// Yields to other work until `done` returns true.
 template <class Condition>
 Task<void> until(Condition done) {
     while (!done()) co_await yield();

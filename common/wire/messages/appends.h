@@ -80,7 +80,7 @@ struct AppendBlockEnd {
     }
 };
 
-// Nested at the end of an AppendBlock; alone it is ignored. `length` zero bytes.
+// `length` zero bytes, nested at the end of an AppendBlock. A standalone Padding frame is ignored.
 struct Padding {
     std::int32_t length = 0;
 
@@ -92,7 +92,7 @@ struct Padding {
     }
 };
 
-// Only nested at the end of an AppendBlock: the first bytes of an append that did not fit.
+// The first bytes of an append that did not fit into its AppendBlock. Appears only nested at the end of that block.
 struct PartialEvent {
     Bytes data;
 

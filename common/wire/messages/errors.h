@@ -64,7 +64,7 @@ struct NoSuchSegment {
     RequestId request_id = 0;
     std::string segment;
     std::string server_stack_trace;  // since 6
-    std::int64_t offset = -1;        // since 8; reads must echo theirs
+    std::int64_t offset = -1;        // since 8; the reply to a read must echo the read's offset
 
     static constexpr FrameType kType = FrameType::kNoSuchSegment;
     bool operator==(const NoSuchSegment&) const = default;

@@ -21,7 +21,7 @@
 
 namespace millrace::wire {
 
-// Opaque to the server, echoed bit for bit; not unique per request.
+// The server treats the id as opaque and echoes it unchanged. Several requests may share one id.
 using RequestId = std::int64_t;
 
 }  // namespace millrace::wire

@@ -33,7 +33,7 @@ struct StreamSegmentInfo {
     bool is_sealed = false;
     bool is_deleted = false;
     std::int64_t last_modified_ms = 0;  // wall time, ms since 1970
-    std::int64_t write_offset = 0;      // = length
+    std::int64_t write_offset = 0;      // equals the segment's length
     std::int64_t start_offset = 0;      // since 2
 
     static constexpr FrameType kType = FrameType::kStreamSegmentInfo;

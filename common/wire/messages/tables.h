@@ -14,8 +14,8 @@
 namespace millrace::wire {
 
 // Special key versions. Versions that a table assigns are >= 0.
-inline constexpr std::int64_t kNoTableKeyVersion = INT64_MIN;  // unconditional
-inline constexpr std::int64_t kTableKeyNotExists = -1;         // must be absent
+inline constexpr std::int64_t kNoTableKeyVersion = INT64_MIN;  // makes an update unconditional
+inline constexpr std::int64_t kTableKeyNotExists = -1;         // requires that the key does not exist
 
 // An empty key is encoded without a version, and decodes with kNoTableKeyVersion.
 struct TableKey {
@@ -198,7 +198,7 @@ struct TableKeysRemoved {
     }
 };
 
-// The keys' versions mean nothing.
+// The server ignores the keys' versions.
 struct ReadTable {
     RequestId request_id = 0;
     std::string segment;

@@ -199,7 +199,7 @@ const std::vector<GoldenFrame>& golden_frames() {
         {"StorageChunksListed", StorageChunksListed{7, {{10, 9, 8, "chunk", true}}},
          "fffffffa 0000002c 000000000000000700000001000000000000000a00000000000000090000000000000008000563"
          "68756e6b01"},
-        // As the protocol's own tests have them.
+        // These bytes come from the protocol's own tests.
         {"UpdateTableEntriesOfAJavaClient",
          UpdateTableEntries{
              11, "s/k_kvtable/0.#epoch.0", "", {{{Bytes::copy_of("k"), kTableKeyNotExists}, Bytes::copy_of("vv")}}, -1},

@@ -260,7 +260,7 @@ public:
         IOStatus allowed = disk_.room_for(path_, offset + length);
         return allowed.ok() ? target()->Allocate(offset, length, options, context) : allowed;
     }
-    // Nothing is really synced: the tests would only be slower.
+    // Skip the real sync, which would only slow the tests.
     IOStatus Sync(const IOOptions&, IODebugContext*) override { return sync(); }
     IOStatus Fsync(const IOOptions&, IODebugContext*) override { return sync(); }
     IOStatus RangeSync(std::uint64_t, std::uint64_t, const IOOptions&, IODebugContext*) override {

@@ -24,7 +24,7 @@
 
 namespace millrace::keyvalue {
 
-// Outlives the file systems on it.
+// Must outlive the file systems that use it.
 class FaultDisk {
 public:
     enum class Fault : std::uint8_t { kIo, kNoSpace };
@@ -63,7 +63,7 @@ private:
         enum class Kind : std::uint8_t { kMade, kMadeDirectory, kRenamed, kRemoved } kind;
         std::string path;    // the current path, or the last one of a removed file
         std::string before;  // the old path of a renamed file
-        std::string kept;    // in the graveyard: what was removed or replaced; may be empty
+        std::string kept;    // the graveyard path of the removed or replaced file; may be empty
     };
 
     // Holds off crash() during its lifetime. Waits for release() first.
@@ -77,9 +77,9 @@ private:
 
     // Accounts for one mutating call, inside a Call. Returns the error to inject, or OK to proceed.
     rocksdb::IOStatus change(std::uint64_t generation, const std::string& path, bool* partly = nullptr);
-    // Whether this file may have blocks up to `end`. As change(), for space.
+    // Like change(), but for space: checks whether this file may allocate blocks up to `end`.
     rocksdb::IOStatus room_for(const std::string& path, std::uint64_t end) const;
-    // Empty without a limit.
+    // Returns nothing if there is no limit.
     std::optional<std::uint64_t> free_bytes() const;
     bool dead(std::uint64_t generation) const;
     std::string bury(const std::string& path);
@@ -99,7 +99,7 @@ private:
     bool fail_for_good_ = false;
     Fault fault_ = Fault::kIo;
     std::string held_;
-    std::string limited_;  // a directory; empty: none
+    std::string limited_;  // the directory under the space limit; empty if there is none
     std::uint64_t capacity_ = 0;
     bool by_quota_ = false;
     std::uint64_t buried_ = 0;
@@ -107,7 +107,7 @@ private:
     std::map<std::string, std::vector<NameChange>> names_;  // unsynced changes, by directory
 };
 
-// What a process sees until the next crash().
+// Returns a view of the disk for one process. It works until the next crash().
 std::shared_ptr<rocksdb::FileSystem> make_fault_file_system(FaultDisk& disk);
 
 }  // namespace millrace::keyvalue

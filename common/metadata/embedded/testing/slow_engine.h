@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: an engine whose answers to reads take a while to arrive, so that what they show may be out of date by
-// then. Thread rule: the executor of the stores' runtime.
+// A test engine that delays its answers to reads, so that they may be stale when they arrive. Thread rule: the executor
+// of the stores' runtime.
 #pragma once
 
 #include <memory>

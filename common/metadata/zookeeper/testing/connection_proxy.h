@@ -51,17 +51,17 @@ public:
         for (const auto& pair : pairs_) pair->end();
         pairs_.clear();
     }
-    // New connections end at once.
+    // While set, the proxy closes new connections immediately.
     void refuse(bool refuse) { refuse_ = refuse; }
     // These drop all bytes in one direction, but keep the connection open.
     void lose_requests(bool lose) { lose_requests_ = lose; }
     void lose_replies(bool lose) { lose_replies_ = lose; }
     Trouble& trouble() { return trouble_; }
 
-    // Ends the session at the server as if it had expired; its owner hears of it when it connects again.
+    // Ends the session at the server as if it had expired. Its owner finds out when it reconnects.
     Task<void> end_session() {
         MR_CHECK(!password_.empty());
-        // A client that connects again meanwhile would take the session back.
+        // Refuse connections meanwhile, or a reconnecting client would revive the session.
         const bool refused = std::exchange(refuse_, true);
         Result<std::unique_ptr<ByteStream>> stream =
             co_await runtime_.network.connect(one_server(), Deadline::after(runtime_.clock, std::chrono::seconds{10}));
@@ -93,7 +93,7 @@ private:
         const std::vector<ByteView> pieces{std::as_bytes(std::span{request})};
         const Result<void> written = co_await stream.write(pieces);
         std::array<std::byte, 256> reply{};
-        // A server hangs up on a session that is over already.
+        // The server closes the connection if the session has already ended.
         if (written) std::ignore = co_await stream.read_some(reply);
     }
 

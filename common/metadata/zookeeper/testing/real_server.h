@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Debian's ZooKeeper server on a loopback port, in a temporary directory of its own. It ends with this object, or with
-// the thread that started it. Thread rule: one thread.
+// Runs Debian's ZooKeeper server on a loopback port, in its own temporary directory. The server stops when this object
+// is destroyed or the thread that started it exits. Thread rule: one thread.
 #pragma once
 
 #include <arpa/inet.h>
@@ -35,12 +35,12 @@ namespace millrace::metadata {
 
 class RealServers {
 public:
-    // scripts/install-tests.sh installs them.
+    // scripts/install-tests.sh installs the servers.
     static bool are_installed() {
         return std::filesystem::exists("/usr/share/java/zookeeper.jar") && std::filesystem::exists("/usr/bin/java");
     }
 
-    // One, or three that elect a leader.
+    // `count` is one, or three for an ensemble that elects a leader.
     explicit RealServers(std::size_t count) : servers_(count) {
         std::string pattern = (std::filesystem::temp_directory_path() / "millrace-zookeeper-XXXXXX").string();
         MR_CHECK(::mkdtemp(pattern.data()) != nullptr);
@@ -224,7 +224,7 @@ private:
             std::size_t done = 0;
             while (done + 12 <= text.size()) {
                 const std::size_t length = Bytes{std::string_view{text}.substr(done + 8, 4)}.number(4);
-                // Zeros that were allocated ahead, or a transaction that is being written.
+                // Stop at preallocated zeros, or at a transaction that is still being written.
                 if (length == 0 || done + 12 + length + 1 > text.size() || text[done + 12 + length] != 'B') break;
                 note(server, Bytes{std::string_view{text}.substr(done + 12, length)});
                 done += 12 + length + 1;
