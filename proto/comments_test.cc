@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Every field, enum value and message of our .proto files has a comment: what it means, its unit, who sends it.
+// Checks that every field, enum value and message in our .proto files has a comment that gives its meaning, its unit or
+// its sender.
 #include <google/protobuf/descriptor.pb.h>
 #include <gtest/gtest.h>
 
@@ -29,7 +30,7 @@ public:
         for (int i = 0; i < file_.enum_type_size(); ++i) enumeration({5, i}, file_.enum_type(i), "");
     }
 
-    // Of what has no comment worth the name.
+    // The names of the elements whose comment is missing or too short.
     const std::vector<std::string>& missing() const { return missing_; }
     std::size_t seen() const { return seen_; }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: the numbers, types and bytes of every message are those of our pages, which are what clients and older
-// versions of ourselves rely on. Method: the tables of the pages, an encoder that knows nothing but them, and
-// the generated code must all agree, both ways.
+// Goal: the field numbers, types and bytes of every message match the documentation, which clients and older Millrace
+// versions rely on. Method: the documented tables, an encoder driven only by those tables, and the generated code must
+// agree in both directions.
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/descriptor.pb.h>
 #include <gtest/gtest.h>
@@ -40,7 +40,7 @@ std::vector<Documented> documented() {
               records::TransactionsRecord::descriptor()->file(), records::DiskRecord::descriptor()->file()}}};
 }
 
-// "A.B": without the package.
+// Returns the name without its package, such as "A.B".
 template <class Descriptor>
 std::string short_name(const Descriptor& type) {
     return std::string{type.full_name().substr(type.file()->package().size() + 1)};
@@ -76,7 +76,7 @@ Page page_of(const Documented& one) {
     return page;
 }
 
-// A field as the page would have it.
+// Formats a field in the documentation's notation.
 std::string spelled(const gpb::FieldDescriptor& field) {
     std::string text = std::string{field.name()} + " " + std::to_string(field.number()) + ": ";
     if (field.is_map()) {
@@ -160,7 +160,7 @@ TEST(GoldenBytes, OfEveryMessageAreThoseOfThePageBothWays) {
     }
 }
 
-// The comparison above is worth something only if it can fail.
+// Checks that the comparison above can fail.
 TEST(GoldenBytes, DifferWhenThePageIsWrong) {
     const Documented one = documented().front();
     const std::string text = read_source(one.page);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The table of calls, the service's descriptor and the page say the same about every call.
+// Checks that the table of calls, the service descriptor and the documentation agree on every call.
 #include "proto/controller/methods.h"
 
 #include <google/protobuf/descriptor.h>
@@ -45,7 +45,7 @@ TEST(ControllerMethods, TravelUnderTheirFullNames) {
     }
 }
 
-// A token or a rule needs something to apply to.
+// Each call's permission, rule and token must fit its resource and its reply.
 TEST(ControllerMethods, AreConsistent) {
     for (const ControllerMethod& row : kControllerMethods) {
         EXPECT_EQ(row.permission == Permission::kNone, row.resource == Resource::kNone) << row.name;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Golden bytes of some messages, written out by hand. (golden_test.cc has all of them, from the page's tables.)
+// Hand-written golden bytes for some messages. golden_test.cc covers all messages, using the documented tables.
 #include <gtest/gtest.h>
 
 #include <string>

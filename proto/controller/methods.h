@@ -15,7 +15,7 @@ namespace millrace::proto {
 
 inline constexpr std::string_view kControllerService = "io.pravega.controller.stream.api.grpc.v1.ControllerService";
 
-// "/package.Service/<name>": how gRPC spells a call.
+// Returns the call's gRPC path: "/package.Service/<name>".
 inline std::string controller_method(std::string_view name) {
     std::string path = "/";
     path.append(kControllerService).append("/").append(name);
@@ -29,18 +29,18 @@ enum class Resource : std::uint8_t { kNone, kRoot, kScope, kStream, kKeyValueTab
 enum class Rule : std::uint8_t {
     kAlways,
     kReadWithoutToken,        // kRead is enough when the request's accessOperation is NONE
-    kReadForInternalStreams,  // kRead is enough for streams that clients keep for themselves
-    kReadForReaderGroups,     // kRead is enough while readers may manage their groups, as by default
-    kByOperation,             // the request's accessOperation says what is needed
+    kReadForInternalStreams,  // kRead is enough for the clients' internal streams
+    kReadForReaderGroups,     // kRead is enough if readers may manage their groups (the default)
+    kByOperation,             // the request's accessOperation determines the permission
     kListsReadable,           // the reply lists only objects that the caller may read
 };
 // The delegation token in the reply.
 enum class Token : std::uint8_t {
-    kNone,         // the reply has no place for one
+    kNone,         // the reply has no token field
     kEmpty,        // always ""
     kRead,         // for reading
     kReadUpdate,   // for reading and writing
-    kByOperation,  // for what the request's accessOperation says; "" where it is NONE
+    kByOperation,  // for the request's accessOperation; "" if that is NONE
 };
 
 struct ControllerMethod {

@@ -26,7 +26,7 @@ std::vector<std::string> split(std::string_view text, std::string_view separator
     }
 }
 
-// "name 3": false when it is something else.
+// Parses text such as "name 3". Returns false if it has another form.
 bool read_numbered(std::string_view text, std::string& name, int& number) {
     const std::size_t space = text.find(' ');
     if (space == std::string_view::npos || space == 0) return false;

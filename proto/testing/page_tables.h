@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The tables of our protocol pages, as tests read them: which messages, fields and enum values a page says there
-// are. Any thread.
+// Parses the tables in the protocol documentation, so that tests know which messages, fields and enum values a page
+// lists. Any thread.
 #pragma once
 
 #include <map>
@@ -25,14 +25,14 @@ struct PageMethod {
 };
 
 struct Page {
-    std::map<std::string, std::vector<PageField>> messages;  // by name with what it lies in: "A.B"
+    std::map<std::string, std::vector<PageField>> messages;  // keyed by nested name, such as "A.B"
     std::map<std::string, std::map<std::string, int>> enums;
     std::vector<PageMethod> methods;
-    std::vector<std::pair<std::string, std::string>> examples;  // name of the message, hex digits
-    std::vector<std::string> mistakes;                          // lines that cannot be read
+    std::vector<std::pair<std::string, std::string>> examples;  // (message name, hex digits) pairs
+    std::vector<std::string> mistakes;                          // lines that cannot be parsed
 };
 
-// Of a file in the source tree, whole; empty when it cannot be read.
+// Reads a whole file from the source tree. Returns an empty string on failure.
 std::string read_source(const std::string& path);
 Page parse_page(std::string_view text);
 

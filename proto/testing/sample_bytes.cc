@@ -14,9 +14,9 @@ namespace {
 
 namespace gpb = google::protobuf;
 
-// ---- Values: a function of the field's number and of which element it is ----
+// ---- Sample values, derived from the field number and the element index ----
 
-// Signed ones are negative in turn, so that all ten bytes of a varint are seen.
+// Every other signed value is negative, so that the samples include ten-byte varints.
 std::int64_t sample_integer(int number, int element, int bits) {
     std::int64_t value = number * 1000 + element * 7 + 1;
     if (bits == 64) value += std::int64_t{number} << 40;
@@ -31,7 +31,7 @@ std::string sample_text(int number, int element) {
     return "text " + std::to_string(number) + "." + std::to_string(element);
 }
 
-constexpr int kElements = 2;  // of a repeated field
+constexpr int kElements = 2;  // the number of elements in a repeated field
 
 // ---- The encoder ----
 
@@ -58,7 +58,7 @@ void put_block(std::string& out, int number, const std::string& content) {
     out += content;
 }
 
-// A scalar's bytes without its tag, and the tag's wire type; false: not a scalar that can be packed.
+// Writes a scalar without its tag, and reports the tag's wire type. Returns false if the type is not a packable scalar.
 bool put_scalar(std::string& out, const std::string& type, int number, int element, unsigned& wire_type) {
     wire_type = 0;
     if (type == "int32")
@@ -223,7 +223,7 @@ void fill(gpb::Message& message, Turn turn) {
                     break;
                 }
                 default:
-                    break;  // float: nothing has one; the bytes would differ
+                    break;  // float: no message has one, and its bytes would differ
             }
         }
     }

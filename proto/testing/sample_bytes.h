@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Bytes of messages, written from a page's tables alone: a protobuf encoder of a page that knows nothing of the
-// generated code. And the same messages, built by the names of their fields from the generated code. If the two
-// do not agree, the page or the code is wrong. Any thread.
+// Builds sample messages in two independent ways: with a protobuf encoder driven only by a documentation page's tables,
+// and with the generated code, by field name. If the two disagree, the page or the code is wrong. Any thread.
 #pragma once
 
 #include <google/protobuf/message.h>
@@ -14,16 +13,16 @@
 
 namespace millrace::proto::testing {
 
-// Which of several samples: fields of which only one can be set take turns.
+// Selects one of several samples. The fields of a oneof take turns across the samples.
 using Turn = int;
 
-// The message with every field set, as the page lays it out. `mistake` says what the page lacks.
+// Encodes the message with every field set, using the page's layout. `mistake` reports anything that the page lacks.
 std::string bytes_by_page(const Page& page, const std::string& message, Turn turn, std::string& mistake);
 
-// The same by the generated code.
+// Builds the same message with the generated code.
 std::unique_ptr<google::protobuf::Message> message_by_name(const google::protobuf::Descriptor& type, Turn turn);
 
-// How many turns show every field.
+// The number of samples needed to cover every field.
 int turns_of(const google::protobuf::Descriptor& type);
 
 }  // namespace millrace::proto::testing
