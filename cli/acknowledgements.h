@@ -25,7 +25,7 @@ public:
         std::uint64_t ended = 0;
         std::uint64_t acknowledged = 0;
         std::uint64_t all_up_to = 0;  // all events up to this number are stored or skipped
-        std::uint64_t apart = 0;      // later events being tracked, at one byte each
+        std::uint64_t apart = 0;      // the number of later events being tracked; each takes one byte
     };
     Totals totals() const;
 

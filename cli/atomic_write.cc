@@ -27,7 +27,7 @@ Result<void> outlast_outage(const CommandLine& line, const std::function<Result<
 }
 
 AtomicOutcome discard_transaction(const CommandLine& line, Transaction& transaction) {
-    // A transaction that the abort does not reach expires.
+    // Ignore errors: if the abort does not arrive, the transaction expires.
     (void)transaction.abort();
     remark(line, "nothing was written to the stream");
     return AtomicOutcome::kAborted;

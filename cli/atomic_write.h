@@ -9,7 +9,7 @@ namespace millrace::cli {
 
 enum class AtomicOutcome : std::uint8_t {
     kVisible,
-    kCommitted,  // but the command stopped waiting for the events to become visible
+    kCommitted,  // committed, but the command stopped waiting for the events to become visible
     kAborted,
     kUnknown,
 };

@@ -15,7 +15,7 @@
 namespace millrace::cli {
 namespace {
 
-// Unacknowledged bytes over all writers: enough for seconds of data, little enough for a laptop.
+// The limit on unacknowledged bytes across all writers. It holds seconds of data and still fits on a laptop.
 constexpr std::size_t kWriterMemoryBytes = 256ull * 1024 * 1024;
 
 std::string fixed(double value, int digits) {

@@ -53,14 +53,14 @@ private:
     std::int64_t begin_ns_;
 };
 
-// As a table or JSON {events, seconds, events_per_second, bytes_per_second, client_cpu_seconds, latency_us{p50, ...},
-// end_to_end_us{p50, ...}}, the last two where they were measured.
+// Prints the report as a table, or as JSON: {events, seconds, events_per_second, bytes_per_second, client_cpu_seconds,
+// latency_us{p50, ...}, end_to_end_us{p50, ...}}. The last two appear only if they were measured.
 int print_report(const CommandLine& line, const BenchReport& report);
 // Prints the acknowledgements of one interval as a line of text or of JSON {seconds, events,
 // latency_us{p50, ...}}. `seconds` counts from the start of the run to the end of the interval.
 int print_interval(const CommandLine& line, double seconds, const Histogram& latency_ns);
 
-// One writer per --writers on one client.
+// A client with as many writers as --writers requests.
 struct BenchWriters {
     std::unique_ptr<Client> client;
     std::vector<std::unique_ptr<EventWriter>> writers;  // destroyed before the client

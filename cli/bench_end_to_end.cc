@@ -13,7 +13,7 @@ namespace {
 // Give up if one event takes this long.
 constexpr std::chrono::minutes kEventMax{2};
 
-// The outcome of the event that is on its way, handed over from the client's thread.
+// Passes the outcome of the event in flight from the client's thread to the caller.
 class Acknowledgement {
 public:
     void set(const Result<void>& result) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace bench latency: how long one event takes when nothing else is on its way.
+// millrace bench latency: measures the latency of one event when no other is in flight.
 #include <algorithm>
 #include <condition_variable>
 #include <mutex>
@@ -16,8 +16,8 @@
 namespace millrace::cli {
 namespace {
 
-// Each writer has at most one event outstanding. Without a rate the next event is written from the
-// acknowledgement of the one before, on the client's thread, so that no wake-up of ours is measured.
+// Each writer has at most one event outstanding. Without a rate, the acknowledgement callback writes the next event on
+// the client's thread, so that the measurement includes none of the benchmark's own wake-ups.
 class LatencyRun {
 public:
     LatencyRun(const BenchArguments& arguments, const BenchLoad& load, BenchWriters& writers)
@@ -120,7 +120,7 @@ private:
     std::mutex mutex_;
     std::condition_variable changed_;
     std::uint64_t sent_ = 0;
-    std::vector<bool> busy_;  // by writer: an event is outstanding
+    std::vector<bool> busy_;  // per writer: whether an event is outstanding
     std::optional<Error> error_;
     Histogram histogram_;
 };

@@ -29,7 +29,7 @@ namespace millrace::cli {
 namespace {
 
 constexpr std::size_t kMiB = 1024 * 1024;
-// The area that is synced again and again, as a journal file is.
+// The size of the file that the benchmark syncs repeatedly, like a journal file.
 constexpr std::size_t kSyncFileBytes = 32 * kMiB;
 constexpr std::size_t kSyncs4k = 3'000;
 constexpr std::size_t kSyncs64k = 1'500;
@@ -54,7 +54,7 @@ double mb_per_second(std::size_t bytes, std::int64_t nanoseconds) {
     return static_cast<double>(bytes) / 1e6 / (static_cast<double>(std::max<std::int64_t>(1, nanoseconds)) / 1e9);
 }
 
-// Removed when it goes out of scope.
+// A temporary file that the destructor removes.
 class ScratchFile {
 public:
     static Result<ScratchFile> create(const std::string& directory) {
@@ -62,7 +62,7 @@ public:
         file.path_ = directory + "/millrace-limits-" + std::to_string(::getpid());
         file.direct_ = true;
         int fd = ::open(file.path_.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_DIRECT, 0600);
-        if (fd < 0 && errno == EINVAL) {  // a file system without direct I/O: tmpfs
+        if (fd < 0 && errno == EINVAL) {  // the file system lacks direct I/O, like tmpfs
             file.direct_ = false;
             fd = ::open(file.path_.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
         }

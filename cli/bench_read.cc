@@ -17,7 +17,7 @@ struct BenchReadArguments {
     std::uint64_t memory_mib = 16;
 };
 
-// Longer than a server's recovery takes.
+// This timeout is longer than a server's recovery.
 constexpr std::chrono::minutes kNextEventMax{2};
 
 Result<void> read_load(const BenchReadArguments& arguments, EventReader& reader, BenchReport& report) {

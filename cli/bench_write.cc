@@ -15,13 +15,13 @@
 namespace millrace::cli {
 namespace {
 
-// At full speed a clock reading per event would be part of what is measured.
+// At full speed, reading the clock for every event would distort the measurement.
 constexpr std::uint64_t kSampleEvery = 64;
-// Printing takes time of its own.
+// The shortest reporting interval, because printing takes time too.
 constexpr std::chrono::milliseconds kEveryMin{1};
 
 struct BenchWriteArguments : BenchArguments {
-    std::string every;  // a duration; empty: no intervals
+    std::string every;  // a duration; empty disables interval reports
 };
 
 // The client's thread records latencies, and the main thread reads them after closing the writers. The lock is taken
@@ -73,8 +73,8 @@ Result<void> write_load(const BenchArguments& arguments, const BenchLoad& load, 
     const bool paced = arguments.rate > 0;
     const double gap_ns = paced ? 1e9 / arguments.rate : 0;
     for (std::uint64_t i = 0; i < arguments.events && !latencies.print_failed(); ++i) {
-        // Latency counts from when the event was due, also when this loop comes late: otherwise a
-        // stall would hide the events that it kept from being sent.
+        // Measure latency from when the event was due, even if this loop is late. Otherwise a stall would hide the
+        // events that it delayed (coordinated omission).
         std::int64_t due = 0;
         if (paced) {
             due = begin + static_cast<std::int64_t>(static_cast<double>(i) * gap_ns);
@@ -91,7 +91,7 @@ Result<void> write_load(const BenchArguments& arguments, const BenchLoad& load, 
         if (load.keys.empty()) {
             MR_TRY_VOID(writer.write_unkeyed(load.payload, std::move(acknowledged)));
         } else {
-            // A multiplicative walk: neighbours go to different keys, and every run is the same.
+            // A multiplicative hash sends consecutive events to different keys, identically in every run.
             const std::size_t key = (i * 0x9E3779B97F4A7C15ull >> 16) % load.keys.size();
             MR_TRY_VOID(writer.write(load.keys[key], load.payload, std::move(acknowledged)));
         }

@@ -31,7 +31,7 @@ TEST(Histogram, StaysWithinOnePercentOverTheWholeRange) {
     for (std::uint64_t v = 1; v < std::uint64_t{1} << 62; v = v * 3 / 2 + 1) {
         Histogram histogram;
         histogram.record(v);
-        histogram.record(UINT64_MAX);  // so that the maximum does not hide the bucket's end
+        histogram.record(UINT64_MAX);  // keeps the maximum from capping the bucket's upper bound
         const auto got = static_cast<double>(histogram.at(0.5));
         EXPECT_GE(got, static_cast<double>(v));
         EXPECT_LT(got, static_cast<double>(v) * 1.01) << v;
@@ -155,7 +155,7 @@ TEST(KeyRule, TakesTheFirstGroupOrTheWholeMatch) {
     EXPECT_EQ((*KeyRule::regex("user=(\\w+) (\\w+)"))->key_of("x user=ann sold"), "ann");
     EXPECT_EQ((*KeyRule::regex("[0-9]+"))->key_of("order 4711 done"), "4711");
     EXPECT_EQ((*KeyRule::regex("[0-9]+"))->key_of("none"), std::nullopt);
-    // The group takes no part in the match.
+    // The capture group does not participate in the match.
     EXPECT_EQ((*KeyRule::regex("a(b)?"))->key_of("ac"), "");
 }
 
@@ -237,7 +237,7 @@ TEST(Output, PadsColumnsAndGroupsDigits) {
     EXPECT_EQ(with_commas(1234567), "1,234,567");
 }
 
-// --- the grammar, as far as no server is needed
+// --- command-line syntax that needs no server
 
 struct Ran {
     int code;

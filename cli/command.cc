@@ -15,7 +15,7 @@
 namespace millrace::cli {
 namespace {
 
-// Calls `each` with the parts between commas.
+// Calls `each` for every comma-separated part.
 template <class Each>
 Result<void> for_each_part(std::string_view text, Each each) {
     while (true) {

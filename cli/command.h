@@ -42,7 +42,7 @@ struct CommandLine {
     std::string command;  // "stream create", for messages
     std::function<int()> action;
 
-    // Settings as the flags gave them, by name, for those that the command has.
+    // The names and values of this command's settings that were given as flags.
     std::vector<std::pair<std::string, std::string>> flags;
     ClientSettings client;
     // The settings to load before the action. A server substitutes its own; null means that the command needs none.
@@ -89,7 +89,7 @@ CLI::Option* add_text_option(CLI::App& command, const char* name, std::optional<
 // --retry-timeout, for commands that stay connected.
 void add_retry_option(CLI::App& command, CommandLine& line);
 
-// The whole program. `arguments` without the program's name.
+// Runs the whole program. `arguments` excludes the program's name.
 int run(const std::vector<std::string>& arguments);
 
 // Prints "millrace <command>: <sentence>" to stderr and returns the exit code. A kInvalidArgument found before any
@@ -116,7 +116,7 @@ bool print_line(const CommandLine& line, std::string_view text);
 int report_done(const CommandLine& line, std::string_view text);
 // Returns valid UTF-8 even if a string in `json`, such as a file name, is invalid.
 std::string json_text(const nlohmann::ordered_json& json, int indent = -1);
-// Columns padded to equal width, two blanks between them; the first row heads the table.
+// Pads the columns to equal width and separates them with two spaces. The first row is the header.
 std::string format_table(const std::vector<std::vector<std::string>>& rows);
 // 1234567 -> "1,234,567"
 std::string with_commas(std::uint64_t number);

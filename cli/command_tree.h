@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The commands as data: for completion, for the reference, and for tests that look at all of them.
+// Inspects the command tree, for shell completion, the reference page, and tests that cover every command.
 #pragma once
 
 #include <functional>
@@ -18,8 +18,8 @@ namespace millrace::cli {
 std::vector<std::string> command_names(const CLI::App& app);
 // "--output", "--help"
 std::vector<std::string> option_names(const CLI::App& app);
-// Calls `each` with every command and the words that lead to it, groups such as "stream" before what is in them. The
-// root comes first, without words.
+// Calls `each` with every command and the words that invoke it. The root comes first, with no words, and a group such
+// as "stream" comes before its subcommands.
 void for_each_command(const CLI::App& root,
                       const std::function<void(const std::vector<std::string>& words, const CLI::App& command)>& each);
 bool is_group(const CLI::App& command);
@@ -35,7 +35,7 @@ bool takes_value(const CLI::Option& option);
 std::string type_of(const CLI::Option& option);
 // The alternatives of a type such as "table|json"; empty for other types.
 std::vector<std::string> choices_of(const CLI::Option& option);
-// Whether it is the name of a file or directory.
+// Whether the option's value is a file or directory name.
 bool is_path(const CLI::Option& option);
 
 }  // namespace millrace::cli

@@ -27,7 +27,7 @@ protected:
     CommandLine line;
 };
 
-// The words of each call of millrace in an example, as far as they belong to it.
+// Returns the words of each millrace invocation in a help example, without the rest of the shell line.
 std::vector<std::vector<std::string>> calls_in(const std::string& footer) {
     std::vector<std::vector<std::string>> calls;
     std::istringstream lines{footer.substr(footer.find("Examples:"))};
@@ -90,7 +90,7 @@ TEST_F(CommandTree, KnowsWhatAnOptionTakes) {
     EXPECT_TRUE(is_path(*positionals_of(*root.get_subcommand("write"))[1]));
 }
 
-// What the shells make of them is tested in tests/system/completion_test.py.
+// tests/system/completion_test.py runs the scripts in real shells.
 TEST_F(CommandTree, IsInTheScriptOfEveryShell) {
     for (const std::string& script : {bash_completion(root), zsh_completion(root), fish_completion(root)}) {
         EXPECT_NE(script.find("completion"), std::string::npos);

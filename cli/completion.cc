@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The scripts of bash and zsh walk the words of the line as far as they are commands, and then look up what may follow:
-// "<command> <option>" for a value, "<command>" for everything else.
+// The bash and zsh scripts first consume the leading command words of the line. Then they look up what may follow:
+// under "<command> <option>" for an option's value, and under "<command>" for everything else.
 #include "cli/completion.h"
 
 #include <string_view>
@@ -16,12 +16,12 @@ namespace {
 
 std::string bracketed(const std::string& words) { return "'" + words + "'"; }
 
-// 'stream create') or 'write --output'): the pattern of a case.
+// Builds a shell `case` pattern, such as 'stream create') or 'write --output').
 std::string case_of(const std::vector<std::string>& words, const std::string& option) {
     return bracketed(join(words, " ") + (option.empty() ? "" : (words.empty() ? "" : " ") + option));
 }
 
-// What every shell needs to know, as lines of a case statement.
+// The completion data for the shells, as lines of `case` statements.
 struct Cases {
     std::string groups;  // commands that have subcommands
     std::string values;  // option values
@@ -106,7 +106,7 @@ _millrace() {
 if [[ $funcstack[1] == _millrace ]]; then _millrace "$@"; else compdef _millrace millrace; fi
 )";
 
-// Replaces each @NAME@ of the frame.
+// Replaces each @NAME@ placeholder in the script template.
 std::string filled(std::string_view frame, const std::vector<std::pair<std::string_view, std::string>>& parts) {
     std::string text{frame};
     for (const auto& [name, part] : parts) text.replace(text.find(name), name.size(), part);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A picture is made in two steps: a grid of segment ids, key rows by epochs, and then lines wherever two
-// neighbours differ.
+// Drawing takes two steps. First, build a grid of segment ids, with key ranges as rows and epochs as columns. Then draw
+// a line wherever two neighbouring cells differ.
 #include "cli/epoch_picture.h"
 
 #include <algorithm>
@@ -14,11 +14,11 @@ namespace {
 
 constexpr std::size_t kColumnsLeast = 20;
 constexpr std::size_t kLinesLeast = 8;
-constexpr std::size_t kKeyWidth = 9;  // "0.002333"
-// The heading, and the two lines below that may say what is left out.
+constexpr std::size_t kKeyWidth = 9;  // the width of a key such as "0.002333"
+// Lines for the heading, and for up to two notes about omissions below the picture.
 constexpr std::size_t kOtherLines = 4;
 
-// The arms of a corner.
+// The directions in which lines leave a corner.
 enum Arm : unsigned { kUp = 1, kDown = 2, kLeft = 4, kRight = 8 };
 
 std::string_view corner(unsigned arms, bool unicode) {
@@ -36,7 +36,7 @@ std::string padded(std::string text, std::size_t width) {
     return text;
 }
 
-// As many digits as the column has.
+// Formats a key with as many digits as fit in its column.
 std::string spell_key(double key) {
     char text[32];
     std::snprintf(text, sizeof text, "%.4g", key);
@@ -85,7 +85,7 @@ private:
         first_ = all_.size() - std::min(all_.size(), fit);
     }
 
-    // A row is a stretch of keys that no epoch shown divides.
+    // A row is a key range that none of the displayed epochs splits.
     void choose_rows() {
         std::set<double> bounds;
         for (std::size_t e = first_; e < all_.size(); ++e) {
@@ -98,7 +98,7 @@ private:
             rows_ = every;
             return;
         }
-        // The first and the last, and the others evenly between them.
+        // Keep the first and last rows, and sample the others evenly.
         for (std::size_t i = 0; i < fit; ++i) rows_.push_back(every[fit == 1 ? 0 : i * (every.size() - 1) / (fit - 1)]);
     }
 
@@ -112,13 +112,13 @@ private:
         return trimmed(std::move(text));
     }
 
-    // Whether a line stands between two epochs, to the left of column `e`, in this row.
+    // Whether this row has a vertical line to the left of column `e`.
     bool upright(std::size_t row, std::size_t e) const {
         if (e == 0) return grid_[row][0].epoch() >= all_[first_].epoch;
         if (e == shown()) return frame_.sealed;
         return grid_[row][e] != grid_[row][e - 1];
     }
-    // Whether a line stands above this row in column `e`.
+    // Whether column `e` has a horizontal line above this row.
     bool level(std::size_t row, std::size_t e) const {
         if (row == 0 || row == rows_.size()) return true;
         return grid_[row][e] != grid_[row - 1][e];
@@ -145,7 +145,7 @@ private:
         for (std::size_t e = 0; e <= shown(); ++e) {
             text += corner(upright(row, e) ? kUp | kDown : 0, frame_.unicode);
             if (e == shown()) break;
-            // Named once, where the box begins.
+            // Label each box once, in its first cell.
             const bool begins = (e == 0 || upright(row, e)) && (row == 0 || level(row, e));
             text += padded(begins ? " " + label_of(grid_[row][e]) : "", cell_);
         }
@@ -175,10 +175,10 @@ private:
     const std::size_t columns_;
     const std::size_t lines_;
     std::size_t cell_ = 0;      // the width of an epoch's column, without its line
-    std::size_t first_ = 0;     // of the epochs shown, in all_
+    std::size_t first_ = 0;     // the index in all_ of the first epoch shown
     std::vector<double> rows_;  // the lowest key of each row shown
     std::size_t rows_of_all_ = 0;
-    std::vector<std::vector<SegmentId>> grid_;  // by row and epoch shown
+    std::vector<std::vector<SegmentId>> grid_;  // indexed by displayed row, then by displayed epoch
 };
 
 }  // namespace

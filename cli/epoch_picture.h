@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The epochs of a stream as a picture: key ranges downwards, epochs to the right, one box a segment. The box of a
-// segment that goes on is open to the right, and one that began before the first epoch shown is open to the left.
-// Pure functions; any thread.
+// Draws a stream's epochs: key ranges run downwards, epochs run to the right, and each segment is a box. A box is open
+// on the right if its segment continues, and on the left if the segment began before the first epoch shown. Pure
+// functions; any thread.
 #pragma once
 
 #include <cstddef>
@@ -14,10 +14,10 @@
 namespace millrace::cli {
 
 struct PictureFrame {
-    std::size_t columns = 80;  // at least 20 are used
-    std::size_t lines = 40;    // at least 8 are used
+    std::size_t columns = 80;  // the picture uses at least 20
+    std::size_t lines = 40;    // the picture uses at least 8
     bool unicode = true;       // box-drawing characters; otherwise + - |
-    bool sealed = false;       // the boxes of the last epoch end there
+    bool sealed = false;       // the stream is sealed, so the last epoch's boxes are closed on the right
 };
 
 // Draws as many of the newest epochs as fit, and omits rows evenly if there are too many. A line below the picture

@@ -22,7 +22,7 @@ public:
         epochs.push_back(std::move(first));
     }
 
-    // Replaces the segments of these numbers.
+    // Replaces the segments with these numbers.
     History& scale(const std::vector<std::int32_t>& old, const std::vector<KeyRange>& ranges) {
         EpochDescription epoch = epochs.back();
         epoch.epoch = StreamEpoch{epoch.epoch.number() + 1};
@@ -142,7 +142,7 @@ TEST(EpochPicture, StaysWithinItsFrame) {
     for (const std::size_t columns : {20u, 33u, 80u, 200u}) {
         for (const std::size_t lines : {8u, 24u, 57u}) {
             const std::string text = draw_epochs(history.epochs, {.columns = columns, .lines = lines});
-            // The line with the stream's name comes on top.
+            // Add one for the line with the stream's name, which the command prints above the picture.
             EXPECT_LE(height_of(text) + 1, lines) << columns << " x " << lines << "\n" << text;
             EXPECT_LE(widest_of(text), columns) << columns << " x " << lines << "\n" << text;
             EXPECT_NE(text.find("are left out"), std::string::npos);

@@ -15,13 +15,13 @@ namespace millrace::cli {
 
 class EventInput {
 public:
-    // Up to `size` bytes into `into`; 0 at the end of the input.
+    // Reads up to `size` bytes into `into`. Returns 0 at the end of the input.
     using Source = std::function<Result<std::size_t>(char* into, std::size_t size)>;
 
     virtual ~EventInput() = default;
 
     struct Item {
-        bool end = false;       // of the input; no text
+        bool end = false;       // the input has ended; `text` is empty
         std::string_view text;  // valid until the next call
     };
     // Returns the source's error, or one that names the event's number. An error ends the input.

@@ -112,7 +112,7 @@ TEST(Acknowledgements, KnowUpToWhichEventAllAreStored) {
 TEST(Acknowledgements, WakeWhoWaitsWhenEnoughHaveEnded) {
     Acknowledgements known{0};
     known.ended(1, true);
-    known.wait_until_ended(1, std::chrono::hours{1});  // at once
+    known.wait_until_ended(1, std::chrono::hours{1});  // returns immediately
     known.wait_until_ended(2, std::chrono::milliseconds{1});
     EXPECT_EQ(known.totals().ended, 1u) << "in vain";
     std::thread acknowledges{[&known] {

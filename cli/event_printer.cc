@@ -45,7 +45,7 @@ std::string event_json(const Event& event, const StreamName* stream) {
 }  // namespace
 
 void append_event(std::string& text, EventFormat format, const Event& event, const StreamName* stream) {
-    // Otherwise the newline after a large event would copy it once more.
+    // Reserve space, or appending the newline would copy a large event again.
     if (event.payload.size() > kOutputBytes) text.reserve(text.size() + event.payload.size() + kLengthBytes);
     if (format == EventFormat::kLengths) {
         const auto prefix = length_prefix(event.payload.size());
@@ -99,7 +99,7 @@ Result<void> EventPrinter::flush() {
 Result<void> EventPrinter::save() {
     if (!save_to_) return ok();
     saved_ns_ = now_ns();
-    // Truncation moves a reader on without an event.
+    // Truncation advances the reader's position without returning an event.
     saved_ = (cut_off_ ? written_ : reader_.position()).to_string() + "\n";
     if (!cut_off_) MR_TRY_VOID(output_.sync());
     return save_to_->save(saved_);

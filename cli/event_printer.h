@@ -22,7 +22,7 @@ enum class EventFormat : std::uint8_t {
     kLengths,  // four bytes of length, and the event
 };
 
-// JSON also names the `stream`, if there is one.
+// The JSON format includes `stream`, if given.
 void append_event(std::string& text, EventFormat format, const Event& event, const StreamName* stream = nullptr);
 
 class EventPrinter {
@@ -54,9 +54,9 @@ private:
     std::optional<SavedFile> save_to_;
     const EventReader& reader_;
     std::string buffer_;
-    std::vector<End> ends_;  // of the events in the buffer, when the position is saved
+    std::vector<End> ends_;  // one per buffered event; tracked only if the position is saved
     Position written_;       // the position at the start of the buffer
-    bool cut_off_ = false;   // the output did not take everything
+    bool cut_off_ = false;   // the output did not accept all bytes
     std::string saved_;
     std::int64_t saved_ns_;
 };

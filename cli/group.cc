@@ -20,13 +20,13 @@ namespace millrace::cli {
 namespace {
 
 struct GroupArguments {
-    std::string group;  // or scope
+    std::string group;  // a group's name, or a scope's
     std::vector<std::string> streams;
     std::string from = "head";
     std::string reset_to;
     std::string checkpoint_interval = "30s";
     std::optional<std::string> checkpoint_file;
-    std::string name;  // of a reader or a checkpoint
+    std::string name;  // the name of a reader or a checkpoint
     bool subscriber = false;
     bool if_not_exists = false;
 };

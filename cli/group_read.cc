@@ -11,7 +11,7 @@
 namespace millrace::cli {
 namespace {
 
-// Buffers events for stdout. After a failure it fails for ever, so that the group never counts a dropped event as read.
+// Buffers events for stdout. After a failure it keeps failing, so that the group never counts a dropped event as read.
 class GroupOutput {
 public:
     explicit GroupOutput(EventFormat format) : format_{format} {}
@@ -31,7 +31,7 @@ public:
         return state_;
     }
 
-    // Succeeds when all events are on disk, or the next program has taken them out of the pipe.
+    // Succeeds when all events are on disk, or the next program has read them from the pipe.
     Result<void> deliver() {
         if (!undelivered_) return ok();
         if (flush()) state_ = output_.drain();
@@ -69,7 +69,7 @@ public:
         catch_stop_signals();
 
         const auto printed = print_events();
-        // Also after a failure: the group need not repeat events that reached the output.
+        // Deliver even after a failure, so that the group need not repeat events that reached the output.
         const auto delivered = output_.deliver();
         const auto closed = delivered ? reader_->close() : delivered;
         if (closed && config.subscription == GroupConfig::Subscription::kReleaseAtCheckpoint) release_to_retention();
@@ -147,11 +147,11 @@ private:
         if (tail == tails_.end()) return true;
         const auto& ends = tail->second.offsets;
         if (const auto end = ends.find(segment); end != ends.end()) return offset < 0 || offset >= end->second;
-        return ends.upper_bound(segment) == ends.end();  // ids grow with time
+        return ends.upper_bound(segment) == ends.end();  // ids increase over time
     }
 
-    // Without --follow, the command ends when the group has reached the tail. It waits for a lagging member only until
-    // that member has outlived the takeover timeout, because then this reader will not inherit its segments.
+    // Without --follow, the command ends when the group has reached the tail. It waits for a lagging member for at most
+    // the takeover timeout: a member that survives that long is alive, so this reader will not inherit its segments.
     Result<bool> caught_up() {
         if (now_ns() < next_check_ns_) return false;
         if (const auto stored = reader_->commit(); !stored) {
@@ -194,7 +194,7 @@ private:
     Client& client_;
     GroupOutput output_;
     std::unique_ptr<GroupReader> reader_;
-    std::map<StreamName, Position> tails_;  // when the command started; empty with --follow
+    std::map<StreamName, Position> tails_;  // the tails when the command started; empty with --follow
     std::uint64_t events_ = 0;
     std::int64_t next_check_ns_ = 0;
     std::optional<std::int64_t> waiting_since_ns_;
@@ -219,7 +219,7 @@ int read_in_group(const CommandLine& line, const GroupRead& read) {
     if (!client) return fail_usage(line, client.error());
     const auto result = GroupReadCommand{line, read, **client}.run();
     if (result) return kDone;
-    // A program that closes the pipe, such as head, needs no explanation.
+    // Print no error if the next program, such as `head`, closed the pipe.
     return result.error().is(ErrorCode::kClosed) ? kFailed : fail(line, result.error());
 }
 

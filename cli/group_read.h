@@ -19,7 +19,7 @@ struct GroupRead {
     std::string reader;               // empty: a random name
     std::optional<StreamPlace> from;  // applies only if the command creates the group
     bool follow = false;
-    std::uint64_t count = 0;  // 0: all
+    std::uint64_t count = 0;  // how many events to read; 0 means all
     EventFormat format = EventFormat::kLines;
 };
 

@@ -57,7 +57,7 @@ private:
     int x_of(std::int64_t ms) const { return between(kLeft, kRight, view_.place_of(ms)); }
     static int y_of(double key) { return between(kTop, kBottom, key); }
 
-    // Path commands.
+    // Helpers that format SVG path commands.
     static std::string move_to(int x, int y) { return "M" + std::to_string(x) + " " + std::to_string(y); }
     static std::string across(int x) { return "H" + std::to_string(x); }
     static std::string down(int y) { return "V" + std::to_string(y); }

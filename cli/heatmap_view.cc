@@ -40,7 +40,7 @@ double HeatmapView::heat_limit() const {
     for (const Column& column : columns) {
         for (const Band& band : column.bands) hottest = std::max(hottest, heat(band));
     }
-    // The short overload before a split must not use up the scale.
+    // Cap the colour scale, so that the brief overload before a split does not dominate it.
     if (!per_keys && policy.target_rate > 0) hottest = std::min(hottest, 1.5 * policy.target_rate);
     return axis_limit(hottest);
 }

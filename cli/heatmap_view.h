@@ -22,7 +22,7 @@ struct HeatmapView {
     std::string title;
     std::vector<Column> columns;
     ScalingPolicy policy{};
-    bool per_keys = false;  // divide a rate by the width of its key range, instead of by its segments
+    bool per_keys = false;  // divide a rate by the width of its key range, not by its number of segments
 
     // Rates have the policy's unit, or events/s without a policy.
     std::string unit() const;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Counts values in log-linear buckets: exact below 256, and above that a bucket is at most 1/128 of
-// its values wide, so that every percentile is right to less than 1 % over the whole range of 64
-// bits in 58 KiB. Thread rule: one thread at a time.
+// Counts values in log-linear buckets. Values below 256 are exact; above that, a bucket's width is at most 1/128 of its
+// values. Percentiles are thus accurate to 1 % over the whole 64-bit range, and the buckets take 58 KiB. Thread rule:
+// one thread at a time.
 #pragma once
 
 #include <cstddef>
@@ -20,8 +20,7 @@ public:
 
     std::uint64_t count() const { return count_; }
     std::uint64_t max() const { return max_; }
-    // The least value that at least `share` (0 .. 1) of all values do not exceed, rounded up to its
-    // bucket's end; 0 when nothing was recorded.
+    // Returns the quantile for `share` (0 .. 1), rounded up to the end of its bucket, or 0 if nothing was recorded.
     std::uint64_t at(double share) const;
 
 private:

@@ -51,8 +51,7 @@ private:
     const std::uint32_t number_;
 };
 
-// RE2 takes time linear in the line, whatever the expression, and no stack: std::regex overflows it
-// on long lines.
+// RE2 runs in linear time for any expression and does not recurse. std::regex overflows the stack on long lines.
 class RegexKey final : public KeyRule {
 public:
     RegexKey(std::unique_ptr<re2::RE2> expression, std::unique_ptr<re2::RE2> of_bytes)

@@ -22,7 +22,7 @@ public:
     std::optional<std::string_view> key_of(std::string_view line);
 
     static std::unique_ptr<KeyRule> constant(std::string key);
-    // The nth (from 1) of the fields that blanks and tabs separate.
+    // The key is field `number`, counted from 1. Spaces and tabs separate the fields.
     static std::unique_ptr<KeyRule> field(std::uint32_t number);
     // The first group of the first match, or the whole match of an expression without groups.
     // kInvalidArgument quotes what is wrong with the expression.

@@ -34,7 +34,7 @@ private:
         std::size_t bytes = 0;
     };
     Result<Length> next_length();
-    // Up to `size` bytes, fewer only at the end of the input.
+    // Reads `size` bytes, or fewer at the end of the input.
     Result<std::size_t> take(char* into, std::size_t size);
     Error cut(std::size_t got, std::size_t wanted, std::string_view what) const;
     std::string where() const;
@@ -45,7 +45,7 @@ private:
     std::size_t begin_ = 0;  // [begin_, end_) holds the unread bytes
     std::size_t end_ = 0;
     std::string event_;
-    std::uint64_t taken_ = 0;      // bytes of the input
+    std::uint64_t taken_ = 0;      // input bytes consumed so far
     std::uint64_t begins_at_ = 0;  // the input offset of the event's length prefix
 };
 

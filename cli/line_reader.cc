@@ -72,7 +72,7 @@ Result<bool> LineReader::fill() {
         begin_ = 0;
     }
     if (buffer_.size() - end_ < kReadBytes / 2) {
-        // Saves the copies of further doublings. Untouched capacity costs no memory.
+        // Reserve the maximum now to avoid copying at each further doubling. Untouched capacity costs no memory.
         if (buffer_.size() > line_bytes_max_ / 4) buffer_.reserve(line_bytes_max_ + 2 * kReadBytes);
         buffer_.resize(buffer_.size() + kReadBytes);
     }

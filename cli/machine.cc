@@ -29,7 +29,7 @@ namespace millrace::cli {
 namespace {
 
 constexpr std::int64_t kNanosPerSecond = 1'000'000'000;
-// How late read_some() may notice a stop signal that another thread received.
+// The longest delay before read_some() notices a stop signal that another thread received.
 constexpr int kStopPollMs = 200;
 
 std::atomic<bool> stop_flag{false};

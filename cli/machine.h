@@ -41,10 +41,10 @@ struct TerminalSize {
 };
 // The size of the descriptor's terminal. Falls back to COLUMNS and LINES, then to the default.
 TerminalSize terminal_size(int descriptor);
-// Whether the environment's locale spells characters in UTF-8.
+// Whether the environment's locale uses UTF-8.
 bool locale_is_utf8();
 
-// "<what>: No such file or directory", with the code that fits an error number.
+// Turns an errno value into an Error with the matching code and a text like "<what>: No such file or directory".
 Error system_error(const std::string& what, int number);
 
 // Owns a descriptor.
@@ -75,9 +75,9 @@ Result<void> write_all(int descriptor, std::string_view bytes);
 // An id that distinguishes the directory from all others, even its copies, until the machine reboots.
 std::uint64_t place_of(const std::string& directory, const std::string& boot_id);
 
-// The whole of a small file (up to 1 MiB).
+// Reads a whole file of up to 1 MiB.
 Result<std::string> read_small_file(const std::string& path);
-// Names and values.
+// Returns (name, value) pairs.
 std::vector<std::pair<std::string, std::string>> environment_variables();
 
 // Reads this process's statistics from `proc`. Blocks, so do not call it on a shard.
@@ -90,7 +90,7 @@ bool stop_requested();
 
 // Makes a broken pipe fail write() instead of killing the process.
 void ignore_broken_pipes();
-// Lets the process have as many descriptors as the hard limit allows.
+// Raises the limit on open descriptors to the hard limit.
 void raise_descriptor_limit();
 // Sends READY=1 or STOPPING=1 to systemd if it expects notifications; see sd_notify(3). Ignores failures.
 void tell_service_manager(std::string_view state);

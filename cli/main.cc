@@ -5,7 +5,7 @@
 #include "cli/command.h"
 #include "cli/machine.h"
 
-// The system runs these before the constructors of shared libraries.
+// The loader runs these functions before the constructors of shared libraries.
 [[gnu::section(".preinit_array"),
   gnu::used]] static void (*const first_of_all)(int, char**, char**) = millrace::cli::keep_standard_streams;
 

@@ -21,7 +21,7 @@ std::string contents_of(const std::string& path) {
     return contents ? std::move(*contents) : std::string{};
 }
 
-// The number at the beginning; empty for "max".
+// Parses the leading number. Returns nothing for "max".
 std::optional<std::uint64_t> number_in(std::string_view text) {
     text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
     std::uint64_t number = 0;
@@ -33,7 +33,7 @@ bool lists(std::string_view words, std::string_view word) {
     return ("," + std::string{words} + ",").find("," + std::string{word} + ",") != std::string::npos;
 }
 
-// Blanks and backslashes stand in mountinfo as \040 and \134.
+// mountinfo escapes spaces and backslashes as \040 and \134.
 std::string plain_path(std::string_view escaped) {
     std::string path;
     for (std::size_t i = 0; i < escaped.size(); ++i) {

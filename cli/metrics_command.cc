@@ -75,7 +75,7 @@ std::string metrics_page() {
 int show_metrics(const CommandLine& line, bool markdown) {
     if (markdown) {
         std::string page = metrics_page();
-        page.pop_back();  // print_line() ends it
+        page.pop_back();  // print_line() adds the newline
         return print_line(line, page) ? kDone : kFailed;
     }
     std::vector<std::vector<std::string>> rows{{"NAME", "TYPE", "WHAT"}};

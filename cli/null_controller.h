@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The controller that goes with a NullServer: every stream exists, with one segment, in that server. Enough for
-// writers. Thread rule: the shard's executor. Lifetime: close() must have completed before destruction.
+// The controller for a NullServer. It reports that every stream exists and has one segment on that server, which is all
+// that writers need. Thread rule: the shard's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <memory>
@@ -12,7 +12,7 @@ namespace millrace::cli {
 
 class NullController {
 public:
-    // `segment_store`: where all segments are.
+    // `segment_store` is the address that the controller reports for every segment.
     static Task<Result<std::unique_ptr<NullController>>> start(rpc::Rpc& rpc, Endpoint listen, Endpoint segment_store);
 
     explicit NullController(std::unique_ptr<rpc::Server> server) : server_{std::move(server)} {}

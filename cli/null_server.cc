@@ -37,7 +37,7 @@ public:
 
 private:
     struct Writer {
-        std::int64_t* length = nullptr;  // of its segment
+        std::int64_t* length = nullptr;  // points to the length of the writer's segment
         std::int64_t acknowledged = kNoEventNumber;
         // The newest unacknowledged append, if there is one.
         bool ready = false;

@@ -26,7 +26,7 @@ constexpr std::int64_t kAfterStopNs = 1'000'000'000;
 
 Output::Output(int descriptor, std::string name) : name_{std::move(name)}, descriptor_{descriptor} {
     struct stat about{};
-    if (::fstat(descriptor, &about) != 0) return;  // the first write says why
+    if (::fstat(descriptor, &about) != 0) return;  // the first write will report the error
     if (S_ISSOCK(about.st_mode)) kind_ = Kind::kSocket;
     if (!S_ISFIFO(about.st_mode) && !is_terminal(descriptor)) return;
     kind_ = Kind::kWaits;
@@ -91,7 +91,7 @@ Result<void> Output::drain() const {
     struct stat about{};
     if (::fstat(descriptor_, &about) != 0 || !S_ISFIFO(about.st_mode)) return ok();
     std::int64_t give_up_ns = now_ns() + kAfterStopNs;
-    // The kernel has no event for an empty pipe.
+    // Poll, because the kernel does not signal when a pipe becomes empty.
     for (std::int64_t pause_ns = 100'000;; pause_ns = std::min<std::int64_t>(2 * pause_ns, 20'000'000)) {
         const bool abandoned = closed();
         int unread = 0;

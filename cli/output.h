@@ -15,11 +15,11 @@ namespace millrace::cli {
 
 class Output {
 public:
-    // The descriptor stays the caller's, and outlives this. `name`: for messages.
+    // The caller owns the descriptor and keeps it open while this object lives. `name` appears in messages.
     explicit Output(int descriptor, std::string name = "the output");
 
     struct Written {
-        std::size_t bytes = 0;  // all, unless there is an error
+        std::size_t bytes = 0;  // bytes written; all of them unless there is an error
         Result<void> result = ok();
     };
     // Waits until all bytes are written. Errors: kClosed (broken pipe), kCancelled (still blocked a second after
@@ -28,15 +28,15 @@ public:
 
     // Whether the pipe's reader has closed it.
     bool closed() const;
-    // Waits until the next program has taken everything out of a pipe; does nothing for other outputs. Fails like
+    // Waits until the next program has read everything from the pipe; does nothing for other outputs. Fails like
     // write().
     Result<void> drain() const;
-    // Makes what was written to a file durable; nothing to do for anything else.
+    // Syncs the output if it is a file; otherwise does nothing.
     Result<void> sync();
 
 private:
     enum class Kind : std::uint8_t {
-        kPlain,  // write() does not wait, or only for a disk
+        kPlain,  // write() blocks only for disk I/O, if at all
         kSocket,
         kWaits,
     };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace read: events to stdout, each followed by a newline.
+// millrace read: prints events to stdout, each followed by a newline.
 #include <iostream>
 #include <memory>
 #include <optional>
@@ -26,7 +26,7 @@ struct ReadArguments {
     std::optional<std::string> since;
     std::string until = "tail";
     bool follow = false;
-    std::uint64_t count = 0;  // 0: all
+    std::uint64_t count = 0;  // how many events to read; 0 means all
     std::optional<std::string> save_position;
     std::string framing = "lines";
     std::optional<std::string> group;
@@ -39,7 +39,7 @@ struct ReadSpan {
     StreamPlace until;
 };
 
-// How long one turn waits for an event: the delay until a stop signal or a closed pipe is noticed.
+// How long each loop iteration waits for an event. This bounds the delay in noticing a stop signal or a closed pipe.
 constexpr std::chrono::milliseconds kTurn{200};
 
 Result<void> read_events(const ReadArguments& arguments, EventReader& reader, const Output& output,
@@ -98,7 +98,7 @@ Result<ReaderOptions> locate_span(const ReadSpan& span, bool follow, StreamManag
     if (follow) return options;
     if (span.until.tail) {
         MR_TRY(const StreamDescription description, streams.describe(span.stream));
-        // A sealed stream has an end of its own.
+        // A sealed stream needs no end position.
         if (description.sealed) return options;
     }
     MR_TRY(options.until, locate(span.until, span.stream, streams));
@@ -131,7 +131,8 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
     const auto note = [&](const Result<void>& result) {
         if (result) return;
         code = kFailed;
-        // A program that closes the pipe (head, less) needs no explanation. A file that cannot be written fails twice.
+        // Print no error if the next program (head, less) closed the pipe. Report a repeated error only once: an
+        // unwritable file fails twice.
         if (result.error().is(ErrorCode::kClosed) || result.error().detail() == said) return;
         fail_to_read(line, result.error());
         said = result.error().detail();

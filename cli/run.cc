@@ -54,7 +54,7 @@ int complain(const std::string& command, const std::string& sentence) {
     return kUsage;
 }
 
-// docs/cli-reference.md
+// Prints the contents of docs/cli-reference.md.
 int print_reference() {
     CLI::App app;
     CommandLine line;

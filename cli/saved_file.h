@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A small file that a command writes again and again: the position of a reader.
-// Thread rule: one thread.
+// A small file that a command rewrites repeatedly, to save a reader's position. Thread rule: one thread.
 #pragma once
 
 #include <string>
@@ -29,7 +28,7 @@ private:
     Result<void> replace(std::string_view contents) const;
     Result<void> overwrite(std::string_view contents) const;
 
-    std::string given_;   // for messages
+    std::string given_;   // the path as the user gave it, for messages
     std::string target_;  // the path with links resolved; empty for a pipe or device
     Descriptor opened_;   // the pipe or device
 };

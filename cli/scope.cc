@@ -54,7 +54,7 @@ int delete_scope(const CommandLine& line, const ScopeArguments& arguments) {
     if (auto legal = check_user_name("scope", arguments.scope); !legal) return fail_usage(line, legal.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    // The plain call comes first even with --recursive, because only it reports a misspelled scope.
+    // Try a plain delete first even with --recursive, because only that call reports a misspelled scope.
     auto deleted = (*client)->streams().delete_scope(arguments.scope);
     if (!deleted && deleted.error().is(ErrorCode::kFailedPrecondition)) {
         const std::string advice = " is not empty. Delete its streams, reader groups and tables, or use --recursive";

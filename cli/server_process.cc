@@ -25,11 +25,11 @@ int run_server_process(const ServerSettings& settings, std::function<Task<int>(A
     int code = kFailed;
     {
         AsioRuntimeOptions options;
-        options.blocking_threads = 8;  // tables that wait for RocksDB should leave threads for the metadata
+        options.blocking_threads = 8;  // leaves threads for metadata while tables wait for RocksDB
         AsioRuntime runtime{options};
         code = runtime.run_main([&]() -> Task<int> { return serve(runtime); });
     }
-    // Everything else has ended in order. If nobody reads stderr, the log's thread would wait for ever.
+    // Everything else has shut down cleanly. If nobody reads stderr, the log thread would block forever.
     if (!log_line::stop_background(kLogPatience)) exit_at_once(code);
     return code;
 }

@@ -15,13 +15,13 @@
 
 namespace millrace::cli {
 
-// How long a process that ends waits for a slow stderr.
+// How long an exiting process waits for a slow stderr.
 inline constexpr std::chrono::milliseconds kLogPatience{1000};
 
 // Runs `serve` on the process's shard and returns its exit code.
 int run_server_process(const ServerSettings& settings, std::function<Task<int>(AsioRuntime&)> serve);
 
-// Health and metrics. `health` gives the present state each time, and outlives the server.
+// Serves the health and metrics pages. `health` returns the current state and must outlive the server.
 Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Runtime runtime, const ServerSettings& settings,
                                                                  std::function<const telemetry::Health&()> health);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace settings: the values that would be used and where they come from, or the page that lists all.
+// millrace settings: prints the effective settings and their sources, or the reference page of all settings.
 #include <memory>
 #include <string>
 

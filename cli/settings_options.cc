@@ -48,7 +48,7 @@ Result<void> load_settings(const CommandLine& line, config::SettingsSet& setting
     for (const config::SettingsSet* set : others) {
         for (const std::string& name : set->names()) sources.other_names.push_back(name);
     }
-    // Variables of the test programs.
+    // The test programs use these variables.
     sources.other_variables = {"MILLRACE_SEED", "MILLRACE_SEEDS", "MILLRACE_FIRST_SEED", "MILLRACE_PROBES",
                                "MILLRACE_SIM_TRACE"};
     sources.allow_missing = allow_missing;

@@ -19,10 +19,11 @@ void add_setting_flag(CLI::App& command, CommandLine& line, const config::Settin
 // Returns the errors of SettingsSet::load.
 Result<void> load_settings(const CommandLine& line, config::SettingsSet& settings, bool allow_missing = false);
 
-// Variables that Kubernetes puts into every container of a namespace with a service called "millrace-...".
+// Whether Kubernetes set this variable. If a service is named "millrace-...", Kubernetes injects such variables into
+// every container in its namespace.
 bool is_service_link(std::string_view variable, std::string_view value);
 
-// Name, value and source of each, as a table or JSON.
+// Formats each setting's name, value and source as a table or as JSON.
 std::string format_settings(const config::SettingsSet& settings, bool json);
 
 }  // namespace millrace::cli

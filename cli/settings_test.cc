@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Settings as the program reads them, and the pages that are generated from the code.
+// Tests how the program loads settings, and the pages that are generated from the code.
 #include <unistd.h>
 
 #include <cstdlib>
@@ -152,7 +152,7 @@ TEST_F(SettingsOfTheProgram, HaveTheDefaultsOfTheRooms) {
     EXPECT_EQ(std::chrono::nanoseconds{*settings.retention_period}, controller::ControllerOptions{}.retention_period);
     EXPECT_EQ(settings.http().connections_max, telemetry::HttpServerOptions{}.connections_max);
     EXPECT_EQ(settings.http().request_time, telemetry::HttpServerOptions{}.request_time);
-    // A name says its unit, or the value does.
+    // Either a setting's name or its value must state the unit.
     for (const config::SettingBase* setting : settings.all()) {
         if (setting->type() == "bytes") EXPECT_NE(setting->name().find("-bytes"), std::string::npos) << setting->name();
         if (setting->type().starts_with("time")) EXPECT_TRUE(setting->name().ends_with("-seconds")) << setting->name();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps two servers of a machine off one long-term storage. A copy of a data directory refers to the storage of the
-// original, and a server on it would delete objects that the original still needs.
+// Prevents two servers on one machine from using the same long-term storage. A copy of a data directory refers to the
+// storage of the original, and a server on it would delete objects that the original still needs.
 #pragma once
 
 #include <string>

@@ -42,7 +42,7 @@ TEST(StorageLock, KeepsOtherServersAwayAndNotTheSameOneUnderAnotherPath) {
     const Result<void> mounted = claim("mounted");
     EXPECT_TRUE(mounted.ok()) << mounted.error().detail();
 
-    // A copy of the storage is free, and so is one whose note is damaged.
+    // A copy of the storage can be claimed, and so can one whose OWNER file is damaged.
     const auto claim_copy = [&root] { return claim_storage(root / "copy", root / "other"); };
     std::filesystem::copy(root / "storage", root / "copy");
     EXPECT_TRUE(claim_copy().ok());

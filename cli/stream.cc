@@ -19,7 +19,7 @@ namespace {
 using Json = nlohmann::ordered_json;
 
 struct StreamArguments {
-    std::string stream;  // or scope
+    std::string stream;  // a stream's name, or a scope's
     std::int32_t segments = 1;
     std::string seal;
     std::string ranges;
@@ -28,7 +28,7 @@ struct StreamArguments {
     bool if_not_exists = false;
 };
 
-// Shortest text that reads back as the same number.
+// Returns the shortest text that parses back to the same number.
 std::string exact(double number) {
     char text[32];
     const auto [end, error] = std::to_chars(text, text + sizeof text, number);

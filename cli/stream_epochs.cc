@@ -19,7 +19,7 @@ using EpochsJson = nlohmann::ordered_json;
 
 struct EpochsArguments {
     std::string stream;
-    std::size_t last = 0;  // 0: all for JSON, what fits for a picture
+    std::size_t last = 0;  // 0 means all epochs for JSON, and as many as fit for a picture
 };
 
 std::string epochs_json(const StreamName& name, bool sealed, const std::vector<EpochDescription>& epochs) {

@@ -24,7 +24,7 @@ Result<std::chrono::system_clock::time_point> parse_time_option(const CommandLin
 Result<StreamPlace> parse_place(const CommandLine& line, const std::string& option, const std::string& text,
                                 const std::optional<StreamName>& stream) {
     if (text == "head" || text == "tail") return StreamPlace{.tail = text == "tail"};
-    // Every position has an '@', and no time has one.
+    // A position always contains '@'; a time never does.
     const bool like_a_time = text.find('@') == std::string::npos && text.find_first_of("0123456789") == 0;
     if (like_a_time || parse_time(text, instant_now())) {
         MR_TRY(const auto time, parse_time_option(line, option, text));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A place in a stream as an option names it: head, tail, a position, @FILE or a time.
+// A place in a stream, as given in a command-line option: head, tail, a position, @FILE or a time.
 #pragma once
 
 #include <optional>
@@ -18,8 +18,8 @@ struct StreamPlace {
     std::optional<std::chrono::system_clock::time_point> time{};
 };
 
-// Errors begin with `option`. Both functions say on stderr which zone a local time uses, and if a time is in the
-// future.
+// Errors begin with `option`. Both functions print a notice to stderr that names the zone of a local time, and another
+// if the time is in the future.
 Result<StreamPlace> parse_place(const CommandLine& line, const std::string& option, const std::string& text,
                                 const std::optional<StreamName>& stream);
 Result<std::chrono::system_clock::time_point> parse_time_option(const CommandLine& line, const std::string& option,

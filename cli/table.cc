@@ -25,7 +25,7 @@ struct TableArguments {
     bool raw = false;
 };
 
-// An action returns its exit code or an error.
+// Each action returns an exit code or an error.
 class TableCommand {
 public:
     using Action = Result<int> (TableCommand::*)();
@@ -37,7 +37,7 @@ public:
         if (const auto parsed = parse_arguments(action); !parsed) return fail_usage(line_, parsed.error());
         const Result<int> code = (this->*action)();
         if (code) return *code;
-        // A program that closes the pipe, such as `head`, needs no explanation.
+        // Print no error if the next program, such as `head`, closed the pipe.
         return code.error().is(ErrorCode::kClosed) && output_failed_ ? kFailed : fail(line_, code.error());
     }
 
@@ -112,7 +112,7 @@ public:
     }
 
 private:
-    // Finds every mistake that needs no server.
+    // Reports every mistake that can be detected without a server.
     Result<void> parse_arguments(Action action) {
         TableScan& scan = arguments_.scan;
         const bool selects = scan.primary || scan.from || scan.to || !scan.prefix.empty() || scan.keys_only;

@@ -21,11 +21,11 @@ class TableLoader {
 public:
     explicit TableLoader(Table& table) : table_{table} {}
 
-    // False once any line has failed.
+    // Returns false once any line has failed.
     bool put(std::uint64_t line, TablePut entry) {
         const TableKey key = entry.key.trimmed();
         {
-            // Requests in flight have no order, so a key's line waits for its previous one.
+            // Requests in flight may be reordered, so wait for the previous line with the same key.
             std::unique_lock lock{mutex_};
             answered_.wait(lock, [&] { return !in_flight_.contains(key); });
             if (error_) return false;

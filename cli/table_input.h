@@ -10,7 +10,7 @@
 
 namespace millrace::cli {
 
-// The whole input. kTooLarge: it does not fit into a value.
+// Reads the whole input as one value. kTooLarge: the input exceeds the limit for a value.
 Result<std::string> read_table_value(const std::string& path);
 
 // Puts one entry for each line that is not empty, many at a time, and returns their number. The last line of a key

@@ -17,9 +17,9 @@ struct TableText {
     bool hex = false;
     bool with_secondary = false;
 
-    // An argument of the command line, which has no escapes.
+    // Parses a command-line argument. Arguments have no escape sequences.
     Result<std::string> parse_argument(std::string_view text) const;
-    // KEY, the secondary key if the table has one, and VALUE. The value may contain further tabs.
+    // Parses a line: KEY, the secondary key if the table has one, and VALUE. The value may contain further tabs.
     Result<TablePut> parse_line(std::string_view line) const;
 
     // The results are UTF-8 without control characters, apart from the tab between the two keys.

@@ -60,7 +60,7 @@ int with_transaction(const CommandLine& line, const TransactionArguments& argume
     if (!id) return fail_usage(line, id.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    // Every server grants the shortest lease.
+    // Use the shortest lease, which every server accepts.
     const auto writer = (*client)->create_transactional_writer(*name, {.lease = std::chrono::seconds{10}});
     return writer ? act(**writer, *id) : fail(line, writer.error());
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace version: of the program, of its source where that is known, and of the protocols that it speaks.
+// millrace version: prints the versions of the program, its source (if known) and the protocols that it supports.
 #include <memory>
 #include <string>
 

@@ -39,10 +39,10 @@ Error not_a_time(std::string_view text, const std::string& why) {
     return Error{ErrorCode::kInvalidArgument, "'" + std::string{text.substr(0, 100)} + "' is not a time: " + why};
 }
 
-// REQUIRES: at most nine digits; none count as 0.
+// Returns 0 for an empty string. REQUIRES: at most nine digits.
 int digits_value(const std::string& digits) { return digits.empty() ? 0 : std::stoi(digits); }
 
-// A bare number is no age: it could as well be a year or a Unix time.
+// A bare number is not an age, because it could also be a year or a Unix time.
 std::optional<chrono::milliseconds> parse_age(const std::string& text) {
     static const RE2 kPart{
         R"( *(\d{1,12}(?:\.\d{1,9})?) *(ms|s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:ours?)?|d(?:ays?)?|w(?:eeks?)?))"};
@@ -67,7 +67,7 @@ Result<ParsedTime> resolve_local(std::string_view text, Instant reading, bool wh
     const Instant by_new_offset = reading - local_offset(reading + chrono::days{1});
     const bool old_fits = by_old_offset + local_offset(by_old_offset) == reading;
     const bool new_fits = by_new_offset + local_offset(by_new_offset) == reading;
-    // A day whose midnight is skipped starts at the jump.
+    // If a clock change skips midnight, the day starts at the change.
     if (!old_fits && !new_fits && !whole_day) {
         return not_a_time(text, "this machine's clocks skip it when they change to " + local_zone(by_old_offset) +
                                     ". Choose another time, or add an offset such as " + offset_text(by_old_offset));

@@ -29,7 +29,7 @@ Result<ParsedTime> parse_time(std::string_view text, Instant now);
 
 // "2026-12-18T10:00:00Z", with milliseconds if there are any.
 std::string format_utc(Instant time);
-// In the local zone, by a strftime pattern.
+// Formats the time in the local zone, using a strftime pattern.
 std::string format_local(Instant time, const char* pattern);
 // The local zone at that time: "CET, UTC+01:00", or "UTC".
 std::string local_zone(Instant time);

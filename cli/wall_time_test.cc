@@ -15,7 +15,7 @@ protected:
     static constexpr Instant kNow =
         std::chrono::sys_days{std::chrono::year{2026} / 12 / 18} + std::chrono::minutes{23 * 60 + 30};
 
-    // Rules instead of names, so that the tests need no zone files.
+    // Use TZ rules instead of zone names, so that the tests need no zone files.
     TimeText() { use_zone("CET-1CEST,M3.5.0,M10.5.0/3"); }
     ~TimeText() override { ::unsetenv("TZ"); }
     static void use_zone(const char* rule) { ::setenv("TZ", rule, 1); }

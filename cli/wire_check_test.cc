@@ -28,11 +28,11 @@ WriterId wire_writer() {
 
 struct Checked {
     std::vector<std::string> lines;
-    std::string error;  // empty: none
+    std::string error;  // empty if there was no error
     std::string summary;
 };
 
-// Fed `step` bytes at a time.
+// Runs the check, feeding it `step` bytes at a time.
 Checked checked(ByteView bytes, WireSide side = WireSide::kEither, std::size_t step = SIZE_MAX) {
     Checked result;
     WireStream stream{side, [&result](std::string_view line) {

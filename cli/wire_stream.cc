@@ -16,7 +16,7 @@ std::string counted(std::uint64_t count, const char* what) {
     return with_commas(count) + " " + what + (count == 1 ? "" : "s");
 }
 
-// How many whole events `data` starts with, and their bytes.
+// The number and total size of the whole events at the start of `data`.
 struct EventRun {
     std::uint64_t events = 0;
     std::size_t bytes = 0;
@@ -36,7 +36,7 @@ EventRun events_at_front(ByteView data) {
     return run;
 }
 
-// What an AppendBlock holds, as far as can be told without its AppendBlockEnd.
+// Describes an AppendBlock's contents, as far as possible without its AppendBlockEnd.
 std::string nesting_of(ByteView data) {
     const EventRun run = events_at_front(data);
     std::string text = "holds " + counted(run.events, "event") + " in " + counted(run.bytes, "byte");

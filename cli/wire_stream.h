@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The core of `millrace wire-check`. It splits one direction of a data-port connection into frames, prints one per
-// line, tracks append blocks, and stops at the first damage.
-// Memory: one frame (16 MiB), an append block that is open, and the writers of a connection.
-// Thread rule: one thread.
+// line, tracks append blocks, and stops at the first damage. It holds one frame (16 MiB), the open append block and the
+// connection's writers in memory. Thread rule: one thread.
 #pragma once
 
 #include <array>
@@ -22,12 +21,12 @@
 
 namespace millrace::cli {
 
-// Who sent the bytes.
+// Which side sent the bytes.
 enum class WireSide { kEither, kClient, kServer };
 
 class WireStream {
 public:
-    // A line without its newline. An error ends the check.
+    // Prints one line, which has no trailing newline. An error ends the check.
     using Print = std::function<Result<void>(std::string_view line)>;
 
     WireStream(WireSide side, Print print) : side_{side}, print_{std::move(print)} {}
@@ -45,7 +44,7 @@ private:
     Result<void> take_frame(ByteView payload, wire::FrameType type);
     Result<void> check_side(wire::FrameType type) const;
     Result<std::string> follow_appends(wire::Message& message);
-    // Captures may begin after the set-up of a writer; its appends are followed all the same.
+    // A capture may start after a writer's set-up. This lets the check track that writer's appends anyway.
     void set_up_if_unknown(const WriterId& writer);
     Result<std::string> note_append(const wire::Append& append);
     Error damage(const std::string& what) const;
@@ -56,7 +55,7 @@ private:
     std::uint64_t offset_ = 0;  // where the current frame starts
 
     wire::AppendAssembler assembler_;
-    std::optional<std::uint64_t> open_block_;  // its offset
+    std::optional<std::uint64_t> open_block_;  // the offset of the open append block, if any
 
     std::uint64_t frames_ = 0;
     std::map<std::string, std::uint64_t> frames_by_name_;
@@ -69,9 +68,9 @@ private:
 // Decodes hex text such as "00 ff" incrementally. Allows blanks, and comments from '#' to the end of the line.
 class HexText {
 public:
-    // Appends the bytes to `out`. kCorrupt names line and column of anything else.
+    // Appends the decoded bytes to `out`. Invalid text yields kCorrupt with its line and column.
     Result<void> feed(std::string_view text, ByteBuffer& out);
-    // kCorrupt: half a byte is left.
+    // kCorrupt: the text has an odd number of hex digits.
     Result<void> finish() const;
 
 private:

@@ -17,7 +17,7 @@ class WriteProgress {
 public:
     WriteProgress(const EventWriter& writer, std::string_view noun, std::chrono::nanoseconds patience);
 
-    // Cheap enough to call for every few events: `events` of `bytes` have been handed to the writer.
+    // Reports how many events and bytes the writer has accepted. Cheap enough to call every few events.
     void show(std::uint64_t events, std::uint64_t bytes);
     void wipe();
 

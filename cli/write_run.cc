@@ -8,11 +8,11 @@
 namespace millrace::cli {
 namespace {
 
-// Below the writer's own limit, at which write() would block without noticing a stop signal.
+// This is below the writer's own limit, at which write() would block without noticing a stop signal.
 constexpr std::uint64_t kOutstandingMax = WriteRun::kWriterMemoryBytes * 2 / 3;
 // Limits the out-of-order acknowledgements to track while one segment stalls.
 constexpr std::uint64_t kApartMax = 4 * 1024 * 1024;
-// The run checks for room after either amount, because small events cost more than their bytes.
+// The run checks the outstanding limit after this many bytes or events, because small events cost more than their size.
 constexpr std::uint64_t kBytesPerLook = 1024 * 1024;
 constexpr std::uint64_t kEventsPerLook = 4096;
 // A waiting run checks for stop signals and updates the progress line at this interval.
@@ -88,7 +88,7 @@ Result<void> WriteRun::wait_for_room() {
     progress_.begin_waiting();
     const auto full = [this] {
         const std::uint64_t outstanding = writer_.stats().outstanding_bytes;
-        // A writer that failed has nothing outstanding: the next write says why.
+        // A failed writer has nothing outstanding, so the next write reports its error.
         return outstanding > kOutstandingMax || (outstanding > 0 && acknowledged().apart > kApartMax);
     };
     while (full()) {
@@ -119,7 +119,7 @@ Result<void> WriteRun::settle() {
         acknowledgements_.wait_until_ended(totals_.events, kBetweenLooks);
     }
     progress_.wipe();
-    // Nothing is outstanding any more: it only says why something failed.
+    // Nothing is outstanding now, so close() only reports the reason for a failure.
     return writer_.close();
 }
 

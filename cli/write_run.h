@@ -55,7 +55,7 @@ public:
     Result<void> settle();
     void wipe_progress() { progress_.wipe(); }
 
-    // Where to begin again after a failure.
+    // Tells the user where to resume after a failure.
     std::string how_to_go_on() const;
 
     const WriteTotals& totals() const { return totals_; }
@@ -72,7 +72,7 @@ private:
     EventWriter& writer_;
     WriteProgress progress_;
     const std::chrono::nanoseconds patience_;
-    const std::chrono::nanoseconds retry_;  // 0: for ever
+    const std::chrono::nanoseconds retry_;  // 0 means no limit
     Acknowledgements acknowledgements_;
     WriteTotals totals_;
     std::string numbered_;
