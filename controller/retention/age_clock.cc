@@ -20,7 +20,7 @@ constexpr std::int64_t kRecordEveryMs = ms(std::chrono::minutes{10});
 constexpr std::int64_t kEvenForMs = ms(std::chrono::hours{1});
 // Ignore smaller jumps: time servers make such corrections routinely, and they do not matter for retention.
 constexpr std::int64_t kJumpMs = ms(std::chrono::seconds{10});
-// 2025-01-01: machines without a battery start in 1970, or when their system was built.
+// 2025-01-01. A machine without a clock battery boots in 1970, or at the build date of its system.
 constexpr std::int64_t kBeforeThisProgramMs = 1'735'689'600'000;
 constexpr int kOffTimesMax = 64;
 
@@ -109,7 +109,8 @@ Task<Result<void>> AgeClock::begin() {
     Result<records::AgeClockRecord> stored = co_await store_.age_clock();
     if (!stored && !stored.error().is(ErrorCode::kCorrupt)) co_return std::move(stored).error();
     if (!stored) MR_LOG_WARN("the ages of events are estimated anew", {"reason", stored.error().to_string()});
-    // The record is up to ten minutes old. A follower that now leads knows how far the last leader's clock has come.
+    // The stored record is up to ten minutes old. A follower that has become the leader knows a more recent value of
+    // the previous leader's clock.
     const bool followed = source_ == Source::kLeader && stored && stored->run() == now_.run();
     const std::int64_t unrecorded_ms = followed ? std::max<std::int64_t>(running_ms() - stored->time_ms(), 0) : 0;
     source_ = Source::kNone;

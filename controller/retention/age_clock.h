@@ -69,8 +69,8 @@ private:
     store::StreamStore& store_;
     Source source_ = Source::kNone;
     std::int64_t lag_ms_ = 0;         // how far a follower's clock may be behind the leader's
-    records::AgeClockRecord now_;     // as of the last look
-    std::int64_t seen_wall_ms_ = 0;   // at the last look
+    records::AgeClockRecord now_;     // the most recent sample
+    std::int64_t seen_wall_ms_ = 0;   // the wall time of the most recent sample
     std::int64_t even_since_ms_ = 0;  // the uptime at the wall clock's last jump, or at the first sample
     std::int64_t recorded_ms_ = 0;    // this clock's value when it was last persisted
 };

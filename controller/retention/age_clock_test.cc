@@ -22,7 +22,7 @@ protected:
     const StreamName week_{"s", "week"};
     const StreamName minute_{"s", "minute"};
 
-    // One event each, of a hundred bytes, and a round that sees them.
+    // Writes one 100-byte event to each stream, and runs a round that sees them.
     void begin() {
         create(config(week_, 1, pb::RetentionPolicy::TIME, kWeek.count()));
         create(config(minute_, 1, pb::RetentionPolicy::TIME, 60'000));
@@ -207,7 +207,7 @@ TEST_F(Aging, AMachineThatIsNeverOnForLongStillGetsRidOfItsEvents) {
 // Retention sets from before the age clock existed. They hold wall times, which may be wrong.
 class AgingOfOldPlaces : public Aging {
 protected:
-    // The last places were recorded while the wall clock was ahead, the first before.
+    // Restamps the cuts as if the wall clock had been correct for the first one, and ahead for the others.
     void make_old(std::chrono::milliseconds ahead) {
         records::RetentionSetRecord set = *cluster_.retention_set(week_);
         const std::int64_t wall = cluster_.node().runtime().clock.wall_now().time_since_epoch().count();

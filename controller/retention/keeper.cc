@@ -19,7 +19,8 @@ using records::StreamRecord;
 using stream::CutMark;
 using stream::RetentionPolicy;
 
-// A segment of a cut is an id, below 2^48 as epochs end at 64,000, and an offset: varints of 7 and 9 bytes at most.
+// Each segment of a cut takes two varints: at most 7 bytes for the id (below 2^48, because epochs end at 64,000) and at
+// most 9 for the offset.
 static_assert(kCutSegmentsMax * (7 + 9) + kCutsMax * 64 <= metadata::kMaxValueBytes);
 
 CutMark mark_of(const AgeClock& clock, const RetentionCutRecord& cut) {
@@ -61,7 +62,7 @@ bool bring_back_from_future(const AgeClock& clock, std::vector<RetentionCutRecor
     return any;
 }
 
-// The stream was changed or deleted meanwhile.
+// Whether the error means that the stream was changed or deleted meanwhile.
 bool meant_another(const Error& error) {
     return error.is(ErrorCode::kVersionMismatch) || error.is(ErrorCode::kNotFound);
 }

@@ -51,14 +51,14 @@ private:
 
     Task<Result<KeptFor>> keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
                                       SharedSubscribers subscribers);
-    // Counts the cuts that satisfy `is_true`. They must form a prefix of the list.
+    // Counts the cuts that satisfy `is_true`. These cuts must form a prefix of the list.
     Task<Result<std::size_t>> count(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
                                     std::function<bool(const stream::Cut&)> is_true);
     Task<Result<std::size_t>> before_head(StreamName name, store::SharedStream stream,
                                           std::shared_ptr<const Cuts> cuts);
     Task<Result<Read>> read_by_all(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
                                    std::vector<records::SubscriberCutRecord> readers, SharedSubscribers subscribers);
-    // Does nothing if the policy or the subscribers have changed.
+    // Starts the truncation, unless the policy or the subscribers have changed.
     Task<Result<void>> begin_truncation(StreamName name, std::uint64_t nonce, stream::RetentionPolicy policy,
                                         records::StreamCutRecord cut, metadata::Version subscribers);
 

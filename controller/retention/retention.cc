@@ -26,7 +26,8 @@ constexpr int kFirstLooks = 10;
 
 void Retention::start(std::chrono::nanoseconds period) {
     gate_.spawn(runtime_.executor, [this, period]() -> Task<void> {
-        // The leader may be starting as well. That should neither cost a whole period nor cause a warning.
+        // The leader may be starting as well. Retry quickly, so that this neither costs a whole period nor logs a
+        // warning.
         for (int look = 0; look < kFirstLooks && !stopped_ && !share_.leads(); ++look) {
             if (!share_.is_empty() && co_await set_clock()) break;
             if (!stopped_) co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kBetweenFirstLooks);

@@ -52,7 +52,7 @@ private:
     Task<Result<void>> keep_all(std::shared_ptr<Tally> tally);
     Task<void> keep_some(std::vector<StreamName> streams, std::shared_ptr<Tally> tally);
     void tell(const Tally& tally, const Result<void>& listed);
-    // Logs that a group holds truncation back: once per stream, for as long as the stream has subscribers.
+    // Logs that a reader group delays truncation. Logs once per stream, for as long as the stream has subscribers.
     void tell_kept(const StreamName& stream, const stream::ReaderGroupName& group);
 
     Runtime runtime_;

@@ -48,7 +48,7 @@ TEST_F(RetentionRounds, TruncateByTime) {
         EXPECT_EQ(segment(kName, 0).start, i < 6 ? 0 : 10 * (i - 5)) << i;
         cluster_.world().run_for(10s);
     }
-    // Nothing is written any more, and all of it gets old.
+    // The writes stop, and all data ages out.
     cluster_.world().run_for(70s);
     round();
     EXPECT_EQ(cluster_.head(kName), (Cluster::Offsets{{0, 200}}));
@@ -151,7 +151,7 @@ TEST_F(RetentionRounds, ADamagedRecordHoldsUpNoOther) {
     bad[1].mutable_cuts(1)->clear_cut();
     bad[2].mutable_cuts(1)->mutable_cut()->set_offsets(0, -1);
     bad[3].mutable_cuts(1)->set_bytes(INT64_MAX);
-    bad[4].mutable_cuts(0)->set_bytes(1);  // more than the next one's
+    bad[4].mutable_cuts(0)->set_bytes(1);  // more bytes than the next cut has
     bad[5].mutable_cuts(0)->set_time_ms(-1);
     bad[6].mutable_cuts(1)->mutable_cut()->set_segments(0, 77);  // the stream has no such segment
     std::vector<std::string> values{"no record"};
@@ -181,7 +181,7 @@ TEST_F(RetentionRounds, CutsOfAnEarlierStreamOfTheNameMeanNothing) {
     ASSERT_EQ(cluster_.seal(kName), pb::UpdateStreamStatus::SUCCESS);
     ASSERT_EQ(cluster_.remove(kName), pb::DeleteStreamStatus::SUCCESS);
     create(config(kName, 1, pb::RetentionPolicy::SIZE, 100));
-    // As if it had been on its way all the time.
+    // Simulate a delayed write of the deleted stream's cuts, which arrives after the new stream exists.
     ASSERT_TRUE(cluster_.world()
                     .run([&]() -> Task<Result<metadata::ChangeId>> {
                         return cluster_.metadata.set(store::retention_path(kName).node, late.SerializeAsString(),

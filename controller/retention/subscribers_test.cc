@@ -174,7 +174,7 @@ TEST_F(Subscribed, ReadersMayBeInTheMidstOfAScale) {
     const std::int64_t right = SegmentId::of(3, StreamEpoch{1}).value;
     write_and_look(1, read_, left);
     write_and_look(1, read_, right);
-    // All of the first segment, and the start of its successors.
+    // The group has read all of the first segment, and has started on its successors.
     EXPECT_EQ(has_read({{1, 50}, {left, 100}, {right, 0}}), pb::UpdateSubscriberStatus::SUCCESS);
     round();
     EXPECT_EQ(cluster_.head(read_), (Cluster::Offsets{{0, 100}, {1, 0}})) << "half of the second was not read";

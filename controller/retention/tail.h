@@ -14,8 +14,8 @@
 namespace millrace::controller::retention {
 
 struct Tail {
-    records::StreamCutRecord cut;    // of the current epoch's segments
-    std::int64_t bytes = 0;          // continues the count of `since`, or starts at 0
+    records::StreamCutRecord cut;    // the end of each segment in the current epoch
+    std::int64_t bytes = 0;          // the stream's size, counted on from `since`, or from 0 without it
     bool lies_before_since = false;  // a segment is shorter than in `since`: the store has lost data
 };
 

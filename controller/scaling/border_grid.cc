@@ -9,7 +9,7 @@
 namespace millrace::controller::scaling {
 
 BorderGrid::BorderGrid(std::size_t first_segments) {
-    // About 48 cells leave some borders to spare, for the cells that must split further.
+    // A grid of about 48 cells leaves spare borders for cells that must split further.
     const std::size_t cells_each = std::min((48 + first_segments - 1) / first_segments, kRangesMax / first_segments);
     for (const KeyRange& range : stream::even_ranges(first_segments)) {
         for (std::size_t i = 0; i < cells_each; ++i) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The borders that splits prefer. Pravega's Rust writer, and the Python one on top of it, remembers every border that
-// it has ever seen, and panics at the 64th. So a stream reuses a small set for as long as its load allows. Pure.
+// The preferred borders between key ranges, for splits. Pravega's Rust writer, and the Python one on top of it,
+// remembers every border that it has ever seen, and panics at the 64th. A stream therefore reuses a small set of
+// borders for as long as its load allows. Pure.
 #pragma once
 
 #include <cstddef>

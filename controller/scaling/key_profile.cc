@@ -8,7 +8,7 @@ namespace millrace::controller::scaling {
 
 namespace {
 
-// Keys change, so this much of the load counts as spread evenly, whatever the profile says.
+// The distribution of keys changes over time, so treat this share of the load as uniform regardless of the profile.
 constexpr double kDoubt = 0.02;
 constexpr double kLeastLoad = 1e-6;
 

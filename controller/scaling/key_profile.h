@@ -16,9 +16,9 @@ class KeyProfile {
 public:
     // Sets the range's total load, and keeps the known distribution within the range.
     void learn(KeyRange range, double load);
-    // Divides the range into `parts` with about the same load. Their bounds are bit-identical with their neighbours'.
+    // Divides the range into `parts` with about the same load. Adjacent parts share a bit-identical bound.
     std::vector<KeyRange> divide(KeyRange range, std::size_t parts) const;
-    // The share of the load that the busiest of these neighbours has.
+    // The busiest part's share of the load of these adjacent parts.
     double largest_share(const std::vector<KeyRange>& parts) const;
     // Forgets detail until at most this many pieces are left. REQUIRES: at least 1.
     void shrink_to(std::size_t pieces);

@@ -71,7 +71,7 @@ void LoadHistory::append(Heatmap::Column column) {
     }
 }
 
-// Merges the pair that is narrowest for its age.
+// Merges the two adjacent columns that span the least time relative to their age, so old history gets coarser first.
 void LoadHistory::merge_two(std::int64_t now_ms) {
     const auto cost = [&](std::size_t i) {
         const std::int64_t end = columns_[i + 1].end_ms;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The recent load of one stream, for its heatmap. The history has a bounded size: old columns merge into wider ones.
-// Times are milliseconds on a monotonic clock, so a jump of the wall clock cannot tear it. Pure.
+// Times are milliseconds on a monotonic clock, so a jump of the wall clock cannot distort the history. Pure.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ public:
 
     // Adds a column up to `now_ms`. `segments` has a band for each segment. REQUIRES: columns_max >= 1.
     void add(std::int64_t now_ms, const Bands& segments, std::size_t columns_max);
-    // Shows `now_ms` as `wall_ms`.
+    // Builds the heatmap, in which the monotonic time `now_ms` appears as the wall time `wall_ms`.
     cluster::Heatmap heatmap(std::int64_t now_ms, std::int64_t wall_ms) const;
 
 private:

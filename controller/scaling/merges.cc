@@ -10,9 +10,9 @@
 namespace millrace::controller::scaling {
 
 std::vector<MergeRun> choose_merges(std::vector<MergeCandidate> candidates, double load_limit, std::size_t removable) {
-    // The first candidate of each run holds the sums of the run.
+    // The first candidate of each run accumulates the run's load and width.
     std::set<std::size_t> begins{candidates.size()};
-    using Border = std::pair<double, std::size_t>;  // its cost when last seen, and the candidate above it
+    using Border = std::pair<double, std::size_t>;  // the last computed cost, and the upper candidate's index
     std::priority_queue<Border, std::vector<Border>, std::greater<>> borders;
     for (std::size_t i = 0; i < candidates.size(); ++i) {
         begins.insert(i);
@@ -24,7 +24,7 @@ std::vector<MergeRun> choose_merges(std::vector<MergeCandidate> candidates, doub
         const MergeCandidate& upper = candidates[index];
         MergeCandidate& lower = candidates[*std::prev(begins.find(index))];
         if (lower.load + upper.load >= load_limit) continue;
-        // The widths decide between idle pairs. Costs only grow, so a stale border just goes back into the queue.
+        // The widths break ties between idle pairs. Costs only grow, so a stale border just goes back into the queue.
         if (const double cost = lower.load + upper.load + (lower.width + upper.width) / 10; cost > seen) {
             borders.emplace(cost, index);
             continue;

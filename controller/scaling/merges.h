@@ -11,8 +11,8 @@ namespace millrace::controller::scaling {
 
 struct MergeCandidate {
     double load = 0;
-    double width = 0;          // of its key range
-    bool joins_lower = false;  // it may merge with the candidate before it
+    double width = 0;          // the width of the segment's key range
+    bool joins_lower = false;  // whether it may merge with the previous candidate
 };
 
 // The candidates [begin, end) become one segment.
@@ -21,7 +21,7 @@ struct MergeRun {
     std::size_t end = 0;
 };
 
-// Each run has less than `load_limit`, and all together remove at most `removable` segments.
+// Each returned run has a load below `load_limit`. Together, the runs remove at most `removable` segments.
 std::vector<MergeRun> choose_merges(std::vector<MergeCandidate> candidates, double load_limit, std::size_t removable);
 
 }  // namespace millrace::controller::scaling

@@ -17,7 +17,7 @@ enum class Mode : std::uint8_t {
 
 struct Options {
     Mode mode = Mode::kFast;
-    std::chrono::nanoseconds window = std::chrono::seconds{3};  // of kFast
+    std::chrono::nanoseconds window = std::chrono::seconds{3};  // the measurement window in kFast mode
     std::size_t segments_max = 1000;
 };
 

@@ -14,7 +14,7 @@ namespace millrace::controller::scaling {
 
 namespace {
 
-// A load counts as lasting when this many periods in a row show it.
+// A load counts as sustained after this many consecutive periods.
 constexpr int kPeriods = 3;
 // Batching writers leave idle seconds, so the planner also looks at periods of this many windows.
 constexpr int kWindowsOfLongPeriod = 3;
@@ -50,7 +50,7 @@ void Planner::follow(const stream::Epoch& epoch, double now) {
     auto old = before.begin();
     for (const stream::Segment& segment : epoch.segments) {
         while (old != before.end() && old->segment.range.high <= segment.range.low) ++old;
-        // A rolling transaction brings a segment back under its number, in a new epoch.
+        // A roll for a transaction's commit recreates a segment with its old number in a new epoch.
         if (old != before.end() && old->segment.id.number() == segment.id.number()) {
             old->segment = segment;
             if (std::exchange(lower_is_new, false)) old->mergeable_for = 0;
@@ -135,7 +135,7 @@ bool Planner::judge_split(std::size_t begin, std::size_t end) {
     return true;
 }
 
-// All segments at once, because only loads of the same moment can be compared.
+// Learns from all segments at once, because only simultaneous loads are comparable.
 void Planner::learn() {
     for (const Tracked& one : segments_) {
         const std::optional<double> load = one.rates.mean(window());
@@ -164,8 +164,8 @@ std::optional<double> Planner::load_to_split(Tracked& one) const {
     const std::optional<double> load = overload(one);
     if (one.hot_key_load) {
         if (load && *one.hot_key_load == 0) one.hot_key_load = load;
-        // The key has cooled down, or the load has changed so much that other keys may cause it. If they do not, one
-        // more split shows that.
+        // The key has cooled down, or the load has changed so much that other keys may cause it. One more split will
+        // show whether they do.
         const bool changed = load ? *load < *one.hot_key_load / 2 || *load > *one.hot_key_load * 2
                                   : merge_load(one).value_or(1) < kMergeBelow;
         if (!changed) return std::nullopt;
@@ -215,7 +215,7 @@ void Planner::plan_splits(Plan& plan) {
 
 // ---- Merges ----
 
-// Never below kMergeBelow for a segment that overload() wants to split.
+// The result is never below kMergeBelow for a segment that overload() wants to split.
 std::optional<double> Planner::merge_load(const Tracked& one) const {
     if (options_.mode == Mode::kSlow) {
         if (one.rates.age() < RateRecord::kAverageSeconds[3]) return std::nullopt;

@@ -19,7 +19,7 @@ namespace millrace::controller::scaling {
 struct Bounds {
     std::size_t min_segments = 1;
     std::size_t max_segments = stream::kMaxSegments;
-    std::size_t factor = 2;  // the most parts of a split in Mode::kSlow
+    std::size_t factor = 2;  // the maximum number of parts per split in Mode::kSlow
 };
 
 struct Plan {
@@ -30,8 +30,8 @@ struct Plan {
 
 class Planner {
 public:
-    // A split aims at this load for each part. Neighbours merge when they have less than kMergeBelow together. The gaps
-    // between these two and the target are the hysteresis.
+    // A split aims at kSplitTo as the load of each part. Neighbours merge when their combined load is below
+    // kMergeBelow. The gaps between these two values and the target provide hysteresis.
     static constexpr double kSplitTo = 0.8;
     static constexpr double kMergeBelow = 0.6;
     static constexpr std::size_t kPartsMax = 64;
@@ -40,11 +40,11 @@ public:
 
     Planner(Options options, Bounds bounds) : options_{options}, bounds_{bounds} {}
 
-    // The stream has these segments now, whoever has scaled it. `now` is in seconds on any monotonic clock.
+    // Adopts the stream's current segments, regardless of who scaled it. `now` is in seconds on any monotonic clock.
     void follow(const stream::Epoch& epoch, double now);
-    // `index` counts the epoch's segments in the order of keys.
+    // Records a segment's load. `index` is the segment's position in the epoch, in key order.
     void measure(std::size_t index, double seconds, double load);
-    // Call it once after each round of measurements. Empty: the stream stays as it is.
+    // Call this once after each round of measurements. Returns nothing if the stream should not scale.
     std::optional<Plan> decide(double now);
 
     // Segments that stay above the target because splits do not spread their load.
@@ -55,32 +55,32 @@ private:
         stream::Segment segment;
         RateRecord rates{};
         double measured = 0;  // seconds since the last decision
-        // For how many seconds it could have merged with its lower neighbour.
+        // How many seconds the segment has been eligible to merge with its lower neighbour.
         double mergeable_for = 0;
         std::optional<double> merged_at{};
-        // Set until the planner has compared the parts of the split that made it.
+        // The segment that was split to create this one. Set until the planner has compared the parts of that split.
         std::optional<stream::Segment> parent{};
-        // Splits in a row that left nearly all load in one part, and how much they narrowed its range.
+        // The number of consecutive splits that left nearly all load in one part, and how much they narrowed the range.
         int futile_splits = 0;
         double narrowed = 1;
         std::optional<double> hot_key_load{};
-        bool batched = false;  // its load has idle seconds, so a short rest is no reason to merge
+        bool batched = false;  // the load comes in bursts, so a short pause is no reason to merge
     };
 
     double window() const { return std::chrono::duration<double>{options_.window}.count(); }
     std::size_t segments_max() const { return std::min(bounds_.max_segments, options_.segments_max); }
     void judge_splits();
-    // Compares the parts [begin, end) of one split. False: it is too early for that.
+    // Compares the parts [begin, end) of one split. Returns false if it is too early to compare them.
     bool judge_split(std::size_t begin, std::size_t end);
     void learn();
     // The load that calls for a split, if there is one.
     std::optional<double> overload(const Tracked& one) const;
-    // The load that counts for a merge. Empty: too little is known.
+    // The load on which a merge decision is based. Empty if there are too few measurements.
     std::optional<double> merge_load(const Tracked& one) const;
-    // The load that counts for a split. Empty: no split is needed, or it would not help. Also updates what the planner
-    // knows about the kind of load.
+    // The load on which a split is based. Empty if a split is unnecessary or would not help. Also updates what the
+    // planner knows about the kind of load.
     std::optional<double> load_to_split(Tracked& one) const;
-    // Fewer than two ranges: the segment cannot split.
+    // Returns the ranges to split the segment into, or fewer than two if it cannot split.
     std::vector<KeyRange> parts_of(const Tracked& one, double load, std::size_t most) const;
     double merge_patience(double now);
     void plan_splits(Plan& plan);
@@ -89,9 +89,9 @@ private:
     Options options_;
     Bounds bounds_;
     std::int32_t epoch_ = 0;
-    std::vector<Tracked> segments_;  // in the order of keys
+    std::vector<Tracked> segments_;  // sorted by key range
     KeyProfile profile_;
-    // Merges that a split undid soon after, and when this number last changed.
+    // The number of merges that a split soon undid, and when that number last changed.
     int regrets_ = 0;
     double regrets_at_ = 0;
 };

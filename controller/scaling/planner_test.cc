@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The planner against models of a load. Every plan must pass the checks of a real scale.
+// Tests the planner with modelled loads. Every plan must pass the checks of a real scale.
 #include "controller/scaling/planner.h"
 
 #include <gtest/gtest.h>
@@ -58,7 +58,7 @@ struct ModelStream {
     std::size_t least;
     Planner planner;
     stream::Epoch epoch;
-    std::set<double> borders;  // that the stream ever had
+    std::set<double> borders;  // all borders that the stream ever had
     double now = 0;
 };
 

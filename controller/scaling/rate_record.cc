@@ -7,7 +7,7 @@ namespace millrace::controller::scaling {
 
 namespace {
 
-// Three reports of 0.999 s make a window of 3 s.
+// The rounding tolerance, so that three reports of 0.999 s fill a window of 3 s.
 constexpr double kRoundingSeconds = 0.05;
 
 }  // namespace

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The recent rates of one segment. Its time is the time for which a store has measured the segment, so an outage
-// counts neither as load nor as rest. Rates are multiples of the stream's target. Pure.
+// The recent rates of one segment. Time advances only while a store measures the segment, so an outage counts as
+// neither busy nor idle. Rates are multiples of the stream's target. Pure.
 #pragma once
 
 #include <array>
@@ -21,7 +21,7 @@ public:
         double median = 0;
         double highest = 0;
     };
-    // Compares the means of the last `blocks` periods of `seconds` each. Empty: the record is too short.
+    // Compares the means of the last `blocks` periods of `seconds` each. Returns nothing if the record is too short.
     std::optional<Spread> spread(int blocks, double seconds) const;
     std::optional<double> mean(double seconds) const;
 

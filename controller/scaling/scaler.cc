@@ -13,15 +13,15 @@ namespace millrace::controller::scaling {
 
 namespace {
 
-// A round starts when every store has reported, so that it has one report of each. It waits this long for a missing
-// one.
+// A round starts once every store has reported, so that it has one report from each. The scaler waits at most this long
+// for a missing report.
 constexpr std::chrono::milliseconds kRoundPatience{1500};
 // Reread periodically, because the report of a policy change may get lost.
 constexpr std::chrono::minutes kReadRecordEvery{1};
 constexpr std::chrono::seconds kRetryStreamAfter{5};
-// After this time without a report on a group, another controller has it.
+// If no report on a group of streams arrives for this long, another controller has taken the group over.
 constexpr std::chrono::minutes kForgetGroupAfter{1};
-// Bands in the histories of all streams, about 16 MiB.
+// The limit on bands in the histories of all streams. This many take about 16 MiB.
 constexpr std::size_t kHistoryBands = 512 * 1024;
 
 }  // namespace
@@ -135,8 +135,8 @@ void Scaler::update_metrics() {
     metrics_.hot_keys.set(static_cast<double>(hot_keys));
 }
 
-// A failure ends the step for this round, because it usually means that the metadata store is away. The stream that
-// failed sits out some rounds, so a damaged record cannot stop the others.
+// A failure ends the step for this round, because it usually means that the metadata store is unavailable. The stream
+// that failed is skipped for some rounds, so a damaged record cannot stop the others.
 Task<void> Scaler::for_streams(std::vector<std::string> names, Step step) {
     if (names.empty()) co_return;
     const Result<void> done =
@@ -186,7 +186,7 @@ Task<Result<void>> Scaler::start_scale(StreamName name) {
     store::begin_scale(now, scale);
     const Result<void> stored =
         co_await store_.update(name, std::move(stream), std::move(now), service::Intent::kBegins);
-    // Also after a failure: the write may have taken effect.
+    // Kick even after a failure, because the write may have taken effect.
     engine_.kick(name);
     if (!stored) co_return service::decide_again(stored.error()) ? ok() : stored;
     metrics_.splits.add(watched.plan->splits);

@@ -43,7 +43,7 @@ private:
         std::unique_ptr<StreamMetrics> metrics;
     };
     struct Group {
-        std::vector<double> measured;  // seconds by container, since the last round
+        std::vector<double> measured;  // for each container, the seconds measured since the last round
         MonotonicTime reported_at;
     };
     using Step = Task<Result<void>> (Scaler::*)(StreamName);

@@ -27,7 +27,7 @@ struct ScalingMetrics {
 // The newest column of a stream's heatmap. The series disappear with this object.
 class StreamMetrics {
 public:
-    // Series cost memory here and in Prometheus, so only this many streams have them at a time.
+    // Series cost memory here and in Prometheus, so only this many streams export series at a time.
     static constexpr std::size_t kStreamsMax = 100;
     static constexpr std::size_t kKeyRanges = 8;
 

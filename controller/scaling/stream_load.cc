@@ -42,7 +42,7 @@ void StreamLoad::follow(const StreamName& name, const records::StreamRecord& rec
     const bool scales = record.config().scale_type() != service::pb::ScalingPolicy::FIXED_NUM_SEGMENTS &&
                         record.config().target_rate() > 0 && record.state() != records::StreamRecord::SEALED;
     if (!places_.empty() && matches(record) && scales == has_policy()) return;
-    // A rolling transaction passes through the key ranges of its own epoch for a moment.
+    // A roll for a transaction's commit briefly restores the key ranges of that transaction's epoch.
     const bool may_roll = record.has_scale() && record.current().reference_epoch() != record.current().epoch();
     if (may_roll && !places_.empty() && record.nonce() == nonce_) return;
 
@@ -88,7 +88,7 @@ cluster::Heatmap::Band StreamLoad::take_rates(std::int32_t number, KeyRange keys
 
 std::vector<bool> StreamLoad::add_older_transactions(std::span<const double> measured) {
     std::vector<bool> covered(rates_.size());
-    // The round of a scale still has the last appends of ordinary writers to the replaced segments.
+    // The round in which a scale happened still includes ordinary writers' last appends to the replaced segments.
     if (std::exchange(just_scaled_, false) || amounts_.empty()) return covered;
     for (const auto& [number, replaced] : replaced_) {
         const double seconds = measured[replaced.container.number()];
@@ -138,7 +138,7 @@ std::optional<Plan> StreamLoad::end_round(std::span<const double> measured, std:
         const double seconds = measured[places_[i].container.number()];
         if (seconds > 0 && !covered[i]) planner_->measure(i, seconds, load_of(rates_[i]));
     }
-    // The rest belongs to sealed segments, or to a new stream of this name.
+    // Any remaining load belongs to sealed segments, or to a new stream of this name.
     stale_ = stale_ || !amounts_.empty();
     amounts_.clear();
     history_.add(now_ms, rates_, columns_max);

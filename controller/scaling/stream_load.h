@@ -31,9 +31,9 @@ public:
     bool matches(const records::StreamRecord& record) const;
     void mark_stale() { stale_ = true; }
 
-    // Nobody has written for a while, and nothing can merge. Such a stream needs no rounds.
+    // Whether the stream needs no rounds, because it has had no writes for a while and nothing can merge.
     bool is_dormant() const;
-    // Ends a round of measurements. `measured` says for how many seconds stores have reported on each container.
+    // Ends a round of measurements. `measured` holds, for each container, the seconds that its reports covered.
     std::optional<Plan> end_round(std::span<const double> measured, std::int64_t now_ms, std::size_t columns_max);
 
     std::uint64_t nonce() const { return nonce_; }
@@ -54,7 +54,7 @@ private:
         int unmeasured_rounds = 0;
     };
 
-    // A transaction that began before a scale goes on writing to the key ranges of its own epoch.
+    // A transaction that began before a scale keeps writing to the key ranges of its own epoch.
     struct Replaced {
         KeyRange keys;
         ContainerId container;
@@ -63,17 +63,17 @@ private:
     double load_of(const cluster::Heatmap::Band& rates) const;
     cluster::Heatmap::Band take_rates(std::int32_t number, KeyRange keys, double seconds);
     void remember_replaced(const stream::Epoch& next);
-    // Adds the load of older transactions to rates_. Returns which segments have much of it in their key range.
+    // Adds the load of older transactions to rates_. Flags the segments whose key range gets much of that load.
     std::vector<bool> add_older_transactions(std::span<const double> measured);
 
     bool stale_ = true;
     std::uint64_t nonce_ = 0;
     std::uint32_t epoch_ = 0;
     records::ConfigRecord config_;
-    std::vector<Place> places_;                         // in the order of keys
-    Bands rates_;                                       // in the same order
-    std::unordered_map<std::int32_t, Amount> amounts_;  // since the last round, by segment number
-    std::map<std::int32_t, Replaced> replaced_;         // by segment number
+    std::vector<Place> places_;                         // sorted by key range
+    Bands rates_;                                       // in the same order as places_
+    std::unordered_map<std::int32_t, Amount> amounts_;  // the load since the last round, by segment number
+    std::map<std::int32_t, Replaced> replaced_;         // keyed by segment number
     bool just_scaled_ = false;
     int idle_rounds_ = 0;
     std::optional<Planner> planner_;

@@ -13,7 +13,7 @@ namespace millrace::controller::segments {
 
 namespace {
 
-// Below the largest frame that WireSegments accepts.
+// Keeps a reply below the largest frame that WireSegments accepts.
 constexpr std::int64_t kReadBytesMax = 512 * 1024;
 
 template <class Reply>
@@ -94,8 +94,8 @@ Task<Result<Bytes>> read(Segments& store, std::string segment, std::int64_t offs
 
 Task<Result<bool>> append_if(Segments& store, std::string segment, std::int64_t length, Bytes payload,
                              Deadline deadline) {
-    // A segment remembers each of its writers for ever, so all controllers use the same id for it. The length serves as
-    // the event number, which makes a repeated append harmless.
+    // A segment remembers each of its writers for ever, so all controllers use the same writer id for a segment. The
+    // length serves as the event number, which makes a repeated append harmless.
     const auto hash = static_cast<std::int64_t>(murmur3_x64_128(as_bytes(segment), 0));
     const WriterId writer{tagged_attribute("mr-ctrlr", hash).bytes};
     const std::string what = "appending to segment " + segment;

@@ -18,7 +18,7 @@ namespace millrace::controller::segments {
 struct CreateOptions {
     std::int8_t scale_type = 0;  // 0 none, 1 KB/s, 2 events/s
     std::int32_t target_rate = 0;
-    std::int64_t rollover_bytes = 0;  // 0: the store's choice
+    std::int64_t rollover_bytes = 0;  // 0 lets the store choose
     bool operator==(const CreateOptions&) const = default;
 };
 

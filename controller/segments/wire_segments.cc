@@ -11,7 +11,7 @@ namespace millrace::controller::segments {
 namespace {
 
 constexpr std::chrono::seconds kConnectTimeout{10};
-// A KeepAlive has no request id. Its answer counts as the reply to this one, which no request gets.
+// A KeepAlive has no request id, so its answer is matched to this id, which no real request uses.
 constexpr wire::RequestId kPingId = 0;
 constexpr transport::ConnectionOptions kLinkOptions{
     .max_payload_bytes = 1024 * 1024, .receive_buffer_bytes = 32 * 1024, .send_queue_bytes = 1024 * 1024};
@@ -185,7 +185,7 @@ Task<void> WireSegments::read_replies(std::shared_ptr<Link> link) {
             const std::optional<wire::RequestId> id = request_id_of(*message);
             if (!id) continue;
             const auto found = link->waiting.find(*id);
-            if (found == link->waiting.end()) continue;  // nobody waits any more
+            if (found == link->waiting.end()) continue;  // the caller has stopped waiting
             found->second->set(std::move(*message));
             link->waiting.erase(found);
         }

@@ -31,7 +31,7 @@ public:
     Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) override;
     Task<Result<wire::Message>> ask(std::string segment, wire::Message request, Deadline deadline) override;
 
-    // One round trip that needs no container. REQUIRES: one call at a time.
+    // Makes one round trip that involves no container. REQUIRES: one call at a time.
     Task<Result<void>> ping(Deadline deadline);
 
     // Outstanding and later calls end with kClosed.

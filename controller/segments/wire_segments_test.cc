@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The calls on a simulated network, against a store that follows a script.
+// Tests the calls on a simulated network, against a scripted store.
 #include "controller/segments/wire_segments.h"
 
 #include <gtest/gtest.h>

@@ -26,7 +26,7 @@ bool ClusterShare::is_registered() const {
     return view_.session().get() == &session_ && view_.is_registered_here(node_);
 }
 
-// Controllers of level 1 know no shares: their leader does all the work, and the others do none.
+// Controllers of level 1 do not support shares: their leader does all the work, and the others do none.
 bool ClusterShare::is_divided() const {
     return std::ranges::all_of(view_.state().members, [](const auto& one) {
         return !one.second.controller || one.second.report.level >= cluster::kSecondLevel;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A controller's share of a cluster's streams: the same groups of names for which it gets load reports and coordinates
-// transactions (docs/internals/decisions/controllers.md).
+// A controller's share of a cluster's streams: the streams whose load reports it receives and whose transactions it
+// coordinates (docs/internals/decisions/controllers.md).
 // Thread rule: one executor. Lifetime: the arguments outlive it, and it outlives its calls.
 #pragma once
 
@@ -15,9 +15,9 @@
 
 namespace millrace::controller {
 
-// Millrace's own call on the leader's port. The request is empty, and the reply is an AgeClockRecord.
+// A Millrace-specific RPC that the leader serves. The request is empty, and the reply is an AgeClockRecord.
 inline constexpr std::string_view kAgeClockMethod = "/millrace.Cluster/getAgeClock";
-// kUnavailable: this controller does not keep the clock.
+// Returns the clock's value as a reply. Errors: kUnavailable if this controller does not keep the clock.
 Task<Result<std::string>> answer_with(const retention::AgeClock& clock);
 
 class ClusterShare final : public workflow::Share {

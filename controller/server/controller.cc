@@ -103,7 +103,7 @@ public:
     void report_load(const cluster::LoadReport& report) override { scaler_.report(report); }
 
     Task<void> close(Deadline deadline) override {
-        // Calls that wait for a workflow get until the deadline; the workflows go on at the next start.
+        // Calls that wait for a workflow may run until the deadline. Unfinished workflows resume at the next start.
         gate_.spawn(runtime_.executor, [this, deadline]() -> Task<void> {
             while (!calls_ended_ && !deadline.passed(runtime_.clock)) {
                 co_await ended_.wait_until(runtime_.clock, deadline.when());

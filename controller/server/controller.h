@@ -26,11 +26,11 @@ struct ClusterRole {
 };
 
 struct ControllerOptions {
-    Endpoint listen;       // gRPC; port 0: any free one
+    Endpoint listen;       // the gRPC address; port 0 picks a free port
     Endpoint advertise{};  // this controller's address for clients; port 0: the real listening port
     // Without a cluster, one segment store serves all containers.
-    Endpoint segment_store{};           // its address for clients
-    Endpoint segment_store_internal{};  // its address for this process; host empty: segment_store
+    Endpoint segment_store{};           // the store's address for clients
+    Endpoint segment_store_internal{};  // its address for this process; no host: use segment_store
     std::uint32_t containers = 16;
     std::chrono::nanoseconds retention_period = std::chrono::minutes{1};
     std::chrono::nanoseconds watermark_period = std::chrono::seconds{10};
@@ -41,7 +41,8 @@ struct ControllerOptions {
 
 class Controller {
 public:
-    // Serves, and resumes unfinished workflows; in a cluster only the leader resumes them. kInUse: the port is taken.
+    // Starts serving and resumes unfinished workflows; in a cluster only the leader resumes them. kInUse: the port is
+    // taken.
     static Task<Result<std::unique_ptr<Controller>>> start(Runtime runtime, rpc::Rpc& rpc,
                                                            metadata::MetadataStore& metadata,
                                                            ControllerOptions options);
@@ -49,7 +50,7 @@ public:
     virtual ~Controller() = default;
 
     virtual Endpoint local() const = 0;
-    // For a segment store in the same process. Others call cluster::kReportLoadMethod.
+    // A segment store in the same process reports its load here. Remote stores call cluster::kReportLoadMethod.
     virtual void report_load(const cluster::LoadReport& report) = 0;
     virtual Task<void> close(Deadline deadline) = 0;
 };

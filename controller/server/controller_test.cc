@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A whole controller over real gRPC on loopback, RocksDB on disk, and a scripted segment store.
+// Tests a whole controller over real gRPC on loopback, RocksDB on disk, and a scripted segment store.
 #include "controller/server/controller.h"
 
 #include <gtest/gtest.h>
@@ -134,7 +134,7 @@ protected:
     std::unique_ptr<rpc::Rpc> rpc_;
     std::unique_ptr<ScriptedStore> store_;
     Endpoint store_at_;
-    Endpoint store_advertised_;  // empty host: the store's real address
+    Endpoint store_advertised_;  // if the host is empty, the store's real address is used
     std::unique_ptr<metadata::EmbeddedMetadataStore> metadata_;
     std::unique_ptr<Controller> controller_;
     std::unique_ptr<rpc::Channel> channel_;

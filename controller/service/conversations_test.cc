@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the Java client of version 0.13.0 asks a controller for, call by call and in its order, without a JVM:
+// Replays the controller calls of the Java client 0.13.0 in their original order, without a JVM.
 // docs/protocol/java-client.md names each of these tests.
 #include <gtest/gtest.h>
 
@@ -50,7 +50,8 @@ protected:
 
 TEST_F(Conversations, AReaderGroupIsMadeReadResetAndDeleted) {
     cluster.create(kTalked, 2);
-    // createReaderGroup; the group's state; where its streams begin; the state once more for the reader, and the marks.
+    // The client calls createReaderGroup, looks up the group's state stream and the heads of its streams, and then
+    // looks up the state stream again for the reader, and the watermarks.
     pb::ReaderGroupConfiguration config = Cluster::group_config("g", {Cluster::cut(kTalked, {})});
     const auto created = cluster.ask(&Service::create_reader_group, config);
     ASSERT_EQ(created.status(), pb::CreateReaderGroupResponse::SUCCESS);
@@ -104,7 +105,7 @@ TEST_F(Conversations, AWriterToASealedStreamFindsNoSuccessors) {
 }
 
 TEST_F(Conversations, AReaderLearnsOfEverySegmentThatASuccessorContinues) {
-    // It goes on with a successor only when all of these are read to their ends.
+    // The reader starts a successor only after it has read all predecessors to their ends.
     cluster.create(kTalked, 2);
     pb::StreamConfig config = Cluster::config(kTalked, 1);
     ASSERT_EQ(cluster.update(config), pb::UpdateStreamStatus::SUCCESS);
@@ -139,7 +140,7 @@ TEST_F(Conversations, ABatchReadsWhatLiesBetweenHeadAndTail) {
     ASSERT_EQ(tail.size(), 3u);
     const Cluster::Offsets ends{{tail[0], 100}, {tail[1], 100}, {tail[2], 100}};
     EXPECT_EQ(cluster.between(kTalked, cluster.head(kTalked), ends), (Ids{0, 1, tail[0], tail[1], tail[2]}));
-    // Truncated, the head is where the cut was, in the middle of segments.
+    // After a truncation, the head is at the cut, in the middle of segments.
     const Cluster::Offsets middle{{tail[0], 40}, {tail[1], 0}, {tail[2], 100}};
     EXPECT_EQ(cluster.truncate(kTalked, middle), pb::UpdateStreamStatus::SUCCESS);
     EXPECT_EQ(cluster.head(kTalked), middle);
@@ -151,7 +152,7 @@ TEST_F(Conversations, AScopeIsEmptiedBeforeItGoes) {
     pb::ScopeInfo scope;
     scope.set_scope("s");
     EXPECT_EQ(cluster.ask(&Service::delete_scope, scope).status(), pb::DeleteScopeStatus::SCOPE_NOT_EMPTY);
-    // deleteStream first, then sealStream, which may come twice, then deleteStream until it says that nothing is there.
+    // The client calls deleteStream, then sealStream (possibly twice), then deleteStream until the stream is not found.
     EXPECT_EQ(cluster.remove(kTalked), pb::DeleteStreamStatus::STREAM_NOT_SEALED);
     for (int i = 0; i < 2; ++i) EXPECT_EQ(cluster.seal(kTalked), pb::UpdateStreamStatus::SUCCESS);
     EXPECT_EQ(cluster.remove(kTalked), pb::DeleteStreamStatus::SUCCESS);

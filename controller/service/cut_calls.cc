@@ -148,7 +148,7 @@ Task<Result<pb::StreamCutRangeResponse>> Service::get_segments_between(pb::Strea
             if (at_begin == stream::Reading::kDone || at_end == stream::Reading::kAhead) continue;
             pb::SegmentId& id = *reply.add_segments();
             id = to_id(name, segment.id);
-            bytes += id.ByteSizeLong() + 5;  // with its tag and length
+            bytes += id.ByteSizeLong() + 5;  // 5 bytes for the field's tag and length
             if (bytes > rpc::kMaxMessageBytes) {
                 co_return Error{ErrorCode::kTooLarge,
                                 "there are more segments between these stream cuts than fit a reply"};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Truncation, and the questions about stream cuts, on a stream that splits and merges:
+// Tests truncation and stream cut queries on a stream that splits and merges:
 //
 //   epoch 0   0 [0, 1/2)               1 [1/2, 1)
 //   epoch 1   2 [0, 1/3)   3 [1/3, 2/3)   4 [2/3, 1)
@@ -35,7 +35,7 @@ protected:
                   pb::ScaleResponse::STARTED);
         EXPECT_TRUE(cluster.settle());
     }
-    // The store's segments with where they begin: "0@0 1@0 2@7".
+    // Lists the store's segments with their start offsets, as in "0@0 1@0 2@7".
     std::string stored() const {
         std::string text;
         std::map<std::int32_t, std::int64_t> starts;
@@ -56,7 +56,7 @@ TEST_F(CutCalls, TruncationDeletesWhatLiesBeforeTheCutAndNothingElse) {
     EXPECT_EQ(cluster.truncate(kCutStream, {{0, 10}, {1, 20}}), Status::SUCCESS);
     EXPECT_EQ(stored(), "0@10 1@20 2@0 3@0 4@0 5@0");
     EXPECT_EQ(cluster.head(kCutStream), (Cluster::Offsets{{0, 10}, {1, 20}}));
-    // 3 waits for the rest of 1.
+    // Segment 3 waits for the rest of segment 1.
     EXPECT_EQ(cluster.truncate(kCutStream, {{1, 500}, {k2, 100}, {k3, -1}}), Status::SUCCESS);
     EXPECT_EQ(stored(), "1@500 2@100 3@0 4@0 5@0");
     EXPECT_EQ(cluster.head(kCutStream), (Cluster::Offsets{{1, 500}, {k2, 100}, {k3, -1}}));

@@ -23,7 +23,7 @@ records::StreamCutRecord to_cut(const google::protobuf::Map<std::int64_t, std::i
 // Whether both cuts have the same segments and offsets.
 bool same_cut(const records::StreamCutRecord& a, const records::StreamCutRecord& b);
 
-// The most segments that a stream of this name may have: every list of them fits a reply.
+// The maximum number of segments for a stream of this name, chosen so that any list of them fits into one reply.
 std::size_t max_segments(const StreamName& name);
 
 // kInvalidArgument says what is wrong with the configuration.

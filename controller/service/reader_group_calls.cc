@@ -22,7 +22,7 @@ using stream::ReaderGroupName;
 
 // The state stream's rollover size in long-term storage. It is small because readers need only the tail.
 constexpr std::int64_t kStateRolloverBytes = 4 * 1024 * 1024;
-// Two configurations, and all of a stream's record, fit a value of the metadata store.
+// This limit lets two configurations and a stream's whole record fit into one metadata value.
 constexpr std::size_t kGroupConfigBytesMax = 200 * 1024;
 
 Error bad_group(const std::string& why) { return {ErrorCode::kInvalidArgument, "reader group: " + why}; }
@@ -72,7 +72,7 @@ pb::StreamCut from_position(const records::StreamPositionRecord& position) {
     *cut.mutable_streaminfo() = to_info({position.scope(), position.stream()});
     const int named = std::min(position.cut().segments_size(), position.cut().offsets_size());
     for (int i = 0; i < named; ++i) (*cut.mutable_cut())[position.cut().segments(i)] = position.cut().offsets(i);
-    return cut;  // even if empty, because clients compare it with the one they sent
+    return cut;  // set it even if empty, because clients compare it with the one they sent
 }
 
 Result<pb::ReaderGroupConfiguration> from_group(const ReaderGroupName& name, const ReaderGroupRecord& record) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reader groups: every answer of their four calls, and that a group and the stream for its state come and go together.
+// Tests every answer of the four reader group calls, and that a group and its state stream are created and deleted
+// together.
 #include <gtest/gtest.h>
 
 #include <limits>
@@ -113,7 +114,7 @@ TEST_F(ReaderGroupCalls, RefuseConfigurationsThatCannotBe) {
     bad[4].set_automaticcheckpointintervalmillis(-2);
     bad[5].set_maxoutstandingcheckpointrequest(0);
     bad[6].set_rolloversizebytes(-1);
-    *bad[7].add_startingstreamcuts() = Cluster::cut(kGrouped, {});  // twice
+    *bad[7].add_startingstreamcuts() = Cluster::cut(kGrouped, {});  // a second cut for the same stream
     *bad[8].add_endingstreamcuts() = Cluster::cut({"s", "a/b"}, {});
     *bad[9].add_endingstreamcuts() = pb::StreamCut{};
     bad[10].set_readergroupid("0123abcd-0000-4000-8000-0123456789a");

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Replacing segments of a stream by others, and whether that is over.
+// Calls that scale a stream and report whether a scale has finished.
 #include <algorithm>
 #include <map>
 #include <set>
@@ -121,7 +121,7 @@ Task<Result<pb::ScaleStatusResponse>> Service::check_scale(pb::ScaleStatusReques
     }
     const Result<store::StoredStream> stream = co_await store_.load(*name);
     if (!stream) {
-        // Clients repeat a failed call, perhaps at another controller. INTERNAL_ERROR would make them give up.
+        // Clients retry a failed call, perhaps at another controller. INTERNAL_ERROR would make them give up.
         if (!stream.error().is(ErrorCode::kNotFound)) co_return stream.error();
         reply.set_status(pb::ScaleStatusResponse::INVALID_INPUT);
         co_return reply;

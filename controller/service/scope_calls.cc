@@ -72,7 +72,7 @@ Task<Result<pb::ScopesResponse>> Service::list_scopes(pb::ScopesRequest request)
     MR_CO_TRY(const store::Page page, co_await store_.list_scopes(request.continuationtoken().token()));
     pb::ScopesResponse reply;
     for (const std::string& name : page.names) reply.add_scopes(name);
-    reply.mutable_continuationtoken()->set_token(page.token);  // even after the last page
+    reply.mutable_continuationtoken()->set_token(page.token);  // set even after the last page
     co_return reply;
 }
 

@@ -17,7 +17,7 @@ using records::StreamRecord;
 
 std::int32_t current_epoch(const StreamRecord& record) { return static_cast<std::int32_t>(record.current().epoch()); }
 
-// Clients reach the segments of a running scale before its epoch is the current one, and then ask about them.
+// Clients reach a running scale's new segments, and ask about them, before the new epoch becomes current.
 bool is_published_only(const StreamRecord& record, std::int32_t epoch) {
     return epoch > current_epoch(record) && epoch == store::newest_told_epoch(record);
 }
@@ -63,7 +63,7 @@ Task<Result<pb::SegmentRanges>> Service::get_epoch_segments(pb::GetEpochSegments
 Task<Result<pb::SegmentsAtTime>> Service::get_segments(pb::GetSegmentsRequest request) {
     MR_CO_TRY(const StreamName name, to_name(request.streaminfo()));
     MR_CO_TRY(store::SharedStream stream, co_await visible(name));
-    // The successors of a running scale may hold events from before the time already.
+    // The successors of a running scale may already hold events from before the requested time.
     if (request.timestamp() > 0 && stream->record.has_scale()) {
         MR_CO_TRY_VOID(co_await engine_.settled(name, workflow_deadline()));
         MR_CO_TRY(stream, co_await visible(name));
@@ -120,7 +120,7 @@ Task<Result<pb::SuccessorResponse>> Service::get_successors(pb::SegmentId reques
         }
         found = stream::successors(before, after, segment);
     } else if (stream->record.has_scale() && stream->record.scale().published()) {
-        // The segment store may report it sealed at any moment, so announce its successors already.
+        // The segment store may report the segment as sealed at any moment, so announce its successors now.
         const std::vector<SegmentId> going = store::to_ids(stream->record.scale().sealed());
         if (std::find(going.begin(), going.end(), segment) != going.end()) {
             found = stream::successors(store::to_epoch(stream->record.current()), store::epoch_of_scale(stream->record),
@@ -128,7 +128,7 @@ Task<Result<pb::SuccessorResponse>> Service::get_successors(pb::SegmentId reques
         }
     }
 
-    // Empty: the segment is current, or it ended with its stream.
+    // The reply stays empty if the segment is current, or ended together with its stream.
     pb::SuccessorResponse reply;
     for (const stream::Successor& successor : found) {
         auto& entry = *reply.add_segments();

@@ -18,7 +18,7 @@
 
 namespace millrace::controller::service {
 
-// How long a call waits for a workflow. The workflow goes on when the call has given up.
+// How long a call waits for a workflow. The workflow continues after the call times out.
 inline constexpr std::chrono::minutes kWorkflowWait{2};
 
 class Service {
@@ -79,7 +79,7 @@ private:
     // streams, but few streams have such a reader. Errors: kNotFound.
     Task<Result<store::StoredStream>> existing(StreamName name);
     Task<Result<void>> make_marks(StreamName name, StreamName marked);
-    // A stream that clients may see. kNotFound; kInternal while it is being created, which clients retry.
+    // Loads a stream that clients may see. Errors: kNotFound; kInternal (clients retry) while it is being created.
     Task<Result<std::shared_ptr<const store::StoredStream>>> visible(StreamName name);
     records::StreamRecord new_stream(records::ConfigRecord config);
     // Replaces `was` with `now`, which holds an intent, and waits for the workflow. If the stream has changed
@@ -88,7 +88,7 @@ private:
                                  std::optional<Error>& last);
     // Whether every segment reaches its offset in the cut. Fails if the lengths are unavailable.
     Task<Result<bool>> has_bytes_before(StreamName name, stream::Cut cut, Deadline deadline);
-    // In which epoch the segment was replaced. kNotFound: the stream never had it.
+    // Returns the epoch in which the segment was replaced. Errors: kNotFound if the stream never had the segment.
     Task<Result<std::optional<std::int32_t>>> sealed_in(StreamName name,
                                                         std::shared_ptr<const store::StoredStream> stream,
                                                         SegmentId segment);

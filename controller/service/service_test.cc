@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What each call answers, status by status, on metadata and segments in memory.
+// Tests every status that each call can return, with in-memory metadata and segments.
 #include <gtest/gtest.h>
 
 #include "controller/service/handlers.h"
@@ -197,7 +197,7 @@ TEST(StreamLists, OfATagPassOverPagesWithoutIt) {
         EXPECT_EQ(cluster.update(config), pb::UpdateStreamStatus::SUCCESS);
     };
     EXPECT_TRUE(tagged("blue").empty());
-    // One of each page that lists them all, the last but one page excepted.
+    // Choose one stream from the first and one from the last page of the full listing, but none from the middle page.
     pb::StreamsInScopeRequest all;
     all.mutable_scope()->set_scope("s");
     std::vector<StreamName> chosen;
@@ -299,7 +299,7 @@ TEST(CreateStream, RefusesMoreSegmentsThanAReplyCanList) {
     const auto scaled = cluster.scale(longest, {0}, stream::even_ranges(static_cast<std::size_t>(most) + 1));
     EXPECT_EQ(scaled->status(), pb::ScaleResponse::FAILURE);
 
-    // The longest lists of as many as there may be: segments, and successors that each took keys from two.
+    // Build the largest possible replies: a list of segments, and a list of successors with two predecessors each.
     pb::SegmentRanges ranges;
     pb::SuccessorResponse successors;
     for (int i = 0; i < most; ++i) {
@@ -340,7 +340,7 @@ TEST(CreateStream, KeepsTheConfigurationAsGiven) {
     EXPECT_EQ(cluster.ask(&Service::get_stream_configuration, Cluster::info(kName)).SerializeAsString(),
               config.SerializeAsString());
 
-    // A retention policy of type UNKNOWN is none; tags are answered even when there are none.
+    // A retention policy of type UNKNOWN means no policy. The reply has a tags field even if there are no tags.
     pb::StreamConfig none = Cluster::config({"s", "y"}, 1);
     none.mutable_retentionpolicy()->set_retentionparam(5);
     EXPECT_EQ(cluster.ask(&Service::create_stream, none).status(), pb::CreateStreamStatus::SUCCESS);
@@ -503,7 +503,7 @@ TEST(Successors, AreFoundFromTheMomentOldSegmentsMayBeSealed) {
     cluster.make_scope("s");
     cluster.create(kName, 2);
     EXPECT_EQ(cluster.successors(kName, 0), "") << "still current";
-    // Stop the store at the first seal: by then the successors must be answered.
+    // Stop the store at the first seal: by then the controller must already report the successors.
     bool sealing = false;
     cluster.segments.fate = [&](const std::string& what) {
         if (!what.starts_with("seal ")) return segments::FakeSegments::Outcome::kNormal;
@@ -530,7 +530,7 @@ TEST(History, AnswersEveryEpochAcrossChunks) {
     Cluster cluster;
     cluster.make_scope("s");
     cluster.create(kName, 1);
-    // 150 epochs, over two chunk borders: split, then merge, then split...
+    // Create 150 epochs by alternating splits and merges. They cross two chunk boundaries.
     std::vector<std::vector<std::int64_t>> epochs = {{0}};
     std::vector<std::int64_t> now = {0};
     for (int epoch = 1; epoch <= 150; ++epoch) {
@@ -555,7 +555,7 @@ TEST(History, AnswersEveryEpochAcrossChunks) {
             ASSERT_EQ(ids, epochs[static_cast<std::size_t>(epoch)]) << epoch;
         }
     }
-    // From the very first segment to the newest, one hop after the other.
+    // Follow the successors from the very first segment to the newest.
     EXPECT_EQ(cluster.successors(kName, 0), std::to_string(id(1, 1)) + "<-0 " + std::to_string(id(2, 1)) + "<-0");
     EXPECT_EQ(cluster.successors(kName, epochs[149][0]).empty(), false);
     pb::GetEpochSegmentsRequest request;
@@ -565,7 +565,7 @@ TEST(History, AnswersEveryEpochAcrossChunks) {
     request.set_epoch(-1);
     EXPECT_EQ(cluster.call(&Service::get_epoch_segments, request).error().code(), ErrorCode::kInvalidArgument);
 
-    // Deletion takes the segments of all of them.
+    // The deletion removes the segments of all epochs.
     EXPECT_EQ(cluster.seal(kName), pb::UpdateStreamStatus::SUCCESS);
     EXPECT_EQ(cluster.remove(kName), pb::DeleteStreamStatus::SUCCESS);
     EXPECT_TRUE(cluster.segments.segments.empty());
@@ -574,7 +574,7 @@ TEST(History, AnswersEveryEpochAcrossChunks) {
     EXPECT_EQ(cluster.current(kName), std::vector<std::int64_t>{226});
 }
 
-// ---- The rest ----
+// ---- Other calls ----
 
 TEST(SegmentCalls, AnswerWithoutLookingWhereNothingIsToBeLookedUp) {
     Cluster cluster;

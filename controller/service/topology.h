@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where the servers are, as a controller tells its clients. Thread rule: one executor.
+// The server addresses that a controller gives to its clients. Thread rule: one executor.
 #pragma once
 
 #include <cstdint>
@@ -22,10 +22,11 @@ public:
 
     // Includes this controller.
     virtual std::vector<Endpoint> controllers() const = 0;
-    // The segment need not exist. This may wait for a failover. kUnavailable.
+    // Returns the segment's store, possibly after waiting for a failover. The segment need not exist. Errors:
+    // kUnavailable.
     virtual Task<Result<Endpoint>> store_of(std::string segment) = 0;
     virtual Task<Result<cluster::Status>> status() = 0;
-    // Ends the calls that wait.
+    // Ends all waiting calls.
     virtual void stop() {}
 
 protected:

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The calls by which writers report their event time. controller/time turns their notes into watermarks.
+// The calls by which writers report their event time. controller/time turns these reports into watermarks.
 #include <algorithm>
 
 #include "controller/service/decisions.h"
@@ -20,7 +20,7 @@ bool goes_back(const records::StreamCutRecord& before, const pb::StreamCut& now)
     return false;
 }
 
-// Unlike a cut, a position may have gaps and overlaps. But one in a future epoch would stall the watermarks.
+// Unlike a cut, a position may have gaps and overlaps. But a position in a future epoch would stall the watermarks.
 bool is_possible(const records::StreamCutRecord& position, const StreamRecord& record) {
     const auto exists = [&record](std::int64_t id) {
         return id >= 0 && SegmentId{id}.epoch().number() <= store::newest_told_epoch(record);

@@ -15,8 +15,8 @@ Task<Result<void>> make_buckets(metadata::SettledStore& nodes, std::vector<std::
     co_return ok();
 }
 
-// A token is "<bucket>+<name>" of the last name given out; the order is by bucket, then by name. It
-// stays good when that name, or its bucket, goes away.
+// A token is "<bucket>+<name>" of the last name returned. The list is ordered by bucket, then by name, so a token stays
+// valid even if its name or bucket is deleted.
 Task<Result<Page>> list_page(metadata::SettledStore& nodes, std::string parent, std::string_view kind,
                              std::string token) {
     const std::size_t mark = token.find('+');

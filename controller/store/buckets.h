@@ -12,7 +12,7 @@
 
 namespace millrace::controller::store {
 
-// The version of a scope's node until a recursive deletion marks it. Nothing else ever sets that node.
+// The version that a scope's node keeps until a recursive deletion marks the node. Nothing else ever updates it.
 inline constexpr metadata::Version kLiveScope{0};
 
 // Creates the nodes that are missing, in order. kNotFound: a parent is missing.
@@ -21,7 +21,7 @@ Task<Result<void>> make_buckets(metadata::SettledStore& nodes, std::vector<std::
 // The names in the buckets of one kind below `parent`. `kind` is a constant of paths.h. kNotFound: no such parent.
 Task<Result<Page>> list_page(metadata::SettledStore& nodes, std::string parent, std::string_view kind,
                              std::string token);
-// All pages. A missing parent counts as an empty list.
+// Lists the names from all pages. A missing parent counts as an empty list.
 Task<Result<std::vector<std::string>>> list_all(metadata::SettledStore& nodes, std::string parent,
                                                 std::string_view kind);
 

@@ -39,7 +39,7 @@ DeepPath deep(std::string_view list, const std::string& name) {
     return path;
 }
 
-// No name has a '+', so it separates the two.
+// Names cannot contain '+', so it can separate the scope from the stream.
 std::string joined(const StreamName& stream) { return stream.scope + kNameMark + stream.stream; }
 
 }  // namespace

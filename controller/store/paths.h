@@ -27,15 +27,16 @@ inline constexpr std::string_view kTransacting = "/controller/transacting";
 inline constexpr std::string_view kTables = "/controller/tables";
 inline constexpr std::string_view kDeletingScopes = "/controller/deleting";
 
-// The kinds of buckets, by the letter before their digits. A scope has all three, with its streams in the plain ones.
+// The kinds of buckets, identified by the letter before their digits. A scope has all three kinds and keeps its streams
+// in the plain buckets.
 inline constexpr std::string_view kPlainBuckets;
 inline constexpr std::string_view kGroupBuckets = "g";
 inline constexpr std::string_view kTableBuckets = "t";
 
-// Epochs of one chunk: the first is stored in full, the others as differences.
+// The number of epochs per history chunk. The first is stored in full, the others as differences.
 inline constexpr std::int32_t kEpochsPerChunk = 64;
 
-// A node of a bucketed list: the bucket's path, and the node's below it.
+// The location of an entry in a bucketed list: the path of its bucket, and its own path in that bucket.
 struct BucketedPath {
     std::string bucket;
     std::string node;
@@ -50,10 +51,10 @@ BucketedPath table_intent_path(const StreamName& table);
 BucketedPath deleting_scope_path(std::string_view scope);
 BucketedPath intent_path(const StreamName& stream);
 BucketedPath subscriber_path(const stream::ReaderGroupName& group);
-// The parent of the records of a stream's writers, and the record of one.
+// The paths of the parent node of a stream's writer records, and of one writer's record.
 BucketedPath writers_path(const StreamName& stream);
 std::string writer_path(const StreamName& stream, std::string_view writer);
-// The record of a stream's transactions, and the stream's entry while some are unfinished.
+// The paths of a stream's transactions record, and of its entry in the list of streams with unfinished transactions.
 BucketedPath transactions_path(const StreamName& stream);
 BucketedPath transacting_path(const StreamName& stream);
 // A path with two levels of buckets, for long lists of streams from all scopes. `outer` contains the bucket.

@@ -58,7 +58,7 @@ Task<Result<void>> StreamStore::adopt_reader_group(stream::ReaderGroupName name,
     follow_subscription(operations, name, false, subscribes);
     Result<void> made = co_await change(std::move(operations));
     if (!made && made.error().is(ErrorCode::kNotFound)) {
-        co_return Error{ErrorCode::kVersionMismatch, made.error().detail()};  // stream or scope went away meanwhile
+        co_return Error{ErrorCode::kVersionMismatch, made.error().detail()};  // the stream or scope was deleted
     }
     co_return made;
 }

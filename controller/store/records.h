@@ -34,7 +34,7 @@ stream::Epoch to_epoch(const records::EpochRecord& record);
 // Converts a past epoch to its history form: a full record at the start of a chunk, otherwise only the segments that it
 // created and sealed.
 records::EpochRecord to_history(const records::EpochRecord& full);
-// The epoch after `before`, from its full record or difference. kCorrupt when they do not fit.
+// Builds the epoch after `before` from a full or a difference record. Errors: kCorrupt if the record does not fit.
 Result<stream::Epoch> follow(const stream::Epoch& before, const records::EpochRecord& record);
 
 // The segments that the epoch itself created.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The list of streams with a retention policy, and the cuts of each.
+// Stores the list of streams with a retention policy, and each stream's cuts.
 #include <algorithm>
 
 #include "common/telemetry/log.h"

@@ -48,7 +48,8 @@ std::size_t weight_of(const records::EpochRecord& record) {
     return 8 + static_cast<std::size_t>(record.segments_size()) + static_cast<std::size_t>(record.sealed_size());
 }
 
-// A roll brings old segment numbers back. It finishes commits that are promised already, so it may use the reserve.
+// A roll brings old segment numbers back. It finishes commits that were already acknowledged, so it may use the disk
+// reserve.
 bool is_roll(const records::StreamRecord& record) {
     return !record.scale().created().empty() &&
            std::ranges::any_of(record.current().segments(), [&](const auto& segment) {
@@ -155,7 +156,8 @@ Task<Result<void>> StreamStore::delete_scope(std::string scope) {
                 co_return Error{ErrorCode::kNotFound, "no scope '" + scope + "'"};
             co_return std::move(buckets).error();
         }
-        // Empty buckets go with the scope. A stream, reader group or table in any of them fails the transaction.
+        // Delete the empty buckets together with the scope. A stream, reader group or table in any of them fails the
+        // transaction.
         std::vector<Operation> operations;
         for (const std::string& bucket : *buckets) operations.emplace_back(Remove{path.node + "/" + bucket});
         operations.emplace_back(Remove{path.node, kLiveScope});
@@ -271,7 +273,7 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
         if (scope && scope->version != kLiveScope) {
             co_return Error{ErrorCode::kNotFound, "scope '" + name.scope + "' is being deleted"};
         }
-        // The scope, or the numbers of the earlier stream, went away meanwhile: decide again.
+        // The scope or the earlier stream's retired numbers were removed meanwhile, so the caller must decide again.
         co_return Error{ErrorCode::kVersionMismatch, created.error().detail()};
     }
     co_return created;
@@ -366,7 +368,7 @@ Task<Result<std::shared_ptr<const records::EpochRecord>>> StreamStore::epoch_rec
     if (auto record = cached(key)) co_return record;
     const std::string path = epoch_path(name, epoch).node;
     MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path));
-    // A slow controller that took a new stream's history for that of the deleted one would delete the wrong segments.
+    // A slow controller that mistook a new stream's history for the deleted stream's would delete the wrong segments.
     MR_CO_TRY(const std::optional<metadata::Stat> owner, co_await metadata_.stat(stream_path(name).node));
     if (!owner || owner->created != stream->created) {
         co_return Error{ErrorCode::kNotFound, "stream '" + name.to_string() + "' was deleted"};

@@ -49,10 +49,10 @@ struct StoredRetention {
 struct StoredWriter {
     std::string path;
     records::WriterMarkRecord record;
-    std::optional<metadata::Version> version;  // empty: the writer has no record
+    std::optional<metadata::Version> version;  // empty if the writer has no record
 };
 
-// Part of a list, and where the next part begins.
+// One page of a list, and the token for the next page.
 struct Page {
     std::vector<std::string> names;
     std::string token;
@@ -68,18 +68,18 @@ public:
     // wrote it.
     Task<Result<void>> open();
 
-    // kAlreadyExists.
+    // Errors: kAlreadyExists.
     Task<Result<void>> create_scope(std::string scope, records::ScopeRecord record);
-    // kNotFound.
+    // Errors: kNotFound.
     Task<Result<records::ScopeRecord>> scope(std::string scope);
     // Errors: kNotFound, kFailedPrecondition (the scope is not empty).
     Task<Result<void>> delete_scope(std::string scope);
     // Pass an empty `token` first, then the token of the previous page. Pages after the last name are empty.
     Task<Result<Page>> list_scopes(std::string token);
-    // kNotFound: no such scope.
+    // Errors: kNotFound if the scope does not exist.
     Task<Result<Page>> list_streams(std::string scope, std::string token);
 
-    // kNotFound: no such stream, or scope.
+    // Errors: kNotFound if the stream or its scope does not exist.
     Task<Result<StoredStream>> load(StreamName name);
     // Registers a new stream and the intent to create it. Fills in `record.current`, continuing the segment numbers of
     // a deleted stream of the same name.
@@ -91,13 +91,13 @@ public:
                                    StreamName owner, StoredStream as_read);
 
     enum class Intent : std::uint8_t { kAsItIs, kBegins, kEnds };
-    // Replaces `was` by `now`. kVersionMismatch, kNotFound: it changed meanwhile.
+    // Replaces `was` with `now`. Errors: kVersionMismatch or kNotFound if the stream has changed since it was read.
     Task<Result<void>> update(StreamName name, StoredStream was, records::StreamRecord now, Intent intent);
     // Like update() with Intent::kBegins. Also fails with kVersionMismatch if the subscribers have changed since
     // version `subscribers`.
     Task<Result<void>> begin_for_subscribers(StreamName name, StoredStream was, records::StreamRecord now,
                                              metadata::Version subscribers);
-    // As update, and puts the epoch that was current into the history. The intent ends unless `now` has another.
+    // Like update(), but also moves the current epoch into the history. Ends the intent, unless `now` holds a new one.
     Task<Result<void>> advance_epoch(StreamName name, StoredStream was, records::StreamRecord now);
 
     // Returns the stored record of a past or the current epoch. Errors: kNotFound.
@@ -114,7 +114,7 @@ public:
 
     // ---- Reader groups ----
 
-    // kNotFound.
+    // Errors: kNotFound.
     Task<Result<StoredReaderGroup>> reader_group(stream::ReaderGroupName name);
     // Creates a group together with its state stream; see create(). Errors: kNotFound (no such scope), kAlreadyExists
     // (the group or the stream).
@@ -123,7 +123,7 @@ public:
     // Creates a group for an existing state stream. Errors: kVersionMismatch (the stream has changed), kAlreadyExists.
     Task<Result<void>> adopt_reader_group(stream::ReaderGroupName name, records::ReaderGroupRecord record,
                                           StoredStream state);
-    // kVersionMismatch, kNotFound: it changed meanwhile.
+    // Errors: kVersionMismatch or kNotFound if the group has changed since it was read.
     Task<Result<void>> update_reader_group(stream::ReaderGroupName name, StoredReaderGroup was,
                                            records::ReaderGroupRecord now);
     Task<Result<void>> remove_reader_group(stream::ReaderGroupName name, StoredReaderGroup was);
@@ -137,29 +137,30 @@ public:
     // The list of streams with a retention policy (has_retention) is split into parts of similar size.
     Task<Result<std::vector<std::string>>> retention_parts();
     Task<Result<std::vector<StreamName>>> retention_streams(std::string part);
-    // kNotFound: the stream is not in the list.
+    // Errors: kNotFound if the stream is not in the retention list.
     Task<Result<StoredRetention>> retention(StreamName name);
-    // kVersionMismatch, kNotFound: it changed meanwhile.
+    // Errors: kVersionMismatch or kNotFound if the record has changed since it was read.
     Task<Result<void>> update_retention(StreamName name, StoredRetention was, records::RetentionSetRecord now);
-    // Empty: it was not recorded yet.
+    // Returns an empty record if the clock has never been saved.
     Task<Result<records::AgeClockRecord>> age_clock();
     Task<Result<void>> update_age_clock(records::AgeClockRecord now);
     // Returns the latest cut of any stream with a time up to `until_ms`, or an empty record if there is none.
     Task<Result<records::RetentionCutRecord>> latest_retention_cut(std::int64_t until_ms);
 
-    // ---- Writers that note their time ----
+    // ---- Writers that report event time ----
 
     Task<Result<std::vector<StreamName>>> streams_with_writers();
     Task<Result<std::vector<StoredWriter>>> writers(StreamName name);
     Task<Result<StoredWriter>> writer(StreamName name, std::string id);
-    // Stores `writer.record`. False: the record has changed since it was read. kFailedPrecondition: too many writers.
+    // Stores `writer.record`. Returns false if the record has changed since it was read. kFailedPrecondition: too many
+    // writers.
     Task<Result<bool>> put_writer(StreamName name, StoredWriter writer);
-    // False: the record has changed since it was read.
+    // Returns false if the record has changed since it was read.
     Task<Result<bool>> remove_writer(StoredWriter writer);
     // Takes the stream out of streams_with_writers(), unless it has a writer.
     Task<Result<void>> unlist_without_writers(StreamName name);
 
-    // Streams with an intent.
+    // Lists the streams that have an unfinished workflow (an intent).
     Task<Result<std::vector<StreamName>>> unfinished();
 
 private:
@@ -172,12 +173,13 @@ private:
     // the same name. The returned check fails once the znode at `path` may no longer be the one that `created`
     // identifies. kNotFound, kVersionMismatch: the znode is already deleted or replaced.
     Task<Result<metadata::Check>> same_node(StreamName name, std::string path, metadata::ChangeId created);
-    // Gives the stream its first epoch and makes it in one transaction with `together`, which needs `scope_buckets`.
+    // Creates the stream with its first epoch, in one transaction with the operations `together`. Those operations need
+    // the buckets `scope_buckets`.
     Task<Result<void>> create_together(StreamName name, records::StreamRecord record, std::size_t segments,
                                        std::vector<metadata::Operation> together,
                                        std::vector<std::string> scope_buckets);
     Task<Result<Page>> list(std::string parent, std::string token);
-    // All entries of a list of streams with one level of buckets.
+    // Returns all streams in a list that has one level of buckets.
     Task<Result<std::vector<StreamName>>> listed_streams(std::string list);
     Task<Result<StoredWriter>> writer_at(std::string path, metadata::Freshness freshness);
     // Builds the list of streams with retention by scanning all streams. Idempotent.
@@ -189,8 +191,8 @@ private:
     Task<Result<void>> update_with(StreamName name, StoredStream was, records::StreamRecord now, Intent intent,
                                    std::vector<metadata::Operation> operations);
 
-    // Past epochs never change. The key has the stream's nonce, so a new stream of the same name
-    // finds nothing of the old.
+    // Past epochs never change. The key includes the stream's nonce, so a recreated stream never gets its predecessor's
+    // epochs.
     using EpochKey = std::pair<std::uint64_t, std::int32_t>;
     struct CachedEpoch {
         EpochKey key;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Races that the service's calls meet too seldom to be tested there.
+// Tests races that are too rare to reach through the service's calls.
 #include "controller/store/stream_store.h"
 
 #include <gtest/gtest.h>
@@ -19,7 +19,7 @@ class Interrupted final : public metadata::MetadataStore {
 public:
     explicit Interrupted(metadata::MemoryMetadataStore& inner) : inner_{inner} {}
 
-    // Once, after `path` was read.
+    // Runs `act` once, after the next read of `path`.
     void after_get(std::string path, std::function<Task<void>()> act) {
         path_ = std::move(path);
         act_ = std::move(act);
@@ -238,7 +238,7 @@ TEST(StreamStore, MakesTheListsThatAnOlderFormatLacksOnAFullDiskToo) {
     });
     Interrupted metadata{memory};
     metadata.fill_disk();
-    // Twice, the second time as if the first had not come to its end.
+    // Run it twice, the second time as if the first had been interrupted.
     for (int i = 0; i < 2; ++i) {
         world.run([&]() -> Task<void> {
             StreamStore store{metadata, world.clock()};

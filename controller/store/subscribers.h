@@ -30,7 +30,7 @@ struct Subscriber {
 
 struct Subscription {
     std::shared_ptr<const Subscriber> by;
-    records::StreamCutRecord from;  // where the group starts; empty: at the start of the stream
+    records::StreamCutRecord from;  // where the group starts; empty means the start of the stream
 };
 
 // Extends a change of a group's record with the operations that update the subscriber list. They also change the list's

@@ -75,7 +75,7 @@ Task<Result<StoredTransactions>> TransactionStore::load(StreamName name) {
         state.listed = unfinished_count(state.record) > 0;
     }
     if (node && state.record.stream() != stream.record.nonce()) {
-        // A version without transactions has deleted the record's stream.
+        // The record is left over: an older version without transaction support deleted its stream.
         MR_CO_TRY_VOID(co_await remove(name, std::move(state)));
         co_return Error{ErrorCode::kVersionMismatch, "stream '" + name.to_string() + "' was made again"};
     }
@@ -137,7 +137,7 @@ Task<Result<records::AbortedPageRecord>> TransactionStore::page(StreamName name,
 
 Task<Result<std::vector<StreamName>>> TransactionStore::streams_with_unfinished() {
     Result<std::vector<StreamName>> names = co_await streams_.listed_streams(std::string{kTransacting});
-    // The first transaction makes the list.
+    // The list does not exist until the first transaction creates it.
     if (!names && names.error().is(ErrorCode::kNotFound)) co_return std::vector<StreamName>{};
     co_return names;
 }

@@ -11,13 +11,13 @@
 
 namespace millrace::controller::store {
 
-// The two records at one moment, and the changes since then.
+// A consistent copy of the stream's record and its transactions record, plus the changes not yet saved.
 struct StoredTransactions {
     SharedStream stream;
     records::TransactionsRecord record;
-    std::optional<metadata::Version> version;  // empty: the stream has had no transaction
+    std::optional<metadata::Version> version;  // empty if the stream has never had a transaction
     metadata::Check same_stream;
-    bool listed = false;  // among the streams with unfinished transactions
+    bool listed = false;  // whether the stream is in the list of streams with unfinished transactions
 
     bool changed = false;
     std::map<std::uint64_t, records::AbortedPageRecord> new_pages;
@@ -28,25 +28,25 @@ inline int unfinished_count(const records::TransactionsRecord& record) {
     return record.open_size() + record.committing_size() + record.aborting_size();
 }
 
-// kCorrupt, kUnsupported.
+// Errors: kCorrupt, kUnsupported.
 Result<records::TransactionsRecord> parse_transactions(const std::string& path, const std::string& value);
 
 class TransactionStore {
 public:
     explicit TransactionStore(StreamStore& streams) : streams_{streams} {}
 
-    // Empty: the stream has had no transaction.
+    // Returns nothing if the stream has never had a transaction.
     Task<Result<std::optional<records::TransactionsRecord>>> peek(StreamName name);
-    // kNotFound: no such stream. kVersionMismatch: it changed meanwhile.
+    // Errors: kNotFound (no such stream), kVersionMismatch (the stream changed during the call).
     Task<Result<StoredTransactions>> load(StreamName name);
-    // Without changes, this only confirms that `state` is current. kVersionMismatch: it is not. Load again after any
-    // error.
+    // Saves the changes in `state`; if there are none, only confirms that `state` is current. Fails with
+    // kVersionMismatch if it is stale. Load again after any error.
     Task<Result<void>> save(StreamName name, StoredTransactions& state, Purpose purpose);
-    // Also replaces the stream's record by one with an intent. Load again afterwards.
+    // Like save(), but also replaces the stream's record by one with an intent. Load again afterwards.
     Task<Result<void>> save_with_intent(StreamName name, StoredTransactions state, records::StreamRecord stream);
     Task<Result<void>> remove(StreamName name, StoredTransactions state);
 
-    // kNotFound: the page was dropped.
+    // Errors: kNotFound if the page was dropped.
     Task<Result<records::AbortedPageRecord>> page(StreamName name, std::uint64_t page);
     Task<Result<std::vector<StreamName>>> streams_with_unfinished();
 

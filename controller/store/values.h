@@ -26,7 +26,7 @@ Result<Record> parsed(const std::string& path, const std::string& value) {
     return record;
 }
 
-// The value to store.
+// Serializes a record for storage.
 template <class Record>
 std::string stored(Record record) {
     record.set_version(kRecordVersion);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The records of writers that note their time. Each writer has its own, so writers do not compete.
+// Stores the records of writers that report event time. Each writer has its own record, so writers do not compete.
 #include "controller/store/paths.h"
 #include "controller/store/stream_store.h"
 #include "controller/store/values.h"
@@ -22,7 +22,7 @@ Result<bool> won_race(const Result<void>& changed) {
 
 Task<Result<std::vector<StreamName>>> StreamStore::streams_with_writers() {
     Result<std::vector<StreamName>> streams = co_await listed_streams(std::string{kWriters});
-    // The list does not exist until a writer first notes its time.
+    // The list does not exist until a writer first reports its time.
     if (!streams && streams.error().is(ErrorCode::kNotFound)) co_return std::vector<StreamName>{};
     co_return streams;
 }

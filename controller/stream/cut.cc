@@ -121,7 +121,7 @@ void Cut::index_pieces() {
 Cut::Extremes Cut::extremes(const KeyRange& range) const {
     const auto by_low = [](const Piece& piece, double key) { return piece.low < key; };
     auto begin = std::lower_bound(pieces_.begin(), pieces_.end(), range.low, by_low);
-    if (begin == pieces_.end() || begin->low != range.low) --begin;  // it begins inside the piece before
+    if (begin == pieces_.end() || begin->low != range.low) --begin;  // the range begins inside the previous piece
     const auto end = std::lower_bound(begin, pieces_.end(), range.high, by_low);
     const auto count = static_cast<std::size_t>(end - begin);
     MR_CHECK(count > 0);

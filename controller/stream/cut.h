@@ -26,9 +26,9 @@ struct CutEntry {
 
 // How much of a segment a reader at the cut has read.
 enum class Reading : std::uint8_t {
-    kDone,      // everything
-    kUnderway,  // part of it, or the segment is next
-    kAhead,     // nothing
+    kDone,      // the reader has read all of it
+    kUnderway,  // the reader has read part of it, or reads it next
+    kAhead,     // the reader has read none of it
     kTorn,      // finished for some keys but not for others; no reader can reach this state
 };
 
@@ -36,10 +36,10 @@ class Cut {
 public:
     // Fails with kInvalidArgument and the reason if the entries alone show that no reader can reach this cut.
     static Result<Cut> of(std::vector<CutEntry> entries);
-    // Before the first event of an epoch. REQUIRES: the epoch tiles [0, 1].
+    // The cut before the first event of an epoch. REQUIRES: the epoch tiles [0, 1].
     static Cut before(const Epoch& epoch);
 
-    const std::vector<CutEntry>& entries() const { return entries_; }  // by id
+    const std::vector<CutEntry>& entries() const { return entries_; }  // sorted by segment id
     // The epochs of the cut's oldest and newest segments. Segments of older epochs are done; those of later epochs are
     // ahead.
     StreamEpoch first_epoch() const { return entries_.front().segment.id.epoch(); }

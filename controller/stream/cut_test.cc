@@ -64,10 +64,10 @@ TEST(Cut, TellsWhatHasBeenRead) {
     EXPECT_EQ(reading({{0, 0}, {1, 0}}), ">>....");
     EXPECT_EQ(reading({{0, 7}, {2, -1}, {3, -1}, {1, 0}}), ">>....") << "what waits needs not be named, but may";
     EXPECT_EQ(reading({{2, 0}, {3, 0}, {4, 0}}), "##>>>.");
-    // 0 has ended, 1 has not: 3 took keys from both, and waits.
+    // Segment 0 is finished but segment 1 is not. Segment 3 took keys from both, so it waits.
     EXPECT_EQ(reading({{1, 500}, {2, 100}, {3, -1}}), "#>>...");
     EXPECT_EQ(reading({{0, 500}, {3, -1}, {4, 100}}), ">#..>.");
-    // 2 has ended, too: its successor 5 waits for 3.
+    // Segment 2 is finished too. Its successor, segment 5, waits for segment 3.
     EXPECT_EQ(reading({{1, 500}, {3, -1}, {5, -1}}), "#>#...");
     EXPECT_EQ(reading({{3, 10}, {4, 20}, {5, -1}}), "###>>.");
     EXPECT_EQ(reading({{5, 0}, {4, 20}}), "####>>");
@@ -90,9 +90,9 @@ TEST(Cut, IsRefusedWhereNobodyCanBe) {
 }
 
 TEST(Cut, ShowsSegmentsThatAreReadForSomeKeysOnly) {
-    // The reader is at 4 above 2/3 and at 0 below 1/2, so it has finished 1.
+    // The reader is in segment 4 for keys above 2/3 and in segment 0 below 1/2, so it has finished segment 1.
     EXPECT_EQ(reading({{0, 5}, {3, -1}, {4, 0}})[1], '#');
-    // Below 2/3 the reader is at 5, which needs all of 3, which needs all of 1.
+    // For keys below 2/3 the reader is in segment 5, which requires all of segment 3, which requires all of segment 1.
     EXPECT_EQ(reading({{1, 5}, {5, -1}}), "#>#!..") << "3 is behind those who wait for 5, and ahead of who is at 1";
 }
 
@@ -155,7 +155,7 @@ TEST(Cut, OfEveryReaderTellsWhatItHasRead) {
             epochs.push_back(plan.next);
         }
 
-        std::map<SegmentId, std::int64_t> at;  // as a reader keeps it
+        std::map<SegmentId, std::int64_t> at;  // the position, as a reader tracks it
         std::set<SegmentId> done;
         for (const Segment& segment : epochs[0].segments) at[segment.id] = 0;
         std::optional<Cut> before;

@@ -26,9 +26,9 @@ struct Segment {
 
 struct Epoch {
     StreamEpoch epoch;
-    StreamEpoch reference;          // the epoch whose ranges this one repeats; itself otherwise
+    StreamEpoch reference;          // the epoch whose key ranges this one repeats, or else this epoch
     std::int64_t created_ms = 0;    // wall time, rising from epoch to epoch
-    std::vector<Segment> segments;  // by range
+    std::vector<Segment> segments;  // sorted by key range
 
     const Segment* find(SegmentId id) const;
     bool operator==(const Epoch&) const = default;
@@ -38,10 +38,10 @@ struct Epoch {
 // REQUIRES: 1 <= count <= kMaxSegments.
 std::vector<KeyRange> even_ranges(std::size_t count);
 
-// Epoch 0 of a new stream, its numbers counting from `first_number`.
+// Builds epoch 0 of a new stream. Its segment numbers start at `first_number`.
 Epoch first_epoch(std::size_t count, std::uint32_t first_number, std::int64_t created_ms);
 
-// kCorrupt says where `segments` (by range) fail to tile [0, 1] exactly.
+// Checks that `segments`, sorted by range, cover [0, 1] with no gap or overlap. kCorrupt says where they do not.
 Result<void> check_tiles(const std::vector<Segment>& segments);
 
 // A segment that took over keys, and all segments it took them from.

@@ -9,7 +9,8 @@ namespace millrace::controller::stream {
 
 namespace {
 
-// The number of cuts within the retained range. A stream keeps at most 1/64 more than required, plus one period's data.
+// The target number of cuts within the retained range. A stream keeps at most 1/64 more than required, plus one
+// period's data.
 constexpr std::int64_t kCutsWithin = 64;
 
 // The index of the oldest cut that retains no more than the maximum, or cuts.size() if none does. A result of 0 does

@@ -9,7 +9,7 @@ namespace {
 using By = RetentionPolicy::By;
 using Cuts = std::vector<CutMark>;
 
-// Taken every ten units of time, with a hundred bytes written meanwhile.
+// One cut every ten time units, with a hundred bytes written in between.
 const Cuts kCuts = {{10, 100}, {20, 200}, {30, 300}, {40, 400}};
 const CutMark kEnd{45, 450};
 
@@ -45,13 +45,13 @@ TEST(Retention, WhatReadersHaveNotReadStaysUnlessItIsMoreThanMay) {
     const auto chosen_for = [](std::int64_t least, std::int64_t most, std::size_t read) {
         return choose_cut_for_readers({By::kSize, least, most}, kCuts, kEnd, read);
     };
-    // Without readers that would be the fourth, which leaves 50.
+    // Without readers, the choice would be the fourth cut, which retains 50 bytes.
     EXPECT_EQ(chosen_for(50, 0, 4), 3u);
     EXPECT_EQ(chosen_for(50, 0, 3), 2u) << "the last one before which they have read everything";
     EXPECT_EQ(chosen_for(50, 0, 1), 0u);
     EXPECT_EQ(chosen_for(50, 0, 0), std::nullopt);
     EXPECT_EQ(chosen_for(150, 0, 4), 2u) << "what must stay does";
-    // The cuts leave 350, 250, 150 and 50.
+    // The cuts retain 350, 250, 150 and 50 bytes.
     EXPECT_EQ(chosen_for(50, 350, 0), std::nullopt);
     EXPECT_EQ(chosen_for(50, 349, 0), 1u);
     EXPECT_EQ(chosen_for(50, 349, 3), 2u);

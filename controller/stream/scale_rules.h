@@ -14,8 +14,8 @@
 namespace millrace::controller::stream {
 
 struct ScaleRequest {
-    std::vector<SegmentId> sealed;  // in any order, repeats count once
-    std::vector<KeyRange> ranges;   // of the replacements, in any order
+    std::vector<SegmentId> sealed;  // in any order; duplicates count once
+    std::vector<KeyRange> ranges;   // the key ranges of the new segments, in any order
 };
 
 enum class ScaleRefusal : std::uint8_t {
@@ -30,12 +30,12 @@ struct ScaleRefused {
 
 struct ScalePlan {
     std::vector<SegmentId> sealed;  // ascending
-    std::vector<Segment> created;   // in the order asked for
+    std::vector<Segment> created;   // in the order of the request
     Epoch next;                     // the epoch that results
 };
 
-// `next_number` is above every number the stream's name ever used; `requested_ms` is raised above the
-// time of `current` if it is not later.
+// `next_number` exceeds every segment number ever used under the stream's name. If `requested_ms` is not later than the
+// time of `current`, the plan uses a later time.
 std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const ScaleRequest& request,
                                                  std::size_t min_segments, std::uint32_t next_number,
                                                  std::int64_t requested_ms);

@@ -107,11 +107,11 @@ TEST(PlanScale, FollowsItsRules) {
         EXPECT_TRUE(check_tiles(std::get<ScalePlan>(outcome).next.segments).ok());
     }
 
-    // Two separate pieces at once.
+    // Replace two non-adjacent segments at once.
     const auto apart = plan_scale(four, {{id(0), id(2)}, {{0.0, 0.25}, {0.5, 0.6}, {0.6, 0.75}}}, 1, 4, 0);
     ASSERT_TRUE(std::holds_alternative<ScalePlan>(apart));
     EXPECT_TRUE(check_tiles(std::get<ScalePlan>(apart).next.segments).ok());
-    // A hole between them cannot be filled.
+    // The new ranges must not cover the gap between them.
     EXPECT_TRUE(std::holds_alternative<ScaleRefused>(plan_scale(four, {{id(0), id(2)}, {{0.0, 0.75}}}, 1, 4, 0)));
 }
 
@@ -155,7 +155,7 @@ TEST(PlanScale, NeverReusesANumber) {
     std::set<std::int32_t> used = {0, 1};
     std::uint32_t next_number = 2;
     for (int round = 0; round < 20; ++round) {
-        // Split the first, or merge all: whatever round it is.
+        // Depending on the round, split the first segment or merge all of them.
         ScaleRequest request;
         if (round % 3 == 2) {
             for (const Segment& segment : epoch.segments) request.sealed.push_back(segment.id);

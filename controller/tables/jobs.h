@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Runs one kind of repeatable work for each name until it succeeds, backing off between attempts.
+// Runs one idempotent job per name and retries it with backoff until it succeeds.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -26,7 +26,7 @@ public:
 
     // The job ends after a successful attempt that began after this call.
     void start(const std::string& name);
-    // Starts the job and waits for its end. After kTimedOut the job continues. kClosed.
+    // Starts the job and waits until it ends. Errors: kTimedOut (the job keeps running), kClosed.
     Task<Result<void>> finish(std::string name, Deadline deadline);
 
     void stop();

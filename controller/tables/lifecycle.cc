@@ -10,7 +10,8 @@ namespace millrace::controller::tables {
 namespace {
 
 constexpr std::chrono::seconds kPartitionCallTimeout{30};
-// Each lost race means that another change has succeeded, so only damaged metadata or a storm of changes gets this far.
+// Each lost race means that another change has succeeded, so only damaged metadata or a flood of changes reaches this
+// limit.
 constexpr int kRacesMax = 100;
 
 Error contended(const StreamName& name) {
@@ -65,7 +66,7 @@ Task<Result<void>> Lifecycle::remove(StoredTable table, Deadline deadline) {
         if (!current) co_return ok();
         if (current->record.deleting()) co_return co_await jobs_.finish(job, deadline);
         const Result<bool> begun = co_await store_.begin_deletion(*current);
-        jobs_.start(job);  // even after an error, which may hide a success
+        jobs_.start(job);  // even after an error, because the write may have succeeded
         if (!begun) co_return begun.error();
         if (*begun) MR_LOG_INFO("table is being deleted", {"table", job});
     }
@@ -120,7 +121,7 @@ Task<Result<bool>> Lifecycle::finish_creation(StoredTable table) {
     request.rollover_size_bytes = table.record.rollover_bytes();
     const Result<void> created =
         co_await ask_partitions<wire::SegmentCreated, wire::SegmentAlreadyExists>(table, request);
-    // Another controller may have deleted the table meanwhile. Then we have just brought its segments back.
+    // Another controller may have deleted the table meanwhile. In that case this call has just recreated its segments.
     MR_CO_TRY(const auto current, co_await reload(table));
     if (!current || current->record.deleting()) {
         MR_CO_TRY_VOID(co_await delete_segments(table));

@@ -17,9 +17,9 @@ class Lifecycle {
 public:
     Lifecycle(Runtime runtime, TableStore& store, segments::Segments& segments);
 
-    // False: the table exists already. kNotFound: no such scope.
+    // Returns false if the table already exists. Errors: kNotFound if the scope does not exist.
     Task<Result<bool>> create(StreamName name, records::KeyValueTableRecord config, Deadline deadline);
-    // Waits while the table is being created or deleted, so that clients never see a part of one.
+    // Waits while the table is being created or deleted, so that clients never see an incomplete table.
     Task<Result<std::optional<StoredTable>>> find(StreamName name, Deadline deadline);
     // Never deletes a later table of the same name.
     Task<Result<void>> remove(StoredTable table, Deadline deadline);
@@ -33,7 +33,7 @@ private:
     Task<Result<void>> finish_change(StreamName name);
     Task<Result<bool>> finish_creation(StoredTable table);
     Task<Result<bool>> finish_deletion(StoredTable table);
-    // Empty if this very table is gone.
+    // Returns nothing if the table was deleted, even if a new table now has its name.
     Task<Result<std::optional<StoredTable>>> reload(StoredTable table);
     template <class Done, class DoneBefore, class Request>
     Task<Result<void>> ask_partitions(StoredTable table, Request request);

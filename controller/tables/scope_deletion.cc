@@ -63,8 +63,8 @@ Task<Result<bool>> ScopeDeletion::is_marked(std::string scope) {
     co_return node.has_value() && node->version != store::kLiveScope;
 }
 
-// Another controller may have finished the deletion, and a user may have made the scope again. So each removal reads
-// its object first and confirms the mark afterwards: the object then belongs to a marked scope, or is gone.
+// Another controller may have finished the deletion, and a user may have recreated the scope. So each removal reads its
+// object first and confirms the mark afterwards: the object then belongs to a marked scope, or is gone.
 Task<Result<void>> ScopeDeletion::confirm_mark(std::string scope) {
     MR_CO_TRY(const bool marked, co_await is_marked(scope));
     if (marked && !jobs_.stopped()) co_return ok();

@@ -29,7 +29,7 @@ public:
 
     // Continues the unfinished changes of all controllers in the background.
     Task<Result<void>> resume();
-    // Ends the calls that wait for a change.
+    // Ends all calls that are waiting for a change.
     void stop();
     // REQUIRES: the engine is stopped.
     Task<void> close();

@@ -11,7 +11,7 @@ namespace millrace::controller::tables {
 
 namespace {
 
-// A node's version restarts when the node is made again. Every change therefore also names this child, which a later
+// A node's version restarts when the node is recreated. Every change therefore also checks this child, which a later
 // table of the same name does not have.
 std::string identity_path(const StreamName& name, const records::KeyValueTableRecord& record) {
     return store::table_path(name).node + "/" + std::to_string(record.first_number());

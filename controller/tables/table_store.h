@@ -20,7 +20,7 @@ inline constexpr int kMaxKeyBytes = 256;
 Result<void> check_config(const records::KeyValueTableRecord& record);
 
 struct StoredTable {
-    StreamName name;  // spelled like that of a stream, in a namespace of its own
+    StreamName name;  // has the form of a stream name, but tables have their own namespace
     records::KeyValueTableRecord record;
     metadata::Version version;
 
@@ -32,14 +32,14 @@ public:
     TableStore(metadata::MetadataStore& metadata, Clock& clock) : nodes_{metadata, clock} {}
 
     Task<Result<std::optional<StoredTable>>> load(StreamName name);
-    // kNotFound: no such scope.
+    // Errors: kNotFound if the scope does not exist.
     Task<Result<store::Page>> list(std::string scope, std::string token);
     // Tables that are being created or deleted.
     Task<Result<std::vector<StreamName>>> unfinished();
 
-    // The changes return false if they lose a race. The caller then reads the table again.
+    // The methods below return false if they lose a race. The caller then reads the table again.
 
-    // Numbers the table's segments. kNotFound: the scope is missing or is being deleted.
+    // Assigns numbers to the table's segments. kNotFound: the scope is missing or is being deleted.
     Task<Result<bool>> begin_creation(StreamName name, records::KeyValueTableRecord record);
     Task<Result<bool>> end_creation(StoredTable table);
     Task<Result<bool>> begin_deletion(StoredTable table);

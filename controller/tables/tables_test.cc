@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Two controllers share the metadata and the segments. The walks freeze the first one at every step of a change. The
-// second one must finish it, as after a crash. Then the name is used again, and the first one wakes up and must do no
-// harm.
+// Two controllers share the metadata and the segments. Each test freezes the first controller at every step of a change
+// in turn, and the second must finish the change, as after a crash. The name is then reused, and the first controller
+// resumes and must do no harm.
 #include <gtest/gtest.h>
 
 #include "controller/tables/table_service.h"
@@ -128,7 +128,7 @@ struct Rig {
         *config.add_startingstreamcuts() = Cluster::cut({"s", "t"}, {});
         return config;
     }
-    // The segments, and the named nodes with their values.
+    // Returns the segments, and the named nodes with their values.
     std::set<std::string> state() const {
         std::set<std::string> all = stored;
         for (const std::string& path : a.nodes.paths()) {

@@ -33,7 +33,7 @@ std::optional<records::EpochRecord> epoch_at(const Cluster& cluster, const Strea
     return record;
 }
 
-// The stream's segments, as its record and its history have them.
+// Computes the segments that the stream should have, according to its record and history.
 void expect_segments(const Cluster& cluster, const StreamName& name, const StreamRecord& record,
                      std::map<std::string, Expected>& expected, std::vector<std::string>& wrong) {
     const stream::Epoch current = store::to_epoch(record.current());
@@ -74,7 +74,7 @@ std::vector<std::string> audit(const Cluster& cluster) {
     std::map<std::string, Expected> expected;
     std::set<StreamName> streams;
     std::set<stream::ReaderGroupName> groups;
-    std::set<StreamName> listed;  // of those with retention
+    std::set<StreamName> listed;  // the streams in the retention list
     std::set<stream::ReaderGroupName> subscribers;
     std::set<stream::ReaderGroupName> listed_subscribers;
     for (const std::string& path : cluster.metadata.paths()) {

@@ -76,7 +76,7 @@ public:
         bool done = false;  // true: only the reply is lost; false: the effect is lost
         bool dies = true;   // all later calls of this controller fail
     };
-    // Effects from now on are counted.
+    // Starts counting effects.
     void count_effects(std::optional<Fault> fault = std::nullopt) {
         effects_ = 0;
         fault_ = fault;
@@ -91,7 +91,7 @@ public:
         count_effects(fault);
         boot();
     }
-    // The machine is off for a while.
+    // Restarts the machine after it has been off for `off`.
     void restart_machine(std::chrono::nanoseconds off) {
         end_process();
         world_.run_for(off);
@@ -127,7 +127,7 @@ public:
     void begin_retaining() {
         world_.spawn([this]() -> Task<void> { co_await process_->retention.round(); });
     }
-    // Cuts that are recorded; empty: the stream is not in the list of those with retention.
+    // Returns the stream's recorded cuts, or nothing if the stream is not in the retention list.
     std::optional<records::RetentionSetRecord> retention_set(const StreamName& name) const {
         const metadata::Node* node = metadata.peek(store::retention_path(name).node);
         if (node == nullptr) return std::nullopt;
@@ -137,7 +137,7 @@ public:
     }
 
     bool run_until(UniqueFunction<bool()> done) { return world_.run_until(std::move(done), std::chrono::hours{1}); }
-    // No stream has an intent.
+    // Whether no stream has an unfinished workflow.
     bool at_rest() const {
         for (const std::string& path : metadata.paths()) {
             if (path.starts_with(std::string{store::kIntents} + "/") && path.find('+') != std::string::npos)
@@ -157,7 +157,7 @@ public:
         return record;
     }
 
-    // ---- Calls, shortened ----
+    // ---- Shorthands for calls ----
 
     // The reply of a call that must succeed.
     template <class Reply, class Request>
@@ -186,7 +186,7 @@ public:
     pb::UpdateStreamStatus::Status update(const pb::StreamConfig& config) {
         return ask(&service::Service::update_stream, config).status();
     }
-    // By segment id.
+    // Offsets keyed by segment id.
     using Offsets = std::map<std::int64_t, std::int64_t>;
     static pb::StreamCut cut(const StreamName& name, const Offsets& offsets) {
         pb::StreamCut cut;
@@ -280,7 +280,7 @@ public:
         }
         return ids;
     }
-    // "id<-pred,pred id<-pred" in order.
+    // Formats the successors in order, as "id<-pred,pred id<-pred".
     std::string successors(const StreamName& name, std::int64_t segment) {
         pb::SegmentId request;
         *request.mutable_streaminfo() = info(name);
@@ -350,7 +350,7 @@ private:
         process_.reset();
     }
 
-    // Successors are published before a segment is sealed; nothing is sealed or deleted out of turn.
+    // Checks that successors are published before a segment is sealed, and that nothing is sealed or deleted too early.
     void check_order(const std::string& what) {
         const std::size_t blank = what.find(' ');
         const std::string verb = what.substr(0, blank);

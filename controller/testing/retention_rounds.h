@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Streams with a retention policy whose segments grow as a test says, and rounds of retention over them.
+// A fixture that runs retention rounds over streams whose growth the test controls.
 #pragma once
 
 #include <gtest/gtest.h>

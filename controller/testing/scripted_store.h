@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of a segment store that a controller talks to, on a real or simulated network, with
-// segments in memory. Can be told to break connections or to stay silent. For tests.
+// The part of a segment store that a controller talks to, on a real or simulated network, with segments in memory.
+// Tests can make it break connections or stop answering.
 // Thread rule: the runtime's executor. Lifetime: close() before destruction.
 #pragma once
 
@@ -42,14 +42,14 @@ public:
     std::map<std::string, wire::CreateSegment> segments;
     std::map<std::string, bool> sealed;
     std::map<std::string, std::int64_t> starts;
-    static constexpr std::int64_t kLength = 1000;  // of every segment
+    static constexpr std::int64_t kLength = 1000;  // the length of every segment
     std::uint64_t requests = 0;
     std::uint64_t connections = 0;
     // This many further requests take effect, but break the connection instead of getting a reply.
     int break_replies = 0;
-    // Requests are taken and never answered.
+    // While set, the store reads requests but never answers.
     bool silent = false;
-    // Instead of the ordinary reply, if set; its request id is filled in.
+    // If set, the store sends this instead of the ordinary reply, with the request id filled in.
     std::optional<wire::Message> reply_with;
 
 private:

@@ -30,7 +30,7 @@ Task<Result<std::optional<Watermark>>> MarkLog::read_last(Deadline deadline) {
 Task<Result<bool>> MarkLog::append(Watermark watermark, Deadline deadline) {
     MR_CO_TRY(const bool appended,
               co_await segments::append_if(store_, segment_, length_, Bytes{encode(watermark)}, deadline));
-    // The pointer only saves reading, so it may lag.
+    // The pointer only shortens later reads, so a failure to update it is harmless.
     if (appended)
         (void)co_await segments::set_attribute(store_, segment_, mark_attribute(), pointer_, length_, deadline);
     co_return appended;

@@ -18,14 +18,14 @@ public:
     MarkLog(segments::Segments& store, std::string segment) : store_{store}, segment_{std::move(segment)} {}
 
     Task<Result<std::optional<Watermark>>> read_last(Deadline deadline);
-    // False: another controller has appended since read_last().
+    // Returns false if another controller has appended since read_last().
     Task<Result<bool>> append(Watermark watermark, Deadline deadline);
 
 private:
     segments::Segments& store_;
     const std::string segment_;
     std::int64_t length_ = 0;
-    std::int64_t pointer_ = 0;  // where a recent watermark begins
+    std::int64_t pointer_ = 0;  // the offset of a recent watermark
 };
 
 }  // namespace millrace::controller::time

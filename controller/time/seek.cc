@@ -45,7 +45,7 @@ struct Seek {
     Task<Result<std::int32_t>> search(std::int32_t low, std::int32_t high) {
         while (high - low > kWalkedEpochs) {
             const std::int32_t middle = low + (high - low) / 2;
-            // Scales run one after the other. So if the next one had sealed a segment, this one had ended.
+            // Scales run one at a time. If the next scale had sealed a segment by then, this scale had finished.
             MR_CO_TRY(const auto next, co_await store.epoch_record(name, stream, middle + 1));
             if (next->sealed().empty()) break;
             const auto sealed =
@@ -78,7 +78,7 @@ struct Seek {
         co_return older;
     }
 
-    // For keys that were truncated beyond this epoch, the head stands in.
+    // Returns the cut within this epoch. For keys that were truncated beyond the epoch, it uses the head.
     Task<Result<stream::Cut>> cut_in(stream::Epoch epoch) {
         std::map<std::string, stream::CutEntry> by_name;
         std::vector<std::string> names;
@@ -108,12 +108,12 @@ struct Seek {
 Task<Result<stream::Cut>> cut_at(store::StreamStore& store, segments::Segments& segments, StreamName name,
                                  store::SharedStream stream, std::int64_t time_ms, Deadline deadline) {
     MR_CO_TRY(stream::Cut head, co_await store::accepted_cut(store, name, stream, stream->record.head()));
-    // Clients ask for the head with the time 0.
+    // A time of 0 is how clients ask for the head.
     if (time_ms <= 0) co_return head;
     Seek seek{store, segments, name, std::move(stream), std::move(head), time_ms, deadline};
     Result<stream::Cut> cut = co_await seek.run();
     if (cut || !(cut.error().is(ErrorCode::kNotFound) || cut.error().is(ErrorCode::kWrongHost))) co_return cut;
-    // A truncation has just deleted a segment, or a container moves. Clients repeat the call after this error.
+    // A truncation has just deleted a segment, or a container is moving. Clients retry the call after this error.
     co_return Error{ErrorCode::kUnavailable, "cannot seek in '" + name.to_string() + "' now: " + cut.error().detail()};
 }
 

@@ -13,7 +13,8 @@ namespace {
 // Java's VersionedSerializer begins each object with: format 0, version 0, one revision, revision 0. A length follows.
 constexpr std::uint32_t kObjectHead = 0x00000100;
 constexpr std::uint32_t kSegmentObjectBytes = 24;
-// A count has one byte up to here. Two bytes, with the top bits 10, hold the most segments that a stream can have.
+// Counts up to this value take one byte. Larger ones take two bytes with the top bits 10, which is enough for a
+// stream's maximum number of segments.
 constexpr std::size_t kOneByteCountMax = 0x7f;
 static_assert(stream::kMaxSegments <= 0x3fff);
 

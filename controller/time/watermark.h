@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A watermark, its bytes as Java's readers expect them, and the rule that makes the next one (docs/use/time.md). Pure.
+// Defines a watermark, its encoding for Java readers, and the rule that computes the next one (docs/use/time.md). Pure.
 #pragma once
 
 #include <cstdint>
@@ -25,14 +25,14 @@ ByteBuffer encode(const Watermark& watermark);
 // Errors: kCorrupt.
 Result<Watermark> decode_watermark(ByteView bytes);
 
-// Gathers the writers' notes for the next watermark.
+// Computes the next watermark from the writers' reports.
 class WatermarkBuilder {
 public:
     explicit WatermarkBuilder(const std::optional<Watermark>& last);
 
-    // Whether a writer with this time has moved on since the last watermark.
+    // Whether a writer at this time has advanced beyond the last watermark.
     bool is_ahead(std::int64_t time) const { return !last_lower_ || time > *last_lower_; }
-    // A finished writer writes nothing more, so it holds nothing back. REQUIRES: is_ahead(time).
+    // A finished writer writes nothing more, so it does not hold the watermark back. REQUIRES: is_ahead(time).
     void add_time(std::int64_t time, bool finished = false);
     void add_position(SegmentId segment, std::int64_t offset);
 

@@ -14,9 +14,10 @@ namespace millrace::controller::time {
 namespace {
 
 constexpr std::chrono::seconds kMarkCallTime{10};
-// Each stream sets a writer up, and a store limits the writers of a connection.
+// Each stream needs its own writer, and a store limits the number of writers per connection.
 constexpr std::size_t kStreamsPerConnection = 1000;
-// For a stream without a timeout. Pravega's default of zero would drop a writer that a failover delays.
+// The writer timeout for a stream that configures none. Pravega's default of zero would drop a writer that a failover
+// delays.
 constexpr int kDefaultTimeoutPeriods = 3;
 
 }  // namespace
@@ -26,7 +27,7 @@ void Watermarks::start(std::chrono::nanoseconds period) {
     gate_.spawn(runtime_.executor, [this, period]() -> Task<void> {
         MonotonicTime quiet_until = runtime_.clock.now();
         while (!gate_.closed()) {
-            // The wait comes first: after an outage, writers need time to note again before they count as silent.
+            // Wait first: after an outage, writers need time to report again before they count as silent.
             co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + period);
             if (gate_.closed()) co_return;
             const Result<void> done = co_await round();
@@ -40,7 +41,7 @@ void Watermarks::start(std::chrono::nanoseconds period) {
 Task<Result<void>> Watermarks::round() {
     const MonotonicTime began = runtime_.clock.now();
     Result<std::vector<StreamName>> listed = co_await store_.streams_with_writers();
-    // Writers cannot note their time while the metadata store is away, so their timeouts start again.
+    // Writers cannot report their time while the metadata store is unavailable, so restart their timeouts.
     if (!listed) progress_.clear();
     MR_CO_TRY(std::vector<StreamName> streams, std::move(listed));
     std::erase_if(streams, [this](const StreamName& name) { return !share_.holds(name); });
@@ -117,7 +118,7 @@ Task<Result<void>> Watermarks::write_next(StreamName name, store::SharedStream s
         } else if (!finished) {
             held_back = true;
         } else {
-            // If the writer has just noted again, the next round sees its new time.
+            // If the writer has just reported again, the next round sees its new time.
             MR_CO_TRY(const bool removed, co_await store_.remove_writer(writer));
             held_back = held_back || !removed;
             if (removed && !note.removed()) metrics_.timeouts.add();
@@ -126,7 +127,7 @@ Task<Result<void>> Watermarks::write_next(StreamName name, store::SharedStream s
             builder.add_position(SegmentId{note.position().segments(i)}, note.position().offsets(i));
         }
     }
-    // A writer may have reached the successors of a scale that still runs.
+    // A writer may have reached the successors of a scale that is still running.
     if (held_back || builder.empty() || std::cmp_greater(builder.epoch(), stream->record.current().epoch()))
         co_return ok();
     MR_CO_TRY(const stream::Epoch epoch, co_await store_.epoch(name, stream, builder.epoch()));

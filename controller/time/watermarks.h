@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes a watermark for each stream whose writers note their time, once in a period (docs/use/time.md).
+// Writes one watermark per period for each stream whose writers report event time (docs/use/time.md).
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -22,8 +22,8 @@ namespace millrace::controller::time {
 
 class Watermarks {
 public:
-    // A store holds appends back when its disk is full. So watermarks use connections of their own, and cannot delay a
-    // truncation.
+    // A store stalls appends while its disk is full. Watermarks therefore use separate connections, so that they cannot
+    // delay a truncation.
     using Connect = std::function<std::unique_ptr<segments::Segments>()>;
 
     Watermarks(Runtime runtime, store::StreamStore& store, Connect connect,
@@ -39,7 +39,7 @@ private:
     Task<Result<void>> advance(StreamName name);
     Task<Result<void>> write_next(StreamName name, store::SharedStream stream,
                                   std::vector<store::StoredWriter> writers);
-    // For how long the writer has noted no new time beyond the last watermark.
+    // How long the writer has gone without reporting a new time beyond the last watermark.
     std::chrono::milliseconds silence_of(const store::StoredWriter& writer, bool is_ahead);
 
     struct Progress {
@@ -52,10 +52,10 @@ private:
     store::StreamStore& store_;
     const workflow::Share& share_;
     const Connect connect_;
-    std::shared_ptr<segments::Segments> segments_;  // during a round
+    std::shared_ptr<segments::Segments> segments_;  // set only during a round
     WatermarkMetrics metrics_;
     std::chrono::milliseconds default_timeout_{};
-    std::map<std::string, Progress> progress_;  // by the path of the writer's record
+    std::map<std::string, Progress> progress_;  // keyed by the path of the writer's record
     Signal closing_;
     Gate gate_;
 };

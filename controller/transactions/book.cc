@@ -10,7 +10,7 @@ using records::TransactionRecord;
 
 namespace {
 
-// During a roll, the stream's record must hold the transaction's segments beside up to 10,000 newer ones.
+// During a roll, the stream's record must hold the transaction's segments in addition to up to 10,000 newer ones.
 constexpr int kParentsMax = 4096;
 
 }  // namespace
@@ -54,7 +54,8 @@ Result<Id> Book::create(std::chrono::milliseconds lease) {
         return Error{ErrorCode::kFailedPrecondition, "the stream has used up its transaction ids"};
     TransactionRecord& one = *record_.add_open();
     one.set_number(record_.next_number());
-    // With the ranges of a roll, each roll would cause the next one.
+    // During a roll, use the stream's regular key ranges. With the roll's temporary ranges, each roll would cause
+    // another.
     one.set_epoch(is_rolling() ? record_.roll().home() : stream_.current().reference_epoch());
     one.set_lease_ms(static_cast<std::uint32_t>(lease.count()));
     record_.set_next_number(one.number() + 1);
@@ -151,9 +152,9 @@ void Book::follow_stream() {
         begin_aborts(*record_.mutable_committing(), 0, record_.committing_size());
         record_.set_admitted(0);
     }
-    // commit() leaves a margin, so only manual scales into the very last epochs lead here.
+    // commit() leaves a margin, so only manual scales into the very last epochs can reach this loop.
     while (needs_roll() && !has_epochs_for(1)) begin_aborts(*record_.mutable_committing(), 0, 1);
-    // The scale now waits for the admitted commits. More of them would starve it.
+    // The scale now waits for the admitted commits. Admitting more would starve it.
     if (stream_.scale().published()) return;
     while (next_commit_fits()) {
         record_.set_admitted(record_.admitted() + 1);
@@ -169,7 +170,7 @@ bool Book::needs_roll() const {
 bool Book::allows_step() const {
     if (!stream_.has_scale()) return store::unfinished_count(record_) == 0;
     if (stream_.scale().published()) return record_.admitted() == 0;
-    // A roll must not return before the commits that it serves are admitted.
+    // A roll must not scale back until the commits that it serves are admitted.
     return !next_commit_fits();
 }
 

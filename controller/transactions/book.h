@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The rules for the transactions of one stream, as changes to their record. A change counts only once the caller has
+// Applies the transaction rules to one stream's transactions record. A change takes effect only once the caller has
 // saved the record. Pure.
 #pragma once
 
@@ -36,19 +36,20 @@ public:
     }
     Lookup find(Id id) const;
 
-    // kSealed; kFailedPrecondition: too many transactions; kUnavailable: the stream is being created.
+    // Errors: kSealed, kFailedPrecondition (too many transactions), kUnavailable (the stream is being created).
     Result<Id> create(std::chrono::milliseconds lease);
-    // These change only an open transaction.
+    // The following methods affect only open transactions.
     void ping(Id id, std::chrono::milliseconds lease);
     // The transaction stays open if the record has no room for the writer's id now.
     void commit(Id id, const std::string& writer, std::int64_t time);
     void abort(Id id);
     void expire(Id id);
 
-    // The segments of these transactions are merged, or deleted. Another controller may have recorded that already.
+    // Records that these transactions' segments are merged or deleted. Another controller may have done so already.
     void finish_commits(const std::set<Id>& merged);
     void finish_aborts(const std::set<Id>& deleted, std::int64_t now_ms);
-    // A client has sealed their target, as the writer of a byte stream may. They must not block a seal for ever.
+    // Abandons commits whose target segment a client has sealed, as a byte stream's writer may do. Otherwise they would
+    // block the stream's seal forever.
     void give_up_commits(const std::set<Id>& refused);
 
     // Aborts the transactions that the stream can no longer take, and admits commits to its current epoch.

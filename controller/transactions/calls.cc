@@ -133,7 +133,7 @@ Task<Result<std::string>> handle(Transactions& transactions, std::chrono::millis
     const Call call{name, transactions.of(name), lease_max};
     const Result<Reply> reply = co_await (call.*method)(std::move(message));
     if (reply) co_return reply->SerializeAsString();
-    // Clients repeat a call that lost too many races, but not one that a full disk refuses.
+    // Clients retry a call that lost too many races, but not one that a full disk refuses.
     const Error& error = reply.error();
     if (error.is(ErrorCode::kVersionMismatch)) co_return Error{ErrorCode::kUnavailable, error.detail()};
     if (error.is(ErrorCode::kNoSpace)) co_return Error{ErrorCode::kFailedPrecondition, error.detail()};

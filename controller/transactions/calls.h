@@ -8,10 +8,10 @@
 
 namespace millrace::controller::transactions {
 
-// By method. `transactions` outlives the handlers.
+// Returns the handlers, keyed by method name. `transactions` must outlive them.
 std::map<std::string, rpc::Handler> handlers(Transactions& transactions, std::chrono::milliseconds lease_max);
 
-// Notes the time of a commit as if its writer had called `service`.
+// Reports a commit's event time to `service`, as if the writer had reported it.
 NoteTime note_time_with(service::Service& service);
 
 }  // namespace millrace::controller::transactions

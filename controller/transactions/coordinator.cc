@@ -17,7 +17,7 @@ constexpr std::chrono::seconds kRetireAfter{5};
 constexpr std::chrono::seconds kSlowCreation{1};
 constexpr int kFailuresBeforeWarning = 10;
 
-// From 2 ms to 1 s.
+// The backoff grows from 2 ms to 1 s.
 std::chrono::milliseconds back_off(int attempts) { return std::chrono::milliseconds{2 << std::min(attempts, 9)}; }
 
 Error shutting_down() { return {ErrorCode::kUnavailable, "the controller is shutting down"}; }
@@ -54,7 +54,7 @@ Task<Result<State>> Coordinator::state_after(Id id, Change change) {
     co_return found.state;
 }
 
-// The record comes before the segments, so a crash leaves no segment that the record does not name.
+// Saves the record before it creates the segments, so a crash leaves no segment that the record does not name.
 Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease) {
     const MonotonicTime began = last_request_ = clock_.now();
     Result<Id> id = shutting_down();
@@ -75,7 +75,7 @@ Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease) {
     co_return Created{*id, std::move(*parents)};
 }
 
-// Another controller may have aborted the transaction before this one created its segments.
+// Another controller may have aborted the transaction before this controller created its segments.
 Task<void> Coordinator::remove_if_aborted(store::SharedStream stream, Id id) {
     const Result<State> state = co_await state_after(id, {});
     if (!state || *state == State::kOpen || *state == State::kCommitting) co_return;
@@ -223,7 +223,7 @@ Task<void> Coordinator::finish(Worker& worker, Batch batch) {
 Task<void> Coordinator::roll() {
     store::StoredTransactions state = *std::exchange(state_, std::nullopt);
     const Result<void> begun = co_await begin_roll(context_.streams, name_, std::move(state), now_ms());
-    // Also after a failure: the write may have taken effect.
+    // Kick even after a failure, because the write may have taken effect.
     context_.engine.kick(name_);
     if (begun) {
         context_.metrics.rolls.add();

@@ -15,7 +15,7 @@ namespace millrace::controller::transactions {
 
 inline constexpr std::chrono::milliseconds kLeaseMin{10'000};
 
-// The coordinators of a controller share this.
+// The state that all coordinators of a controller share.
 struct Context {
     Runtime runtime;
     store::StreamStore& streams;
@@ -33,7 +33,7 @@ struct Created {
 
 class Coordinator {
 public:
-    // Runs again after a lost race; only its last run counts.
+    // A change runs again if the save loses a race. Only its last run takes effect.
     using Change = std::function<void(Book&)>;
 
     Coordinator(Context& context, StreamName name)
@@ -61,7 +61,7 @@ private:
     using Requests = std::vector<std::shared_ptr<Request>>;
     struct Worker {
         bool busy = false;
-        int failures = 0;  // in a row
+        int failures = 0;  // consecutive failures
     };
 
     Task<Result<void>> round();
@@ -80,15 +80,15 @@ private:
     Context& context_;
     Clock& clock_;
     const StreamName name_;
-    std::optional<store::StoredTransactions> state_;  // between rounds: as it was saved
+    std::optional<store::StoredTransactions> state_;  // between rounds, this equals the saved state
     bool stale_ = false;
     Requests waiting_;
     MonotonicTime last_request_ = clock_.now();
-    std::set<Id> creating_;  // a deletion of their segments could overtake the creation
+    std::set<Id> creating_;  // their segments are being created; a deletion now could overtake the creation
     Leases leases_;
     Worker merger_;
     Worker deleter_;
-    int polls_ = 0;  // since commits began to wait for a workflow
+    int polls_ = 0;  // the number of polls since commits began to wait for a workflow
     int shown_open_ = 0;
     int shown_committing_ = 0;
     MonotonicTime quiet_until_;

@@ -15,7 +15,7 @@ struct Id {
     static constexpr int kNumberBits = 40;
 
     std::uint64_t high = 0;
-    std::uint64_t low = 0;  // the top bit stays 0, because Rust's client extends it into the high half
+    std::uint64_t low = 0;  // the top bit stays 0, as the Rust client sign-extends it into the high half
 
     static Id of(std::uint64_t nonce, std::uint32_t epoch, std::uint64_t number) {
         return {std::uint64_t{epoch} << 32 | (nonce & 0xffff'ffff), nonce >> (kNumberBits + 1) << kNumberBits | number};

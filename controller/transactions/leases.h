@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Measures the leases of a stream's open transactions. It counts only time that this controller has watched pass, so a
-// restart, a pause of the process or a jump of the wall clock never ends a lease early. Pure.
+// Measures the leases of a stream's open transactions. It counts only time during which this controller was running, so
+// a restart, a pause of the process or a jump of the wall clock never ends a lease early. Pure.
 #pragma once
 
 #include <algorithm>

@@ -33,7 +33,8 @@ void close_page(store::StoredTransactions& state, std::int64_t now_ms) {
     }
 }
 
-// Two at a time shrink the list after a burst, and a wrong clock cannot drop all pages at once.
+// Drops at most two pages per call. That is enough to shrink the list after a burst, yet a wrong clock cannot drop all
+// pages at once.
 void drop_old_pages(store::StoredTransactions& state, std::int64_t now_ms) {
     records::TransactionsRecord& record = state.record;
     for (int dropped = 0; dropped < 2 && record.pages_size() > kPagesMin; ++dropped) {

@@ -11,7 +11,7 @@ namespace millrace::controller::transactions {
 
 inline constexpr int kRecentMax = 500;
 inline constexpr int kAbortsPerPage = 2048;
-// A stream keeps this many pages whatever the wall clock says, and further ones for kKeepPagesFor.
+// A stream always keeps at least this many pages, regardless of their age. It keeps further pages for kKeepPagesFor.
 inline constexpr int kPagesMin = 16;
 inline constexpr int kPagesMax = 500;
 inline constexpr std::chrono::milliseconds kKeepPagesFor = std::chrono::hours{24};

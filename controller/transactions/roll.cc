@@ -9,7 +9,7 @@ namespace millrace::controller::transactions {
 
 namespace {
 
-// A number stands for the same keys in every epoch, so segments whose numbers are in both epochs stay.
+// A segment number always means the same keys, so the scale keeps the segments whose numbers are in both epochs.
 void begin_scale_to(records::StreamRecord& record, const stream::Epoch& shape, std::int64_t now_ms) {
     const stream::Epoch current = store::to_epoch(record.current());
     std::map<std::int32_t, SegmentId> leaving;

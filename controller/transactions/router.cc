@@ -7,7 +7,7 @@ namespace millrace::controller::transactions {
 
 namespace {
 
-// Two controllers may disagree about the holder for a moment. This header keeps a call from going in circles.
+// Two controllers may disagree briefly about which one holds a stream. This header prevents forwarding loops.
 constexpr const char* kForwardedHeader = "millrace-forwarded";
 constexpr std::chrono::seconds kHolderPatience{3};
 

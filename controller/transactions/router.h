@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Forwards calls to the controller that holds their stream, so that one controller batches the stream's writes. This
-// only serves speed: if the holder does not answer, the caller does the work itself.
+// Forwards calls to the controller that holds their stream, so that one controller batches the stream's writes. This is
+// only an optimization: if that controller does not answer, the caller does the work itself.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -21,7 +21,7 @@ public:
 
     bool is_alone() const { return view_ == nullptr; }
     bool holds(const StreamName& name) const { return other_holder(name) == nullptr; }
-    // Returns the holder's reply. Empty: handle the call here.
+    // Returns the responsible controller's reply, or nothing if the caller should handle the call itself.
     Task<std::optional<Result<std::string>>> forward(StreamName name, rpc::Request call);
     Task<void> close();
 
@@ -37,7 +37,7 @@ private:
     rpc::Rpc& rpc_;
     cluster::View* const view_;
     const cluster::NodeId node_;
-    std::map<std::string, Peer> peers_;  // by address
+    std::map<std::string, Peer> peers_;  // keyed by address
     bool closed_ = false;
 };
 

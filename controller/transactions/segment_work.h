@@ -34,7 +34,7 @@ public:
 
     // Returns the parents of the new segments.
     Task<Result<std::vector<stream::Segment>>> create(StreamName name, store::SharedStream stream, Id id);
-    // REQUIRES: the transactions are the first of those admitted to the stream's current epoch.
+    // REQUIRES: the batch is a prefix of the commits admitted to the stream's current epoch.
     Task<Result<void>> merge(Batch batch);
     Task<Result<void>> remove(Batch batch);
 

@@ -2,7 +2,7 @@
 //
 // The transactions of all streams (docs/internals/decisions/transactions.md). Starts a coordinator for each stream that
 // needs one, and makes scales, seals and deletions wait for them.
-// Thread rule: one executor. Lifetime: close() must have completed, also the engine's, before destruction.
+// Thread rule: one executor. Lifetime: its close() and the engine's close() must have completed before destruction.
 #pragma once
 
 #include "controller/transactions/coordinator.h"
@@ -11,7 +11,8 @@
 
 namespace millrace::controller::transactions {
 
-// Millrace's own call between controllers: the stream's record has changed. The request is "scope/stream".
+// A Millrace-specific RPC that notifies another controller of a change to a stream's record. The request is
+// "scope/stream".
 inline constexpr std::string_view kRefreshMethod = "/millrace.Cluster/refreshTransactions";
 
 class Transactions final : public workflow::Participant {
@@ -25,7 +26,7 @@ public:
     Task<void> close();
 
     Router& router() { return router_; }
-    // Use it at once: an idle coordinator retires.
+    // Returns the stream's coordinator. Use it immediately, because an idle coordinator shuts down.
     std::shared_ptr<Coordinator> of(const StreamName& name);
 
     Task<Result<bool>> prepare_step(StreamName name, store::StoredStream stream) override;

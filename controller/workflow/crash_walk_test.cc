@@ -41,7 +41,7 @@ void make_history(Cluster& cluster) {
 pb::ReaderGroupConfiguration group_config() {
     pb::ReaderGroupConfiguration config = Cluster::group_config("g", {Cluster::cut(kWalked, {})});
     config.set_readergroupid(kGroupId);
-    config.set_retentiontype(2);  // in the list of subscribers
+    config.set_retentiontype(2);  // makes the group a subscriber
     config.set_generation(0);
     return config;
 }
@@ -78,7 +78,7 @@ Change scaling() {
             },
             [](Cluster& cluster) {
                 const auto reply = cluster.scale(kWalked, {0}, {{0.0, 0.25}, {0.25, 0.5}});
-                // Refused when the first one went through: segment 0 is no longer current.
+                // The scale is refused if the first attempt succeeded, because segment 0 is no longer current.
                 EXPECT_TRUE(reply->status() == pb::ScaleResponse::STARTED ||
                             reply->status() == pb::ScaleResponse::PRECONDITION_FAILED);
                 ASSERT_TRUE(cluster.settle());
@@ -154,7 +154,7 @@ Change deleting() {
                 EXPECT_TRUE(status == pb::DeleteStreamStatus::SUCCESS ||
                             status == pb::DeleteStreamStatus::STREAM_NOT_FOUND);
                 EXPECT_TRUE(cluster.segments.segments.empty());
-                // Numbers 0 to 3 were used.
+                // Segment numbers 0 to 3 are already used.
                 EXPECT_EQ(cluster.create(kWalked, 1), pb::CreateStreamStatus::SUCCESS);
                 EXPECT_EQ(cluster.current(kWalked), std::vector<std::int64_t>{4});
             }};
@@ -173,7 +173,7 @@ Change deleting_while_creating() {
             },
             [](Service& service) -> Task<void> { (void)co_await service.delete_stream(Cluster::info(kWalked)); },
             [](Cluster& cluster) {
-                // Whichever of the two came first.
+                // The stream may or may not exist, depending on which call came first.
                 if (cluster.record(kWalked)) {
                     EXPECT_EQ(cluster.seal(kWalked), pb::UpdateStreamStatus::SUCCESS);
                     EXPECT_EQ(cluster.remove(kWalked), pb::DeleteStreamStatus::SUCCESS);
@@ -326,13 +326,13 @@ Change retaining() {
 
 class CrashWalk : public testing::TestWithParam<Change (*)()> {
 protected:
-    // Up to the end of the change, or to the death of its controller.
+    // Runs the change until it finishes or its controller dies.
     void make(Cluster& cluster, const Change& change, std::optional<Fault> fault) {
         cluster.make_scope("s");
         change.prepare(cluster);
         cluster.count_effects(fault);
         cluster.begin(change.call);
-        // A scale answers before its work is done, so both must be over.
+        // A scale replies before its work is done, so wait for both the reply and the work.
         ASSERT_TRUE(cluster.run_until([&] { return cluster.crashed() || cluster.ended(); }));
         finish(cluster);
     }

@@ -24,7 +24,7 @@ public:
     Engine(Runtime runtime, store::StreamStore& store, segments::Segments& segments)
         : runtime_{runtime}, store_{store}, steps_{runtime, store, segments} {}
 
-    // The participant must stay until close() has completed.
+    // The participant must stay alive until close() has completed.
     void set_participant(Participant& participant) { steps_.set_participant(participant); }
     Participant* participant() const { return steps_.participant(); }
 
@@ -50,7 +50,7 @@ private:
 
     std::shared_ptr<Run> start(StreamName name);
     Task<void> drive(StreamName name, std::shared_ptr<Run> run);
-    // Releases this run's turn while it waits, because the other stream's run may need it.
+    // Releases this run's concurrency slot while it waits, because the other stream's run may need it.
     Task<void> wait_for(StreamName other);
     Task<void> take_turn();
     void end_turn();
@@ -59,7 +59,7 @@ private:
     store::StreamStore& store_;
     Steps steps_;
     std::map<StreamName, std::shared_ptr<Run>> runs_;
-    std::size_t driving_ = 0;  // runs whose turn it is
+    std::size_t driving_ = 0;  // the number of runs that hold a concurrency slot
     bool stopped_ = false;
     Signal turn_;
     Signal stopping_;

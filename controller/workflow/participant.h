@@ -16,7 +16,7 @@ public:
     // Takes the record that would end a scale, and returns the one to store. That one may have a further intent.
     virtual Task<Result<records::StreamRecord>> end_scale(StreamName name, store::StoredStream was,
                                                           records::StreamRecord now) = 0;
-    // Whether a commit started the scale that ends this epoch, or a later scale.
+    // Whether a transaction's commit is rolling the stream, and the roll's last scale leaves `epoch` or a later one.
     virtual Task<Result<bool>> rolls_from(StreamName name, std::uint32_t epoch) = 0;
 };
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The streams for which one controller runs retention and writes watermarks. Shares only avoid double work: two
-// controllers that both take a stream for theirs do no harm, because a compare-and-set decides every change.
-// This class is the share of a single server; controller/server/cluster_share.h divides the streams of a cluster.
+// The streams for which one controller runs retention and writes watermarks. Shares only avoid duplicate work. It is
+// safe for two controllers to claim the same stream, because a compare-and-set decides every change. This class is the
+// share of a single server; controller/server/cluster_share.h divides the streams of a cluster.
 // Thread rule: one executor.
 #pragma once
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A controller stands still in the middle of a step, while another one finishes the workflow and the stream's life
-// goes on. The late step must harm nothing.
+// A controller pauses in the middle of a step, while another one finishes the workflow and the stream changes further.
+// The delayed step must do no harm.
 #include <gtest/gtest.h>
 
 #include "controller/testing/cluster.h"

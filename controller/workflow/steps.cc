@@ -48,7 +48,7 @@ Task<Result<void>> call_patiently(Clock& clock, Steps::SegmentCall call, std::st
     co_return result;
 }
 
-// The loser of a race for the record reads it again.
+// A run that loses the race for the record must reread it.
 Result<Progress> moved_on(const Result<void>& update, Progress progress) {
     if (update) return progress;
     if (update.error().is(ErrorCode::kVersionMismatch)) return Progress::more();
@@ -56,7 +56,7 @@ Result<Progress> moved_on(const Result<void>& update, Progress progress) {
 }
 
 segments::CreateOptions options_of(const records::ConfigRecord& config) {
-    // Both protocols number the scale types alike.
+    // Both protocols use the same numbers for the scale types.
     return {static_cast<std::int8_t>(config.scale_type()), config.target_rate(), config.rollover_bytes()};
 }
 
@@ -105,8 +105,8 @@ Task<Result<void>> Steps::create_and_update(StreamName name, std::vector<stream:
     co_return done;
 }
 
-// Another controller may have finished this step long ago, and deleted the segments since. Then we have just made them
-// again. Deleting is safe, because no later stream or epoch uses their numbers.
+// Another controller may have finished this step long ago, and deleted the segments since. In that case this step has
+// just recreated them. Deleting is safe, because no later stream or epoch uses their numbers.
 Task<Result<void>> Steps::delete_strays(StreamName name, metadata::ChangeId created,
                                         std::vector<stream::Segment> segments) {
     const Result<store::StoredStream> stream = co_await store_.load(name);
@@ -124,7 +124,7 @@ Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream)
     StreamRecord now = stream.record;
     if (!stream.record.scale().published()) {
         std::vector<stream::Segment> successors = store::to_segments(stream.record.scale().created());
-        // From here on clients learn of the successors: only then may the old segments be sealed.
+        // This publishes the successors to clients. Only then may the old segments be sealed.
         now.mutable_scale()->set_published(true);
         const Result<void> updated =
             co_await create_and_update(name, std::move(successors), std::move(stream), std::move(now), Intent::kAsItIs);
@@ -270,7 +270,7 @@ Task<Result<void>> Steps::seal_segments(StreamName name, std::vector<SegmentId> 
 }
 
 Task<Result<void>> Steps::truncate_segments(StreamName name, stream::Cut head) {
-    // Shared: the call is copied for every segment.
+    // Use a shared pointer, because the callback is copied for every segment.
     auto offsets = std::make_shared<std::map<std::string, std::int64_t>>();
     std::vector<SegmentId> ids;
     for (const stream::CutEntry& entry : head.entries()) {

@@ -3,15 +3,15 @@
 // Reads a stream's record and executes the next step of its workflow. Each step is safe to repeat after a crash: its
 // effects on the segment store are idempotent, and a compare-and-set advances the record only after they succeed.
 //
-//   create   segments made                    -> ACTIVE
-//   scale    new segments made                -> published: clients are told of the successors
+//   create   segments created                 -> ACTIVE
+//   scale    new segments created             -> published: clients see the successors
 //            old segments sealed              -> the new epoch is current, ACTIVE
 //   update   stores have the new policy, or   -> ACTIVE
 //            the segments do not fit          -> a scale of all of them
 //   truncate segments before the head deleted,
-//            those at the head cut off there  -> ACTIVE
+//            those at the head truncated      -> ACTIVE
 //   seal     current segments sealed          -> SEALED
-//   delete   its marks, a stream as well, gone
+//   delete   its watermark stream deleted
 //            segments of all epochs deleted   -> only metadata left
 //            history removed                  -> the record is gone, its numbers are remembered
 //
@@ -68,7 +68,7 @@ private:
     // workflow.
     Task<Result<bool>> remove_companion(StreamName name, StreamName owner, metadata::ChangeId owner_created);
 
-    // Makes the segments, then replaces `was` by `now`.
+    // Creates the segments, then replaces `was` with `now`.
     Task<Result<void>> create_and_update(StreamName name, std::vector<stream::Segment> segments,
                                          store::StoredStream was, records::StreamRecord now,
                                          store::StreamStore::Intent intent);

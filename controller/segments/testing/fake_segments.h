@@ -25,15 +25,15 @@ public:
     };
     enum class Outcome : std::uint8_t { kNormal, kLost, kDoneUnheard };
 
-    // By name; deleted ones are gone.
+    // Keyed by name. Deleted segments are removed from the map.
     std::map<std::string, Segment> segments;
     std::uint64_t calls = 0;
 
-    // Asked before every call, with "create <name>" and so on. Default: normal.
+    // Decides the outcome of every call, given a description such as "create <name>". By default, calls succeed.
     std::function<Outcome(const std::string& what)> fate;
     // Called after every change, when it is visible.
     std::function<void(const std::string& what)> changed;
-    // From now on every call fails like a refused connection.
+    // While set, every call fails like a refused connection.
     bool cut_off = false;
     // Segments whose length() call fails.
     std::set<std::string> silent;
@@ -82,7 +82,7 @@ public:
         co_return found->second.length;
     }
 
-    // Knows only the request that workflows send. Tests of the others use a real store.
+    // Supports only the request that workflows send. Tests of other requests use a real store.
     Task<Result<wire::Message>> ask(std::string segment, wire::Message request, Deadline) override {
         const auto* const policy = std::get_if<wire::UpdateSegmentPolicy>(&request);
         if (policy == nullptr) co_return Error{ErrorCode::kUnsupported, "the fake store does not know this request"};
