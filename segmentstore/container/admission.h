@@ -22,14 +22,14 @@ public:
     explicit AdmissionCredits(std::size_t bytes_max) : bytes_max_{bytes_max} {}
 
     // Adds a limit. `room()` is how many bytes the log can take now. Appends may not use the last `kept_back` of them,
-    // because operations that free space need the log, too: truncations, deletions, and tiering after them. Those may
-    // also use `reserve()`. Notify changed() when there is more room.
+    // because operations that free space need the log, too: truncations, deletions, and tiering after them. These
+    // operations may also use `reserve()`. The caller must notify changed() when there is more room.
     void limit_log(std::function<std::uint64_t()> room, std::uint64_t kept_back,
                    std::function<std::uint64_t()> reserve = nullptr) {
         limits_.push_back({std::move(room), kept_back, std::move(reserve)});
     }
 
-    // Appends wait while the condition holds, even if there is room. Notify changed() when it ends.
+    // Appends wait while the condition holds, even if there is room. The caller must notify changed() when it ends.
     void hold_back_while(std::function<bool()> condition) { held_back_ = std::move(condition); }
 
     bool available() const { return taken_ < bytes_max_ && log_takes(1) && !(held_back_ && held_back_()); }

@@ -152,7 +152,7 @@ TEST(OperationAssembler, JoinsOperationsCutAtEveryByte) {
         ASSERT_EQ(out.size(), 2u);
         EXPECT_EQ(out[0].data_bytes, data.size());
         EXPECT_FALSE(assembler.inside_operation());
-        // The extents lead back to the data.
+        // The extents must locate the data.
         std::vector<Extent> extents;
         append_extents(std::get<Append>(out[0].decoded.operation.what), out[0].parts, extents);
         std::string found;
@@ -203,10 +203,10 @@ TEST(OperationAssembler, RefusesImpossibleEntriesNamingThem) {
         EXPECT_NE(fed.error().detail().find("log entry " + std::to_string(entries.size())), std::string::npos)
             << fed.error().to_string();
     };
-    refused({entry(false, 0, whole.view())});                                           // no epoch began
-    refused({entry(true, 5, whole.view())});                                            // continues at a start
-    refused({entry(true, 0, whole.view()), entry(false, 4, whole.view())});             // nothing to continue
-    refused({entry(true, 0, whole.view().first(12)), entry(false, 0, whole.view())});   // not continued
+    refused({entry(false, 0, whole.view())});  // no entry has started an epoch
+    refused({entry(true, 5, whole.view())});   // an epoch's first entry continues an operation
+    refused({entry(true, 0, whole.view()), entry(false, 4, whole.view())});            // nothing to continue
+    refused({entry(true, 0, whole.view().first(12)), entry(false, 0, whole.view())});  // the operation is not continued
     refused({entry(true, 0, whole.view().first(12)), entry(false, 20, whole.view())});  // wrong length
     refused({ByteBuffer(4)});                                                           // no header
     ByteBuffer newer = entry(true, 0, whole.view());
@@ -265,7 +265,7 @@ TEST(DataCache, KeepsTheNewestBytesWithinItsBudget) {
             EXPECT_EQ(found, Bytes::copy_of(all.view().subspan(static_cast<std::size_t>(from), found.size())));
             from += static_cast<std::int64_t>(found.size());
         }
-        // Too large ones are not kept.
+        // The cache does not keep oversized reads.
         const Bytes large = pattern(256 * 1024, 7);
         first.append(at, large);
         EXPECT_EQ(first.find(at, 100), large.slice(0, 100));

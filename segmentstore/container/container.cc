@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Admission, commit, start and end.
+// Implements admission, commit, startup and shutdown.
 #include "segmentstore/container/container.h"
 
 #include <algorithm>
@@ -99,7 +99,7 @@ Task<void> Container::close() {
     closed_ = true;
 }
 
-// Nothing more will be committed.
+// After this call, nothing more commits.
 void Container::end() {
     forget_give_up();
     reader_.stop_proofs();
@@ -135,8 +135,8 @@ std::optional<Status> Container::refusal() const {
 std::int64_t Container::wall_ms(MonotonicTime now) {
     // Reading the clock costs as much as the rest of admitting a small append.
     if (wall_ms_ == 0 || now - wall_read_at_ >= kWallClockEvery) {
-        // Time stands still while the clock catches up after a small step back. It follows a large step, or else
-        // one wrong date would spoil the time index until that date.
+        // After a small backward step of the clock, hold the time until the clock catches up. Follow a large step,
+        // because otherwise one wrong future date would spoil the time index until that date.
         const std::int64_t shown = clock_.wall_now().time_since_epoch().count();
         if (shown > wall_ms_ || shown + kClockStepMs < wall_ms_) wall_ms_ = shown;
         wall_read_at_ = now;
@@ -252,7 +252,7 @@ AppendOutcome Container::append(const WriterHandle& handle, const EventNumbers& 
     const Lsn newest = segment->admitted.newest;
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(newest), 0};
     if (segment->admitted.sealed) return {Status::kSealed, fact(newest), 0};
-    // An event with a number that was used before is stored already.
+    // A reused event number means that the event is already stored.
     if (events.first <= record->second.value) return {Status::kInvalidEventNumber, fact(newest), 0};
     if (expected_offset && *expected_offset != segment->admitted.length) {
         return {Status::kConditionFailed, fact(newest), segment->admitted.length, record->second.value};
@@ -470,7 +470,7 @@ void Container::give_up_replies() {
 }
 
 void Container::on_failed(Error error) {
-    // The log writer and the proof of ownership may both report it.
+    // Both the log writer and the ownership check may report the failure.
     if (std::exchange(failed_, true)) return;
     stopped_ = true;
     update_troubled();

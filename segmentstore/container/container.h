@@ -55,7 +55,7 @@ constexpr bool is_internal_name(std::string_view name) { return name.starts_with
 
 struct ContainerOptions {
     ContainerId id;
-    // Long-term storage; none: everything stays in the log.
+    // Long-term storage. If null, all data stays in the log.
     storage::ObjectStorage* storage = nullptr;
     TieringOptions tiering{};
     // See LogWriter::Events::refusing.
@@ -81,11 +81,11 @@ public:
         std::uint64_t appended_bytes = 0;
         std::size_t segments = 0;
         std::uint64_t windows = 0;    // moved to long-term storage by this process
-        std::uint64_t snapshots = 0;  // anchored by this process
+        std::uint64_t snapshots = 0;  // the snapshots that this process has anchored
     };
 
     // `on_failed` is called once when the log fails for good: with kFenced when another owner has taken the log over,
-    // with any other error when the log itself is broken. Reads of committed bytes go on until close().
+    // with any other error when the log itself is broken. Reads of committed bytes keep working until close().
     Container(Executor executor, Clock& clock, log::DurableLog& log, AdmissionCredits& credits, DataCache& cache,
               ContainerOptions options, std::function<void(Error)> on_failed);
     ~Container();
@@ -103,18 +103,18 @@ public:
     Outcome create_internal(std::string_view name) { return create_named(name, {}); }
     Outcome seal(std::string_view name);
     Outcome remove(std::string_view name);
-    // While the disk is full, this is the committed state, and depends on no operation.
+    // While the disk is full, this returns the committed state, so the outcome waits for no operation.
     InfoOutcome info(std::string_view name) const;
 
     // Sets up the writer on the segment, and invalidates its earlier handles for that segment.
     SetupOutcome setup_append(std::string_view name, WriterId writer);
-    // Whether this handle is still the newest of its writer.
+    // Whether this is still the writer's newest handle.
     bool owns(const WriterHandle& handle) const;
     // The container copies pieces smaller than this. A larger piece keeps its underlying buffer alive.
     static constexpr std::size_t kCopiedBelow = LogWriter::kCopiedBelow;
-    // Appends all pieces as one: contiguous, and wholly or not at all. The event numbers must be above all that were
-    // admitted for this writer before. With an `expected_offset`, the segment must have exactly that length: otherwise
-    // the outcome is kConditionFailed, and the event numbers are not used up.
+    // Appends all pieces contiguously and atomically. The event numbers must be above all that were admitted for this
+    // writer before. With an `expected_offset`, the segment must have exactly that length: otherwise the outcome is
+    // kConditionFailed, and the event numbers are not used up.
     AppendOutcome append(const WriterHandle& handle, const EventNumbers& events, std::span<const Bytes> pieces,
                          std::optional<std::int64_t> expected_offset = {});
     // Appends all of `source` to `target`, changes the target's attributes and deletes the source, in one step.
@@ -149,15 +149,15 @@ public:
     void wait_readable(ReadCursor& cursor, WaitingReader& reader) { reader_.wait_readable(cursor, reader); }
     // Completes when read_now() would no longer answer kNotYet, or when `wait` is cancelled.
     Task<void> wait_readable(ReadCursor& cursor, ReadWait& wait) { return reader_.wait_readable(cursor, wait); }
-    // As read_now(), but reads what is not in the cache. `cursor` outlives the call. If the log stays out of reach, the
-    // answer is kData without data: the client asks again.
+    // Like read_now(), but loads data that is not cached. `cursor` must outlive the call. If the log stays unreachable,
+    // returns kData with no data, and the client retries.
     Task<ReadOutcome> read_back(ReadCursor& cursor, std::size_t length) { return reader_.read_back(cursor, length); }
-    // All these steps in one. `wait` outlives the call.
+    // Combines all the read steps above. `wait` must outlive the call.
     Task<ReadOutcome> read(std::string name, std::int64_t offset, std::size_t length, ReadWait& wait) {
         return reader_.read(std::move(name), offset, length, wait);
     }
 
-    // See SegmentTable::find(). An answer that rests on the result must wait for fact().
+    // See SegmentTable::find(). An answer based on the result must wait for fact().
     std::shared_ptr<const Segment> find(std::string_view name) const { return table_.find(name); }
     std::shared_ptr<const Segment> find(SegmentKey key) const { return table_.find(key); }
     Dependency fact(Lsn lsn) const { return settlement_.fact(lsn); }
@@ -180,7 +180,7 @@ public:
     bool full() const override { return writer_ && writer_->full(); }
     // The time from which a full disk makes the container refuse operations. Empty if the disk is not full.
     std::optional<MonotonicTime> refuses_from() const;
-    // The disk is full, and not just for a moment.
+    // Whether the disk has been full long enough for the container to refuse operations.
     bool refuses() const { return full() && clock_.now() >= *refuses_from(); }
     bool stopped() const override { return stopped_; }
     // The size of the admitted but uncommitted operations, and the time when the oldest began to wait.
@@ -238,7 +238,7 @@ private:
     void end();
     void give_back();
 
-    // For the mover.
+    // The mover calls the following methods.
     Task<Result<void>> commit(OperationType type, Operation::What what) override;
     Task<Result<void>> prove_ownership() override;
     Task<Result<Bytes>> read_committed(std::shared_ptr<Segment> segment, std::int64_t offset,
@@ -261,9 +261,9 @@ private:
     Settlement settlement_;
     Reader reader_;
     tiering::Mover mover_;
-    std::unique_ptr<LogWriter> writer_;  // from recover() to close()
+    std::unique_ptr<LogWriter> writer_;  // exists from recover() until close()
 
-    // Admission.
+    // Admission state.
     Lsn admitted_;
     Fifo<PendingOperation> pending_;  // admitted and not committed
     std::size_t uncommitted_bytes_ = 0;
@@ -278,7 +278,7 @@ private:
     Counts counts_;
     MonotonicTime full_since_;  // while full(): when the log stopped making progress
     std::optional<Clock::TimerId> give_up_timer_;
-    bool stopped_ = false;   // admits nothing
+    bool stopped_ = false;   // the container admits nothing more
     bool failed_ = false;    // the failure was reported
     bool troubled_ = false;  // the value last reported to the credits
     bool closed_ = false;    // all borrowed resources are released

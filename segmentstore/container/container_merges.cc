@@ -12,7 +12,8 @@ namespace millrace::container {
 
 namespace {
 
-// Readers and tiering follow a chain of merges by recursion. Clients need two: a large event in a transaction.
+// Readers and tiering follow a chain of merges by recursion. Clients need a depth of two, for a large event in a
+// transaction.
 constexpr std::uint8_t kMergeDepthMax = 16;
 
 // Returns nothing if the rule refuses the change.
@@ -53,7 +54,7 @@ std::optional<std::map<AttributeId, std::int64_t>> changed_attributes(const Segm
     return values;
 }
 
-// Returns why the two can never be merged, or nullptr.
+// Returns why the two segments can never be merged, or nullptr.
 const char* merge_problem(const Segment& target, const Segment& source) {
     if (&source == &target) return "the source is the target";
     if (source.admitted.start_offset > 0) return "the source is truncated";
@@ -97,7 +98,7 @@ void Container::abandon(std::string name) {
     });
 }
 
-// Their connections ended with the last owner.
+// Deletes the transient segments, because their connections ended with the previous owner.
 void Container::abandon_transients() {
     std::vector<std::string> names;
     table_.for_each([&names](const std::shared_ptr<Segment>& segment) {

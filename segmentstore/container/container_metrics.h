@@ -11,9 +11,9 @@ namespace millrace::container {
 struct ContainerMetrics {
     explicit ContainerMetrics(ContainerId id);
 
-    telemetry::Counter& appended_events;  // committed
+    telemetry::Counter& appended_events;  // counts committed events only
     telemetry::Counter& appended_bytes;
-    telemetry::Histogram& append_seconds;  // from admission to commit
+    telemetry::Histogram& append_seconds;  // the time from admission to commit
     telemetry::Counter& read_bytes_cache;
     telemetry::Counter& read_bytes_log;
     telemetry::Counter& read_bytes_storage;

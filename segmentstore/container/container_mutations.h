@@ -5,13 +5,13 @@
 
 namespace millrace::container {
 
-// Only tests set any of these.
+// Only tests set these flags.
 struct ContainerMutations {
     bool reply_without_waiting = false;         // outcomes depend on nothing, so replies run ahead of the log
     bool answer_without_proof = false;          // an owner that may have been replaced answers from memory
-    bool truncate_at_snapshot = false;          // the log begins where the snapshot was taken, not at its cursor
+    bool truncate_at_snapshot = false;          // truncates the log at the snapshot's position instead of its cursor
     bool remove_before_anchor = false;          // removes the old snapshot before the log names the new one
-    bool show_before_last_entry = false;        // an operation counts as committed when its first entry is
+    bool show_before_last_entry = false;        // treats an operation as committed once its first entry is committed
     bool snapshot_admitted_attributes = false;  // snapshots include event numbers of uncommitted appends
     bool keep_credits = false;                  // a stopped container keeps the credits of uncommitted operations
     bool ignore_first_of_epoch = false;         // replay continues an unfinished operation across owners

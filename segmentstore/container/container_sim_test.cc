@@ -2,8 +2,8 @@
 //
 // Goal: a container's answers stay true after any crash: event order, uniqueness, offsets and writers' numbers. An
 // unanswered operation survives completely or not at all.
-// Method: ContainerWorkload by seed, on the real journal with torn and lost writes, full disks and
-// I/O errors. The checker itself is tried on a container with one rule broken.
+// Method: run ContainerWorkload for many seeds, on the real journal with torn and lost writes, full disks and I/O
+// errors. Containers with one broken rule test the checker itself.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -15,7 +15,7 @@
 namespace millrace::container {
 namespace {
 
-// Log lines are of interest when one seed is replayed.
+// Show log lines only when a single seed is replayed.
 const bool kQuiet = [] {
     if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
     return true;

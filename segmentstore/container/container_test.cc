@@ -40,7 +40,7 @@ TEST_F(ContainerTest, LifecycleAnswersWithTheRightStatuses) {
     EXPECT_EQ(container->setup_append(kName, writer_id(1)).last_event_number, 0);
     EXPECT_EQ(container->remove(kName).status, Status::kOk);
     EXPECT_EQ(container->remove(kName).status, Status::kNoSuchSegment);
-    EXPECT_EQ(append(setup.handle, 1, "x").status, Status::kInvalidEventNumber);  // set up again meanwhile
+    EXPECT_EQ(append(setup.handle, 1, "x").status, Status::kInvalidEventNumber);  // the writer was set up again
     settle();
     EXPECT_EQ(container->info(kName).status, Status::kNoSuchSegment);
     EXPECT_EQ(container->counts().segments, 0u);
@@ -84,7 +84,7 @@ TEST_F(ContainerTest, ExactlyOnceThroughReconnects) {
     EXPECT_TRUE(container->owns(second.handle));
     EXPECT_EQ(append(first.handle, 10, "late").status, Status::kInvalidEventNumber);
     EXPECT_EQ(append(second.handle, 10, "ten").status, Status::kOk);
-    // Another writer and an empty append.
+    // Another writer makes an empty append.
     auto other = container->setup_append(kName, writer_id(2));
     EXPECT_EQ(other.last_event_number, kNoEventNumber);
     const AppendOutcome empty = append(other.handle, 1, "");
@@ -109,7 +109,7 @@ TEST_F(ContainerTest, AConditionalAppendNeedsTheLengthAndThenOnlyUsesItsNumber) 
     const AppendOutcome late = container->append(writer, EventNumbers::of_one_append(2, 1), data, 0);
     EXPECT_EQ(late.status, Status::kConditionFailed);
     EXPECT_EQ(late.length_after, 4);
-    EXPECT_EQ(late.depends_on, container->admitted());  // a refusal may not run ahead of the log either
+    EXPECT_EQ(late.depends_on, container->admitted());  // a refusal must wait for the log too
     // The refusal did not consume the event number, which is checked before the condition.
     EXPECT_EQ(container->append(writer, EventNumbers::of_one_append(1, 1), data, 0).status,
               Status::kInvalidEventNumber);
@@ -238,7 +238,7 @@ TEST_F(ContainerTest, ACrashBetweenTheEntriesOfOneAppendLeavesAllOrNothing) {
         log->hold(true);
         ASSERT_EQ(append(setup.handle, 2, large).status, Status::kOk);
         settle();
-        // The last part waits behind the full ones.
+        // The last, partly filled entry waits behind the full ones.
         ASSERT_EQ(log->unacknowledged().size(), 3u);
         if (survivors == 4) {
             log->hold(false);
@@ -249,7 +249,7 @@ TEST_F(ContainerTest, ACrashBetweenTheEntriesOfOneAppendLeavesAllOrNothing) {
         EXPECT_EQ(container->info(kName).length, static_cast<std::int64_t>(before.size() + (there ? large.size() : 0)));
         setup = container->setup_append(kName, writer_id(1));
         EXPECT_EQ(setup.last_event_number, there ? 2 : 1);
-        // The void part never comes back, whatever follows it.
+        // An incomplete operation never reappears, whatever is appended after it.
         ASSERT_TRUE(commits(append(setup.handle, 7, "after").depends_on));
         const std::string expected = before + (there ? large : "") + "after";
         EXPECT_TRUE(read_all() == expected);
@@ -368,7 +368,7 @@ TEST_F(ContainerTest, ColdReadsJoinManyAppendsOfManySegments) {
     ASSERT_TRUE(crash().ok());
     const std::size_t reads_before = log->reads();
     for (std::size_t s = 0; s < names.size(); ++s) EXPECT_TRUE(read_all(0, names[s]) == expected[s]);
-    // Entries read back are kept for the neighbours.
+    // The cache keeps entries that were read back, so neighbouring reads reuse them.
     EXPECT_LE(log->reads() - reads_before, disk.entries.size());
     for (int i = 0; i < 300; ++i) {
         const std::size_t s = random.between(0, names.size());
@@ -426,7 +426,7 @@ TEST_F(ContainerTest, AFullDiskRefusesNewAppendsKeepsOrderAndComesBack) {
         last = outcome.depends_on.lsn;
     }
     ASSERT_TRUE(world.run_until([&] { return container->full(); }, 1s));
-    EXPECT_FALSE(container->refuses());  // it may be transient
+    EXPECT_FALSE(container->refuses());  // the full disk may be transient
     EXPECT_EQ(append(setup.handle, 41, "refused").status, Status::kFull);
     EXPECT_EQ(container->create("s/n/0.#epoch.0", {}).status, Status::kFull);
     EXPECT_EQ(container->seal(kName).status, Status::kFull);
@@ -450,7 +450,7 @@ TEST_F(ContainerTest, AFullDiskRefusesNewAppendsKeepsOrderAndComesBack) {
     container->remove_listener(listener);
     ASSERT_TRUE(crash().ok());
     EXPECT_TRUE(read_all() == expected + "again");
-    // And close() ends although the disk is full.
+    // close() must complete even though the disk is full.
     log->set_full(true);
     setup = container->setup_append(kName, writer_id(1));
     ASSERT_EQ(append(setup.handle, 50, "lost").status, Status::kOk);
@@ -465,7 +465,7 @@ TEST_F(ContainerTest, NothingOvertakesAnEntryThatWasRefused) {
     ASSERT_EQ(append(setup.handle, 1, "first").status, Status::kOk);
     settle();
     ASSERT_EQ(log->waiting(), 1u);
-    // The next entry is about to be sent when the first is refused, and would find room.
+    // The first entry is refused just as the next one is about to be sent. The next one would find room.
     ASSERT_EQ(append(setup.handle, 2, "second").status, Status::kOk);
     log->refuse_waiting();
     log->hold(false);
@@ -589,7 +589,7 @@ TEST_F(ContainerTest, ItsSegmentsCanBeOpenedAgainInTheSameProcess) {
     world.run([before] { return before->close(); });
     log.reset();
     for (int i = 2; i <= 4; ++i) {
-        // The same cache and credits, and a new log object.
+        // Reopen with the same cache and credits, but a new log object.
         log = std::make_unique<log::FakeLog>(disk);
         container = std::make_unique<Container>(world.executor(), world.clock(), *log, credits, *caches.back(), options,
                                                 [this](Error error) { failure = std::move(error); });
@@ -652,7 +652,7 @@ TEST_F(ContainerTest, DamageStopsRecoveryAndNamesTheEntry) {
     EXPECT_EQ(read_all(), "eventeventeventeventevent");
 }
 
-// A log that somebody else may take over.
+// A fixture whose log another owner may take over.
 class SharedContainerTest : public ContainerTest {
 protected:
     SharedContainerTest() { disk.exclusive = false; }
@@ -693,7 +693,7 @@ TEST_F(SharedContainerTest, ProvesWhatItTellsFromMemory) {
     };
     settle();
     for (const Dependency& fact : facts) EXPECT_FALSE(container->settled(fact));
-    // They share one ownership check. A committed append needs none.
+    // These answers share one ownership check. A committed append needs none.
     EXPECT_TRUE(commits(append(setup.handle, 2, "b").depends_on));
     EXPECT_EQ(as_text(read(0).data.view()), "ab");
     log->hold_confirmations(false);

@@ -23,7 +23,7 @@ protected:
         storage.hold(false);
         ContainerTest::TearDown();
     }
-    // Appends and waits; `expected` grows with it.
+    // Appends the data, waits for the commit, and adds the data to `expected`.
     void add(std::string_view data) {
         expected += data;
         const AppendOutcome outcome = append(handle, ++last_event, data);
@@ -61,7 +61,7 @@ TEST_F(ContainerTieringTest, WhatIsAskedForComesWholeWhereverItLies) {
     }
     ASSERT_TRUE(crash().ok());
     handle = std::move(container->setup_append(kName, writer_id(1)).handle);
-    add(record('z'));  // the only one in memory
+    add(record('z'));  // the only record still in memory
     for (const std::size_t at : {std::size_t{50'000}, std::size_t{99'999}, std::size_t{250'000}}) {
         const ReadOutcome outcome = read(static_cast<std::int64_t>(at), 150'000);
         EXPECT_TRUE(outcome.data == Bytes::copy_of(expected.substr(at, 150'000))) << at << ": " << outcome.data.size();
@@ -226,7 +226,7 @@ TEST_F(ContainerTieringTest, ADeletionWhileItsBytesAreWrittenLeavesNoObject) {
     ASSERT_TRUE(commits(removed.depends_on));
     storage.hold(false);
     ASSERT_TRUE(snapshots(1));
-    ASSERT_TRUE(world.run_until([this] { return storage.objects().size() == 1; }, 10s));  // the snapshot
+    ASSERT_TRUE(world.run_until([this] { return storage.objects().size() == 1; }, 10s));  // only the snapshot remains
 }
 
 TEST_F(ContainerTieringTest, AnObjectOfUnknownFateGoesThoughNothingIsWrittenInItsPlace) {
@@ -356,7 +356,7 @@ TEST_F(ContainerTieringTest, ABusyLogHasEndsForItsWindows) {
     options.tiering.window_bytes = 1024 * 1024;
     ASSERT_TRUE(crash().ok());
     handle = std::move(container->setup_append(kName, writer_id(1)).handle);
-    // All is queued before anything is sent, so each entry is full and ends somewhere inside an append.
+    // Queue all appends before any is sent, so that each entry is full and ends inside an append.
     log->hold(true);
     Lsn last;
     for (int i = 0; i < 100; ++i) {

@@ -90,7 +90,7 @@ void DataCache::set_moved(Blocks::iterator block) {
 
 void SegmentCache::append(std::int64_t offset, const Bytes& bytes) {
     if (bytes.empty() || bytes.size() > cache_.budget() / 4) {
-        // These bytes are too many to keep, and the older ones are of little use without them.
+        // This append is too large to cache, and the older bytes are of little use without it.
         if (!bytes.empty()) clear();
         return;
     }

@@ -34,7 +34,7 @@ public:
     DataCache& operator=(const DataCache&) = delete;
     ~DataCache();
 
-    // Real memory held: blocks and entries.
+    // The memory that blocks and entries actually occupy.
     std::size_t bytes() const { return block_bytes_ + entry_bytes_; }
     std::size_t budget() const { return budget_; }
 
@@ -43,12 +43,12 @@ public:
     // See Pace::backlogged().
     bool backlogged(MonotonicTime now, std::uint64_t coming) const { return pace_.backlogged(now, coming); }
 
-    // Names an entry of a log or an extent of an object that was read back.
+    // Identifies cached data that was read back: a log entry, or an extent of an object.
     struct ReadKey {
         ContainerId container;
         OwnerEpoch epoch;            // 0 for a log entry
         std::uint64_t number = 0;    // the entry's index, or the object's sequence number
-        std::uint64_t position = 0;  // in the object
+        std::uint64_t position = 0;  // the byte offset in the object
         auto operator<=>(const ReadKey&) const = default;
     };
     // Reserves memory for read-ahead bytes that no reader has requested yet.
@@ -85,12 +85,12 @@ private:
 
     struct Block {
         SegmentCache* owner = nullptr;
-        std::int64_t begin = 0;  // offset in the segment
+        std::int64_t begin = 0;  // the block's offset in the segment
         std::shared_ptr<std::byte[]> memory;
         std::size_t capacity = 0;
         std::size_t used = 0;
         bool moved = false;          // the block is in moved_
-        std::uint64_t moved_at = 0;  // a value of uses_
+        std::uint64_t moved_at = 0;  // the value of uses_ when the block was moved
     };
     using Blocks = std::list<Block>;
 
@@ -112,7 +112,7 @@ private:
         ReadKey key;
         Bytes body;
         std::optional<AheadShare> ahead;
-        std::uint64_t used_at;  // a value of uses_
+        std::uint64_t used_at;  // the value of uses_ at the last use
     };
     std::size_t ahead_bytes_ = 0;
     std::list<KeptEntry> entries_;  // least recently used first
@@ -133,7 +133,7 @@ public:
 
     // REQUIRES: `offset` is not before the end of the last append.
     void append(std::int64_t offset, const Bytes& bytes);
-    // Up to `length` contiguous bytes from `offset`, not copied; empty when they are not here.
+    // Returns up to `length` contiguous bytes at `offset` without copying them, or nothing on a cache miss.
     Bytes find(std::int64_t offset, std::size_t length) const;
     // Drops blocks that lie wholly before `offset`.
     void drop_before(std::int64_t offset);

@@ -108,7 +108,7 @@ Result<void> OperationAssembler::feed_entry(log::Index index, ByteView body, std
                 expected_ = 0;
                 continue;
             }
-        } else if (expected_ == 0) {  // cut inside its header, at the end of the entry
+        } else if (expected_ == 0) {  // the entry ends inside the operation's header
             expected_ = kUnknownLength;
             take = rest;
         } else {  // an operation continues from the previous entry

@@ -26,17 +26,17 @@ struct EntryHeader {
 };
 
 void encode_entry_header(const EntryHeader& header, ByteBuffer& out);
-// kCorrupt; kUnsupported for a newer format.
+// Errors: kCorrupt, kUnsupported (a newer format).
 Result<EntryHeader> decode_entry_header(ByteView body);
 
 // One part of an operation. Parts lie in consecutive entries, and all but the last extend to the end of their entry.
 struct OperationPart {
     log::Index entry;
-    std::uint32_t position = 0;  // in the entry's body
+    std::uint32_t position = 0;  // the byte offset in the entry's body
     std::uint32_t length = 0;
 };
 
-// The extents of an Append's data, given where the whole operation lies.
+// Computes the extents of an Append's data from the locations of the operation's parts.
 void append_extents(const Append& append, std::span<const OperationPart> parts, std::vector<Extent>& out);
 
 struct ReplayedOperation {
@@ -45,10 +45,10 @@ struct ReplayedOperation {
     std::size_t data_bytes = 0;
 };
 
-// Puts operations together from entries given in order.
+// Reassembles operations from consecutive log entries.
 class OperationAssembler {
 public:
-    // `inside_epoch`: the first entry given is not the first of its log.
+    // Set `inside_epoch` if the first entry to be fed is not the first of its log.
     explicit OperationAssembler(bool inside_epoch = false, ContainerMutations mutations = {})
         : mutations_{mutations}, any_entry_{inside_epoch} {}
 
@@ -65,7 +65,7 @@ private:
     const ContainerMutations mutations_;
     ByteBuffer partial_;                // the start of an operation that continues in the next entry
     std::vector<OperationPart> parts_;  // where that operation lies so far
-    std::size_t expected_ = 0;          // its total length; kUnknownLength before its header is whole
+    std::size_t expected_ = 0;          // that operation's total length; kUnknownLength until its header is complete
     bool any_entry_ = false;
     std::uint64_t void_operations_ = 0;
 };

@@ -27,7 +27,7 @@ Result<void> walk_run(const Extent& extent, SegmentKey segment, const Bytes& bod
         if (at >= body.size()) return wrong();
         const ByteView rest = body.view().subspan(at);
         const auto head = peek_append(rest);
-        if (!head || head->segment != segment) {  // another segment's operation lies between ours
+        if (!head || head->segment != segment) {  // skip another segment's operation
             const auto other = decode_operation_header(rest);
             if (!other) return wrong();
             at += other->total_bytes;

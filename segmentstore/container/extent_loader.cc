@@ -24,7 +24,7 @@ Task<Result<Bytes>> ExtentLoader::load(const TieredMap& map, TieredExtent extent
         if (mine) place = std::make_shared<Load>();
         load = place;
     }
-    // The reads that this spawns begin after this coroutine's own read.
+    // The read-ahead tasks start after this coroutine's own read.
     read_ahead(map, extent);
     if (!kept.empty()) co_return kept;
     if (mine) co_await run(extent, load, std::nullopt);

@@ -31,7 +31,7 @@ public:
     ExtentLoader& operator=(const ExtentLoader&) = delete;
 
     // Loads `extent`, which belongs to `map`. Uses the map only before the first suspension. Call it inside the gate.
-    // Errors as tiering::read_extent(); kUnavailable without a storage.
+    // Errors: those of tiering::read_extent(); kUnavailable if there is no storage.
     Task<Result<Bytes>> load(const TieredMap& map, TieredExtent extent);
 
     // Read-ahead limits. The number of extents is limited too, because each may lie in a separate object.
@@ -56,7 +56,7 @@ private:
     DataCache& cache_;
     storage::ObjectStorage* const storage_;
     Gate& gate_;
-    std::map<DataCache::ReadKey, std::shared_ptr<Load>> loads_;  // under way
+    std::map<DataCache::ReadKey, std::shared_ptr<Load>> loads_;  // the loads in progress
 };
 
 }  // namespace millrace::container

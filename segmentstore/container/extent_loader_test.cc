@@ -54,7 +54,7 @@ protected:
         if (!*result || !**result) return {};
         return (*result)->value();
     }
-    // Everything that can happen by itself has happened.
+    // Runs everything that can proceed without the test's help.
     void settle() { world.run_for(1ms); }
 
     sim::World world{1};

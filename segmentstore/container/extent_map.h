@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where a segment's bytes lie in the log. One extent covers all appends to the segment that one
-// entry holds, so a busy log costs few of them. Grows in chunks: nothing large is ever moved.
+// Maps a segment's offsets to locations in the log. One extent covers all appends to the segment that one entry holds,
+// so a busy log needs few extents. The map grows in chunks, so growth never copies much.
 #pragma once
 
 #include <cstdint>
@@ -61,7 +61,7 @@ public:
 private:
     static constexpr std::size_t kChunkExtents = 1024;
 
-    std::deque<std::vector<Extent>> chunks_;  // none is empty
+    std::deque<std::vector<Extent>> chunks_;  // no chunk is empty
     std::int64_t end_ = 0;
 };
 

@@ -25,7 +25,7 @@ void LoadMeter::note(const TableChange& change, std::int32_t events) {
 }
 
 void LoadMeter::follow_policy(const std::shared_ptr<const Segment>& segment) {
-    // A stream with its first segments and its first policy has nothing to merge.
+    // A stream that still has its initial segments and its initial policy has nothing to merge.
     const bool as_created =
         segment->name.ends_with("#epoch.0") && !segment->attributes.contains({policy_attribute().bytes});
     if (segment->policy.scale_type != 0 && !as_created && !segment->committed.sealed && !segment->committed.deleted) {

@@ -19,8 +19,8 @@ public:
 
     // Call this after the table has applied the change.
     void note(const TableChange& change, std::int32_t events);
-    // Visits the segments that have changed since the last call. With `roll_call`, also the idle ones that can scale.
-    // False: this is the first call, so the meter has measured nothing yet.
+    // Visits the segments that have changed since the last call. With `roll_call`, also visits the idle ones that can
+    // scale. Returns false if this is the first call, so the meter has measured nothing yet.
     bool take(bool roll_call, const LoadVisitor& visit);
     void clear();
 
@@ -30,7 +30,7 @@ private:
     const SegmentTable& table_;
     bool counting_ = false;
     std::vector<std::shared_ptr<Segment>> changed_;
-    std::unordered_set<std::shared_ptr<const Segment>> scalable_;  // open, and with a policy
+    std::unordered_set<std::shared_ptr<const Segment>> scalable_;  // unsealed segments that have a scaling policy
 };
 
 }  // namespace millrace::container

@@ -26,7 +26,7 @@ Task<void> LogWriter::close() {
         wake();
         co_await progress_.wait();
     }
-    // Operations that are still queued on a full disk were never acknowledged, and are given up.
+    // Operations that are still queued on a full disk were never acknowledged, so drop them.
     failed_ = true;
     if (retry_timer_) clock_.cancel(*retry_timer_);
     retry_timer_.reset();
@@ -153,7 +153,8 @@ Task<void> LogWriter::send_loop() {
         if (failed_) co_return;
         Entry* const entry = next_to_send();
         if (entry == nullptr) {
-            // Cleared before and after the wait, so that work added while this loop waits or runs wakes a loop.
+            // Clear the flag before and after the wait, so that new work always wakes a loop, whether this one waits or
+            // runs.
             woken_ = false;
             co_await work_.wait();
             woken_ = false;

@@ -40,10 +40,11 @@ public:
 
     // Called from the writer's coroutines, never inside add().
     struct Events {
-        // Everything up to here is durable. `boundary`: the newest entry so far before which all operations had ended.
+        // All operations up to this LSN are durable. `boundary` is the newest entry so far that starts between two
+        // operations.
         std::function<void(Lsn, std::optional<LogPosition> boundary)> committed;
         std::function<void(bool)> full;     // the disk became full, or has room again
-        std::function<void(Error)> failed;  // at most once; nothing is committed any more
+        std::function<void(Error)> failed;  // called at most once; nothing commits afterwards
         // Whether the log has refused an append and the answer may still be on its way. Another entry sent now could
         // overtake the refused one. May be empty: then the log itself prevents that.
         std::function<bool()> refusing;
@@ -75,11 +76,11 @@ private:
         State state = State::kOpen;
         std::vector<Bytes> pieces;
         std::size_t bytes = 0;
-        Lsn last_lsn;      // of the last operation that ends here; Lsn{} when none does
-        bool cut = false;  // an operation goes on in the next entry
+        Lsn last_lsn;      // the last operation that ends in this entry; Lsn{} if there is none
+        bool cut = false;  // the last operation continues in the next entry
     };
 
-    // The entry that is being filled; a new one starts with `continuing_bytes` of the operation under way.
+    // Returns the entry being filled. A new entry starts with `continuing_bytes` of the current operation.
     Entry& open_entry(std::size_t continuing_bytes);
     // Copies `bytes` into the chunk. Appends the copy to `held` unless that is null.
     void copy_in(Entry& entry, ByteView bytes, Fifo<Bytes>* held);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Merges at random among appends, truncations, deletions, tiering and crashes, against a model of plain strings.
+// Mixes random merges with appends, truncations, deletions, tiering and crashes, and compares the result with a model
+// of plain strings.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -16,7 +17,7 @@ namespace {
 
 struct ModelSegment {
     std::int64_t start = 0;
-    std::string bytes;        // from `start` on
+    std::string bytes;        // the contents from `start` on
     std::int64_t merges = 0;  // an attribute that each merge into the segment raises
     bool operator==(const ModelSegment&) const = default;
 };
@@ -98,7 +99,7 @@ protected:
         return found;
     }
 
-    // Any prefix of the unacknowledged changes may survive, but no part of one.
+    // Any prefix of the unacknowledged changes may survive, but never a partial change.
     void crash_during_changes() {
         ASSERT_TRUE(commits(container->admitted()));
         log->hold(true);

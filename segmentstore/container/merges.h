@@ -16,7 +16,7 @@
 
 namespace millrace::container {
 
-// The offset in the target behind the bytes of a source.
+// The target offset at which the source's bytes end.
 inline std::int64_t end_in_target(const Segment& source) { return source.merged->offset + source.committed.length; }
 
 // Whether the segment was merged into another by operation `lsn` or an earlier one.
@@ -25,13 +25,13 @@ inline bool is_merged_by(const Segment& segment, Lsn lsn) { return segment.merge
 // The source that holds the target's byte at `offset`, or nullptr.
 std::shared_ptr<Segment> source_at(const Segment& target, std::int64_t offset);
 
-// As SegmentCache::find(), but also looks in the caches of sources.
+// Like SegmentCache::find(), but also looks in the caches of sources.
 Bytes find_cached(const Segment& segment, std::int64_t offset, std::size_t length);
 
-// As SegmentCache::moved_before(), also for the source that holds the last byte before `offset`.
+// Like SegmentCache::moved_before(), but also marks the source that holds the last byte before `offset`.
 void mark_moved(Segment& segment, std::int64_t offset);
 
-// The extents in long-term storage of the sources that were merged by `lsn`, in order and with the target's offsets.
+// Returns the tiered extents of the sources merged up to `lsn`, in order and translated to the target's offsets.
 std::vector<TieredExtent> adoptable_extents(const Segment& target, Lsn lsn);
 
 }  // namespace millrace::container

@@ -9,7 +9,7 @@ namespace millrace::container {
 
 void ObjectTable::plan(ObjectId id, bool snapshot, Lsn lsn) {
     if (snapshot) {
-        // A snapshot makes all earlier ones dead. That takes effect only once it is anchored.
+        // A new snapshot supersedes all earlier ones, but only once it is anchored.
         for (auto& [other, object] : objects_) {
             if (object.snapshot && object.dead_since == Lsn{}) object.dead_since = lsn;
         }

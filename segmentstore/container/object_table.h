@@ -20,8 +20,8 @@ public:
         ObjectId id;
         bool snapshot = false;
         bool written = false;            // false while it is only planned
-        std::uint64_t live_extents = 0;  // of segment data
-        Lsn dead_since;                  // Lsn{}: alive
+        std::uint64_t live_extents = 0;  // the extents of segment data that are still in use
+        Lsn dead_since;                  // Lsn{} while the object is alive
         bool operator==(const Object&) const = default;
     };
 
@@ -31,14 +31,15 @@ public:
     void written(ObjectId id, std::uint64_t live_extents, Lsn lsn);
     // Records that a window needed no object, so an object planned for it will never be written.
     void none_written(Lsn lsn);
-    // One extent is no longer in use. Unknown objects are ignored: they were removed.
+    // Records that one of the object's extents is no longer in use. Ignores unknown objects, which were already
+    // removed.
     void release(ObjectId id, Lsn lsn);
-    // A new owner begins: nothing will refer to objects that earlier owners planned and did not write. `anchored` is
+    // Records a new owner. Nothing will refer to objects that earlier owners planned and did not write. `anchored` is
     // the snapshot in use.
     void take_over(OwnerEpoch epoch, ObjectId anchored, Lsn lsn);
     // The objects that a snapshot of operation `anchored_lsn` proves dead.
     std::vector<ObjectId> dead(Lsn anchored_lsn, ObjectId anchored) const;
-    // Whether a snapshot newer than the one of `anchored_lsn` would prove more of them dead.
+    // Whether a snapshot newer than that of `anchored_lsn` would prove more objects dead.
     bool awaits_proof(Lsn anchored_lsn) const;
     // Call this after removing the object from storage.
     void forget(ObjectId id) { objects_.erase(id); }

@@ -58,7 +58,7 @@ struct ScalePolicy {
     bool is_table() const { return rollover_size_bytes < 0; }
     std::size_t table_key_bytes() const { return static_cast<std::size_t>(-1 - rollover_size_bytes); }
 
-    // The type and the rate, as the value of policy_attribute().
+    // Packs the scale type and the rate into the value of policy_attribute().
     std::int64_t packed() const { return (std::int64_t{scale_type} << 32) | static_cast<std::uint32_t>(target_rate); }
     void unpack(std::int64_t value) {
         target_rate = static_cast<std::int32_t>(value);
@@ -110,7 +110,7 @@ struct MergeSegment {
     std::int64_t offset = 0;
     SegmentKey source;
     std::int64_t length = 0;
-    std::vector<std::pair<AttributeId, std::int64_t>> attributes;  // new values, of the target
+    std::vector<std::pair<AttributeId, std::int64_t>> attributes;  // new values for the target's attributes
     bool operator==(const MergeSegment&) const = default;
 };
 
@@ -118,7 +118,7 @@ struct MergeSegment {
 struct MergedInto {
     SegmentKey target;
     std::int64_t offset = 0;
-    Lsn lsn;  // of the merge
+    Lsn lsn;  // the LSN of the merge
     bool operator==(const MergedInto&) const = default;
 };
 
@@ -158,14 +158,14 @@ struct Operation {
     bool operator==(const Operation&) const = default;
 };
 
-// Type, total length, checksum.
+// The header holds the type, the total length and a checksum.
 inline constexpr std::size_t kOperationHeaderBytes = 9;
 // The size of an Append without its data.
 inline constexpr std::size_t kAppendHeadBytes = kOperationHeaderBytes + 8 + 8 + 8 + 16 + 8 + 4;
 inline constexpr std::size_t kMaxOperationBytes = 17 * 1024 * 1024;
 
-// Writes all of the operation but `data` to `head`; the checksum covers `data`, which only an Append
-// has. REQUIRES: the whole is at most kMaxOperationBytes, a name at most kMaxSegmentNameBytes.
+// Encodes the operation, except for `data`, into `head`. The checksum also covers `data`, which only an Append has.
+// REQUIRES: the whole operation is at most kMaxOperationBytes, and a name at most kMaxSegmentNameBytes.
 void encode_operation(const Operation& operation, std::span<const Bytes> data, ByteBuffer& head);
 
 struct OperationHeader {
@@ -173,15 +173,14 @@ struct OperationHeader {
     std::uint32_t total_bytes = 0;  // header and data included
     std::uint32_t checksum = 0;
 };
-// `bytes` starts with a header. kCorrupt: too short for one, or an impossible length.
+// `bytes` starts with a header. Errors: kCorrupt if it is too short or states an impossible length.
 Result<OperationHeader> decode_operation_header(ByteView bytes);
 
 struct DecodedOperation {
     Operation operation;
     std::size_t data_begin = 0;  // where an Append's data starts; the total length for others
 };
-// `bytes` is exactly one operation. kCorrupt: checksum or layout do not fit; kUnsupported: its type
-// is unknown.
+// `bytes` is exactly one operation. kCorrupt: bad checksum or layout; kUnsupported: its type is unknown.
 Result<DecodedOperation> decode_operation(ByteView bytes);
 
 // Only the parts of an Append that a reader of entries needs, without its checksum (the log has

@@ -28,7 +28,7 @@ enum class Status : std::uint8_t {
     kInvalidEventNumber,  // the event number is stale, or another connection set up this writer
     kInvalidArgument,     // illegal segment name or append size
     kConditionFailed,     // the segment's length or the attribute's value is not the expected one
-    kTruncated,           // the segment has no byte at this offset, or none any more
+    kTruncated,           // the offset is outside the segment, or was truncated
     kFull,                // the disk is full; nothing new is admitted
     kStopped,             // the log has failed, or the container is closing or closed
 };
@@ -80,7 +80,7 @@ struct SetupOutcome {
 struct EventNumbers {
     std::int64_t first = 0;
     std::int64_t last = 0;
-    std::int32_t count = 0;  // of events
+    std::int32_t count = 0;  // the number of events
 
     static EventNumbers of_one_append(std::int64_t number, std::int32_t count) { return {number, number, count}; }
 };
@@ -88,8 +88,8 @@ struct EventNumbers {
 struct AppendOutcome {
     Status status = Status::kStopped;
     Dependency depends_on;
-    std::int64_t length_after = 0;                    // of the segment; with kConditionFailed its present length
-    std::int64_t last_event_number = kNoEventNumber;  // of the writer; with kConditionFailed only
+    std::int64_t length_after = 0;  // the segment's new length; with kConditionFailed, its current length
+    std::int64_t last_event_number = kNoEventNumber;  // the writer's last event number; set only with kConditionFailed
 };
 
 // Changes an attribute of a merge's target. If the rule does not hold, the merge does not happen.
@@ -100,27 +100,27 @@ struct AttributeChange {
     AttributeId id;
     Rule rule = Rule::kReplace;
     std::int64_t value = 0;
-    std::int64_t expected = kNoAttributeValue;  // for kIfEqual
+    std::int64_t expected = kNoAttributeValue;  // used only with kIfEqual
 };
 
 struct MergeOutcome {
     Status status = Status::kStopped;
     Dependency depends_on;
-    std::int64_t length_after = 0;   // of the target
-    bool lacks_only_source = false;  // with kNoSuchSegment: the target exists
-    const char* problem = "";        // with kInvalidArgument
+    std::int64_t length_after = 0;   // the target's new length
+    bool lacks_only_source = false;  // set with kNoSuchSegment if the target exists
+    const char* problem = "";        // the reason for kInvalidArgument
 };
 
 struct TruncateOutcome {
     Status status = Status::kStopped;
     Dependency depends_on;
-    std::int64_t start_offset = 0;  // of the segment, afterwards
+    std::int64_t start_offset = 0;  // the segment's start offset after the call
 };
 
 struct AttributeOutcome {
     Status status = Status::kStopped;
     Dependency depends_on;
-    std::int64_t value = kNoAttributeValue;  // afterwards
+    std::int64_t value = kNoAttributeValue;  // the attribute's value after the call
 };
 
 struct InfoOutcome {
@@ -151,7 +151,7 @@ private:
 };
 
 enum class ReadStatus : std::uint8_t {
-    kData,  // `data` is empty with end_of_segment, and when the reader must ask again
+    kData,  // `data` is empty at end_of_segment, or if the reader must retry
     kNoSuchSegment,
     kTruncated,  // the offset lies before `start_offset`
     kSealedWhileWaiting,
@@ -165,16 +165,16 @@ enum class ReadStatus : std::uint8_t {
 
 struct ReadOutcome {
     ReadStatus status = ReadStatus::kStopped;
-    Dependency depends_on;  // with kNoSuchSegment only; every other outcome may be sent at once
+    Dependency depends_on;  // set only with kNoSuchSegment; other outcomes may be sent at once
     Bytes data;
     std::vector<Bytes> more;  // the bytes that follow `data`; from read_on() only
     bool at_tail = false;
     bool end_of_segment = false;
-    std::int64_t start_offset = 0;  // of the segment; with kTruncated only
+    std::int64_t start_offset = 0;  // the segment's start offset; set only with kTruncated
     std::optional<Error> error;
 };
 
-// A position in a segment. It stays with this segment when the segment is deleted and its name used again.
+// A position in a segment. It still refers to the old segment if that is deleted and its name is reused.
 class ReadCursor {
 public:
     std::int64_t offset() const { return offset_; }
@@ -185,12 +185,12 @@ public:
 
 private:
     friend class Reader;
-    std::shared_ptr<Segment> segment_;  // empty: there is no such segment
+    std::shared_ptr<Segment> segment_;  // null if the segment does not exist
     std::int64_t offset_ = 0;
     bool waited_ = false;
 };
 
-// Learns when waiting replies may be sent. Called on the executor, never inside an admission.
+// Is notified when waiting replies may be sent. Called on the executor, never inside an admission.
 class CommitListener {
 public:
     // Operations up to `committed` are committed, or ownership was confirmed. Returns whether the listener still waits.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Goal: a container preserves every owner's answers across takeovers, whatever a replaced owner still does.
-// Method: OwnersWorkload by seed. The checker itself is tried on containers and logs with one rule broken.
+// Method: run OwnersWorkload for many seeds. Containers and logs with one broken rule test the checker itself.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -13,7 +13,7 @@
 namespace millrace::container {
 namespace {
 
-// Log lines are of interest when one seed is replayed.
+// Show log lines only when a single seed is replayed.
 const bool kQuietOwners = [] {
     if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
     return true;

@@ -17,17 +17,17 @@
 
 namespace millrace::container {
 
-// A check of ownership, by its number. OwnershipCheck{}: none, always passed.
+// The sequence number of an ownership check. OwnershipCheck{} means no check, and always counts as passed.
 using OwnershipCheck = StrongId<std::uint64_t, struct OwnershipCheckTag>;
 
 class Ownership {
 public:
-    // The pause after a check without a result.
+    // The delay before retrying an inconclusive check.
     static constexpr std::chrono::milliseconds kRetry{100};
 
     struct Events {
         std::function<void()> confirmed;  // more checks have passed
-        std::function<void(Error)> lost;  // at most once; no check passes any more
+        std::function<void(Error)> lost;  // called at most once; no check passes afterwards
     };
 
     Ownership(Clock& clock, log::DurableLog& log, Events events);

@@ -13,11 +13,11 @@ namespace {
 
 // One reply reads at most this many entries or extents; the reader asks again for more.
 constexpr std::size_t kMaxLoadsPerRead = 16;
-// Some clients expect a whole record, which was appended as one, in one reply: a request for up to this much is
-// answered in full.
+// Some clients expect a record that was appended in one piece to arrive in one reply. Requests up to this size are
+// therefore answered in full.
 constexpr std::size_t kReadWhole = 256 * 1024;
-// For larger requests, a slice of one extent of at least this size is a whole reply. The next reply then needs no copy
-// either.
+// For larger requests, a slice of one extent is enough for a reply if it has at least this size. The next reply then
+// needs no copy either.
 constexpr std::size_t kUncopiedReply = 64 * 1024;
 
 ReadOutcome read_status(ReadStatus status) {
@@ -42,14 +42,14 @@ ReadOutcome read_data(const Segment::Committed& committed, std::int64_t offset, 
 
 }  // namespace
 
-// The bytes of a reply that is put together from several places.
+// A reply that is assembled from several sources.
 struct Reader::Reply {
     Reply(std::int64_t begin, std::size_t length_max) : offset{begin}, length{length_max} {}
 
     const std::int64_t offset;
-    const std::size_t length;  // at most
+    const std::size_t length;  // the maximum length of the reply
     ByteBuffer bytes;
-    Bytes uncopied;  // instead of `bytes`: a part of one extent
+    Bytes uncopied;  // a slice of one extent, used instead of `bytes`
 
     std::int64_t end() const { return offset + static_cast<std::int64_t>(bytes.size()); }
     std::size_t left(const Segment& segment) const {
@@ -172,7 +172,7 @@ Task<void> Reader::wait_readable(ReadCursor& cursor, ReadWait& wait) {
     const auto nothing_yet = [&] {
         const Segment::Committed& committed = cursor.segment_->committed;
         return !settlement_.ended() && !wait.cancelled() && !committed.deleted && !committed.sealed &&
-               cursor.offset_ >= committed.length;  // and so not before the start
+               cursor.offset_ >= committed.length;  // implies that it is not truncated
     };
     while (nothing_yet()) {
         wait_readable(cursor, static_cast<WaitingReader&>(wait));
@@ -255,8 +255,8 @@ Task<ReadOutcome> Reader::read_back_once(ReadCursor& cursor, std::size_t length,
             log_unavailable = false;
             break;
         }
-        // If another owner has taken over, it may have truncated the log or removed the object. A log on bookies then
-        // finds the entry nowhere and reports damage.
+        // If another owner has taken over, it may have truncated the log or removed the object. A log on bookies
+        // reports such a missing entry as damage.
         const bool is_gone = loaded.error().is(ErrorCode::kNotFound) || loaded.error().is(ErrorCode::kCorrupt);
         if (is_gone && !co_await settlement_.prove_ownership()) {
             co_return read_status(ReadStatus::kStopped);

@@ -30,7 +30,7 @@ public:
     // While readers wait at the end of a segment, a replaceable owner checks its ownership at this interval.
     static constexpr std::chrono::seconds kProofEvery{2};
 
-    // What a container reads from. All of it lives until the gate is closed.
+    // The sources from which a container reads. They must all live until the gate is closed.
     struct Sources {
         Clock& clock;
         log::DurableLog& log;
@@ -55,7 +55,7 @@ public:
     void wait_readable(ReadCursor& cursor, WaitingReader& reader);
     Task<void> wait_readable(ReadCursor& cursor, ReadWait& wait);
     Task<ReadOutcome> read_back(ReadCursor& cursor, std::size_t length);
-    // As read_back(), but answers kFailed with kUnavailable at once when the log is out of reach, and sets
+    // Like read_back(), but does not retry if the log is unreachable: it returns kFailed with kUnavailable and sets
     // `log_unavailable`.
     Task<ReadOutcome> read_back_once(ReadCursor& cursor, std::size_t length, bool& log_unavailable);
     Task<ReadOutcome> read(std::string name, std::int64_t offset, std::size_t length, ReadWait& wait);
@@ -85,7 +85,7 @@ private:
     Gate& gate_;
     ExtentLoader extent_loader_;
     std::optional<Clock::TimerId> proof_timer_;
-    std::vector<std::shared_ptr<Segment>> read_at_tail_;  // some may have no waiting reader any more
+    std::vector<std::shared_ptr<Segment>> read_at_tail_;  // segments that may have a waiting tail read
     bool closed_ = false;
 };
 

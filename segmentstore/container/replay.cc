@@ -11,7 +11,7 @@ namespace millrace::container {
 
 namespace {
 
-// Entries read while earlier ones are applied. Each is up to 1 MiB, for every container that starts.
+// The number of entries to read ahead during replay. Each takes up to 1 MiB, in every container that starts.
 constexpr std::size_t kReadAhead = 2;
 
 Error replay_mismatch(const Segment& segment, std::string what) {
@@ -245,7 +245,7 @@ Result<void> Replay::check(const WindowTiered& tiered, Lsn lsn, TableChange& cha
     return ok();
 }
 
-// The snapshot has the effect of this operation already, but does not say where the bytes of an append lie.
+// The snapshot already includes this operation's effect, but not the log location of an append's bytes.
 Result<void> Replay::locate(ReplayedOperation& operation) {
     const Lsn lsn = next(table_.committed());
     const auto& what = operation.decoded.operation.what;
@@ -259,7 +259,7 @@ Result<void> Replay::locate(ReplayedOperation& operation) {
     }
     const auto* append = std::get_if<Append>(&what);
     const std::shared_ptr<Segment> segment = append != nullptr ? table_.find(append->segment) : nullptr;
-    if (!segment || operation.data_bytes == 0) {  // or deleted since
+    if (!segment || operation.data_bytes == 0) {  // the segment may have been deleted since
         table_.apply_location(nullptr, 0, bytes, lsn);
         return ok();
     }

@@ -22,7 +22,8 @@ namespace millrace::container {
 class Replay {
 public:
     // The table holds the content of a snapshot of operation `snapshot`, or nothing if that is Lsn{}. After each log
-    // entry, `applied` learns where the next operation begins, unless one continues in the next entry.
+    // entry, the replay calls `applied` with the position where the next operation begins, unless one continues in the
+    // next entry.
     Replay(ContainerId container, log::DurableLog& log, SegmentTable& table, Lsn snapshot, ContainerMutations mutations,
            std::function<void(std::optional<LogPosition>)> applied)
         : container_{container},

@@ -25,7 +25,7 @@ namespace millrace::container {
 
 // A segment attribute. A writer's attribute holds its last event number.
 struct Attribute {
-    std::int64_t value = kNoAttributeValue;  // admitted; of a writer: its last event number
+    std::int64_t value = kNoAttributeValue;  // the admitted value; for a writer, its last event number
     std::int64_t committed = kNoAttributeValue;
     // Identifies the writer's newest set-up, which alone may append. 0: no set-up in this process.
     std::uint64_t owner = 0;
@@ -47,7 +47,7 @@ struct Segment {
         std::int64_t last_modified_ms = 0;
         Lsn newest;  // the last operation on this segment
     } admitted;
-    std::unordered_map<AttributeId, Attribute> attributes;  // admitted
+    std::unordered_map<AttributeId, Attribute> attributes;  // the admitted attribute values
 
     struct Committed {
         bool exists = false;  // the creation is committed
@@ -59,15 +59,15 @@ struct Segment {
     } committed;
     TieredMap tiered;       // the committed bytes in long-term storage
     ExtentMap extents;      // the committed bytes in the log, after the tiered ones
-    bool untiered = false;  // on SegmentTable's list of segments with bytes in the log only
+    bool untiered = false;  // whether SegmentTable lists it as having untiered bytes
     SegmentCache cache;     // the newest committed bytes
     TimeIndex times;        // when the committed bytes were stored
     SegmentLoad load;       // see LoadMeter
 
     // Committed merges that tiering has not passed yet; see merges.h.
-    std::vector<std::shared_ptr<Segment>> sources;  // by offset
-    std::optional<MergedInto> merged;               // of a source
-    std::uint8_t merge_depth = 0;                   // admitted: the longest chain of merges that ends here
+    std::vector<std::shared_ptr<Segment>> sources;  // sorted by offset
+    std::optional<MergedInto> merged;               // set if this segment is the source of a merge
+    std::uint8_t merge_depth = 0;                   // the longest chain of admitted merges that ends in this segment
 
     // Records where the next bytes lie in the log. Bytes that were truncated before they were tiered leave a gap.
     void locate(const Extent& place) {
@@ -76,7 +76,7 @@ struct Segment {
     }
 
     WaitingReaders waiting_readers;
-    bool read_at_tail = false;  // on the reader's list of segments at whose end a read waits
+    bool read_at_tail = false;  // whether Reader lists it as having a waiting tail read
     void wake_readers() {
         if (committed.sealed || committed.deleted)
             waiting_readers.wake_all();

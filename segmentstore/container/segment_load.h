@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Counts a segment's load since the store last reported on it. Values.
+// Counts a segment's load since the store last reported on it. A plain value.
 #pragma once
 
 #include <cstdint>

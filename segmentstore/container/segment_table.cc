@@ -104,7 +104,7 @@ void SegmentTable::apply_append(TableChange& change) {
     }
     segment.committed.length += static_cast<std::int64_t>(change.data_bytes);
     segment.times.note(change.wall_ms, segment.committed.length);
-    // After a truncation beyond the last extent, the place of the segment's end is unknown until the next bytes.
+    // After a truncation beyond the last extent, the extents do not reach the segment's end until the next append.
     MR_CHECK(change.data_bytes == 0 || segment.extents.end() == segment.committed.length);
 }
 
@@ -148,9 +148,9 @@ void SegmentTable::apply_tiered(const WindowTiered& tiered, Lsn lsn) {
     std::uint64_t live = 0;
     for (const WindowTiered::Run& run : tiered.runs) {
         const std::shared_ptr<Segment> segment = find(run.segment);
-        if (!segment) continue;  // deleted since
+        if (!segment) continue;  // the segment was deleted meanwhile
         const TieredExtent extent{tiered.object, run.offset, run.position, run.length, run.crc};
-        if (extent.end() <= segment->committed.start_offset) continue;  // truncated since
+        if (extent.end() <= segment->committed.start_offset) continue;  // truncated meanwhile
         if (const auto target = of_targets.find(run.segment); target != of_targets.end()) {
             target->second.push_back(extent);
         } else {
@@ -202,10 +202,10 @@ void SegmentTable::trim_time_indexes(std::int64_t now_ms) {
         segment->times.drop_before(segment->committed.start_offset);
         total += segment->times.bytes();
     }
-    // However many segments there are, each may keep some marks.
+    // The limit grows with the number of segments, so that each can keep some marks.
     const std::size_t limit = std::max(kTimeIndexBytes, 256 * by_key_.size());
     if (total <= limit) return;
-    // The first pass tries more detail than last time. The last one leaves room, so that thinning is rare.
+    // Start with more detail than last time. Thin to well below the limit, so that thinning is rare.
     for (std::int64_t detail = 2 * time_detail_; total > limit / 4 * 3 && detail > 0; detail /= 2) {
         total = 0;
         for (const auto& [key, segment] : by_key_) {

@@ -25,17 +25,17 @@ namespace millrace::container {
 // An operation, in the form that apply() needs.
 struct TableChange {
     OperationType type{};
-    std::shared_ptr<Segment> segment;  // none with ObjectPlanned and WindowTiered
+    std::shared_ptr<Segment> segment;  // null for ObjectPlanned and WindowTiered
     std::int64_t wall_ms = 0;
-    std::size_t bytes = 0;          // of the whole operation in the log
+    std::size_t bytes = 0;          // the size of the whole operation in the log
     std::size_t data_bytes = 0;     // this field and the next two describe an append
     std::size_t extents = 0;        // number of its entries in SegmentTable::extents
     std::size_t pieces = 0;         // number of its entries in SegmentTable::pieces
-    std::int64_t start_offset = 0;  // of a truncation
+    std::int64_t start_offset = 0;  // a truncation's new start offset
     AttributeId attribute;          // set by an append or directly
     std::int64_t value = 0;
-    std::unique_ptr<Operation> of_storage;  // ObjectPlanned and WindowTiered
-    std::unique_ptr<MergeSegment> merge;    // `segment` is its target
+    std::unique_ptr<Operation> of_storage;  // set for ObjectPlanned and WindowTiered
+    std::unique_ptr<MergeSegment> merge;    // set for a merge, whose target is `segment`
     log::Index merge_entry;                 // a log entry that holds a part of the merge
 
     bool sets_policy() const;
@@ -47,13 +47,14 @@ public:
     SegmentTable(const SegmentTable&) = delete;
     SegmentTable& operator=(const SegmentTable&) = delete;
 
-    // The segment of this name as admitted, or nullptr. A deleted one is found until its deletion is committed.
+    // Looks the name up in the admitted state; nullptr if absent. A deleted segment is found until its deletion is
+    // committed.
     std::shared_ptr<Segment> find(std::string_view name) const;
     // The committed segment, or nullptr.
     std::shared_ptr<Segment> find(SegmentKey key) const;
     // Creates a segment that uses this table's cache, without adding it to the table.
     std::shared_ptr<Segment> make(const std::string& name, SegmentKey key, const ScalePolicy& policy) const;
-    // A new segment takes the name. It exists for readers once its creation is applied.
+    // Adds a new segment under the name. Readers see it once its creation is applied.
     std::shared_ptr<Segment> add(const std::string& name, SegmentKey key, const ScalePolicy& policy);
 
     // Queues of the appends' log locations and data, in append order. apply() consumes them from the front. Replay
@@ -66,14 +67,15 @@ public:
     void apply(TableChange& change, Lsn lsn);
     // Replays an operation that the snapshot already includes: only records the next `count` extents for `segment`.
     void apply_location(const std::shared_ptr<Segment>& segment, std::size_t count, std::size_t bytes, Lsn lsn);
-    // Notes in the target's extents which log entry holds the merge, so that tiering knows when it passes it.
+    // Notes in the target's extents which log entry holds the merge, so that tiering can tell when it has passed the
+    // merge.
     void locate_merge(const std::shared_ptr<Segment>& target, const MergeSegment& merge, log::Index entry);
 
     // Starts restoring from a snapshot. REQUIRES: nothing was applied yet.
     void begin_at(LogPosition cursor, std::int64_t wall_ms);
     // Adds a segment from the snapshot. Returns false if its name or key is taken.
     bool restore(const std::shared_ptr<Segment>& segment);
-    // Gives the restored targets their sources. False: the snapshot's merges contradict each other.
+    // Links the restored targets to their sources. Returns false if the snapshot's merges contradict each other.
     bool restore_merges();
 
     // The newest operation applied.
@@ -102,12 +104,12 @@ public:
 
     // Every snapshot holds the time indexes of all segments, so their size has a limit.
     static constexpr std::size_t kTimeIndexBytes = 4 * 1024 * 1024;
-    // Drops the marks of truncated bytes. Beyond the limit it also thins the indexes, old marks most.
+    // Drops the marks of truncated bytes. If the indexes exceed the limit, also thins them, dropping mostly old marks.
     void trim_time_indexes(std::int64_t now_ms);
 
     // Wakes all readers that wait at the end of a segment.
     void wake_readers();
-    // The cache may be destroyed after this.
+    // Drops all cached data, so that the cache may be destroyed afterwards.
     void forget_cached();
 
 private:
@@ -131,17 +133,17 @@ private:
     void release(const std::vector<TieredExtent>& dropped, Lsn lsn);
 
     DataCache& cache_;
-    std::unordered_map<std::string, std::shared_ptr<Segment>, NameHash, std::equal_to<>> by_name_;  // admitted
-    std::unordered_map<SegmentKey, std::shared_ptr<Segment>> by_key_;                               // committed
+    std::unordered_map<std::string, std::shared_ptr<Segment>, NameHash, std::equal_to<>> by_name_;  // admitted state
+    std::unordered_map<SegmentKey, std::shared_ptr<Segment>> by_key_;                               // committed state
     std::vector<std::shared_ptr<Segment>> untiered_;
-    std::size_t merged_sources_ = 0;  // among by_key_
+    std::size_t merged_sources_ = 0;  // the number of merged sources in by_key_
     ObjectTable objects_;
     LogPosition cursor_;
     Lsn committed_;
     std::int64_t wall_ms_ = 0;
     std::uint64_t bytes_ = 0;
     std::uint64_t released_ = 0;
-    std::int64_t time_detail_ = 1 << 19;  // of the last thinning; see TimeIndex::thin()
+    std::int64_t time_detail_ = 1 << 19;  // the `detail` last passed to TimeIndex::thin()
 };
 
 }  // namespace millrace::container

@@ -17,7 +17,7 @@ constexpr std::uint64_t kSourceWeightBytes = 2048;
 // An extent's length has 32 bits, and a merge can be longer.
 constexpr std::int64_t kMergeExtentBytesMax = std::int64_t{1} << 31;
 
-// A block of the cache for each tiny source would waste memory and cut replies into pieces.
+// One cache block per tiny source would waste memory and fragment replies.
 void move_small_cache(Segment& source, Segment& target) {
     if (std::cmp_greater(source.committed.length, SegmentCache::kMaxBlock)) return;
     for (std::int64_t at = 0; at < source.committed.length;) {

@@ -68,7 +68,7 @@ public:
     // Notifies waiters and listeners that more dependencies are settled.
     void notify_settled();
     void notify_full();
-    // Nothing more will be committed.
+    // Records that nothing more will be committed.
     void end();
     bool ended() const { return ended_; }
     // Returns early when the container ends.

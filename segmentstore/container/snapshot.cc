@@ -23,7 +23,7 @@ void put_object(ObjectId id, LittleEndianWriter& out) {
     out.u64(id.sequence);
 }
 
-// 0 or 1: Millrace writes no other value.
+// Accepts only 0 or 1, because Millrace writes no other value.
 bool take_bool(LittleEndianReader& in) {
     const std::uint8_t value = in.u8();
     if (value > 1) in.fail();

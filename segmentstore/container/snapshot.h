@@ -26,8 +26,8 @@ inline constexpr std::size_t kSnapshotEndBytes = 24;
 // Names the newest snapshot. The log stores it in the same step in which it is truncated.
 struct Anchor {
     ObjectId snapshot;
-    Lsn lsn;                       // of the state
-    std::uint64_t body_bytes = 0;  // between the object's header and its end
+    Lsn lsn;                       // the last operation that the snapshot includes
+    std::uint64_t body_bytes = 0;  // the size of the body, which lies between the object's header and trailer
     std::uint32_t body_crc = 0;
     bool operator==(const Anchor&) const = default;
 };
@@ -61,7 +61,7 @@ struct SnapshotHead {
     bool operator==(const SnapshotHead&) const = default;
 };
 
-// The body: a head, then the segments and the objects that it counts.
+// The body consists of a head, followed by as many segments and objects as the head states.
 void encode_snapshot_head(const SnapshotHead& head, ByteBuffer& out);
 void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& out, std::uint32_t version = kSnapshotVersion);
 void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& out);
@@ -72,7 +72,7 @@ struct Snapshot {
     std::vector<SnapshotSegment> segments;
     std::vector<ObjectTable::Object> objects;
 };
-// The body's checksum has been verified. kCorrupt: layout; kUnsupported: a newer version.
+// REQUIRES: the body's checksum was verified. Errors: kCorrupt (bad layout), kUnsupported (a newer version).
 Result<Snapshot> decode_snapshot(ByteView body);
 // Returns the size and the checksum of the body.
 Result<std::pair<std::uint64_t, std::uint32_t>> decode_snapshot_end(ByteView bytes);

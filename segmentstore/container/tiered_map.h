@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where a segment's bytes lie in long-term storage: extents in order of offset, without gaps, up to where the log takes
-// over. Pure.
+// Maps a segment's offsets to long-term storage. The extents are sorted, have no gaps, and end where the untiered bytes
+// begin. Pure.
 #pragma once
 
 #include <compare>
@@ -22,8 +22,8 @@ struct ObjectId {
 
 struct TieredExtent {
     ObjectId object;
-    std::int64_t offset = 0;     // in the segment
-    std::uint64_t position = 0;  // in the object
+    std::int64_t offset = 0;     // the offset in the segment
+    std::uint64_t position = 0;  // the byte offset in the object
     std::uint32_t length = 0;
     std::uint32_t crc = 0;
 
@@ -37,7 +37,7 @@ public:
     void add(const TieredExtent& extent);
     // The extent that holds the byte at `offset`, or nullptr. Valid until the next change.
     const TieredExtent* find(std::int64_t offset) const;
-    // Where the last extent ends, also when it was dropped; 0 for a segment that was never tiered.
+    // The end of the last extent, even if that extent was dropped; 0 if the segment was never tiered.
     std::int64_t end() const { return end_; }
     // Removes and returns the extents that lie wholly before `offset`.
     std::vector<TieredExtent> drop_before(std::int64_t offset);

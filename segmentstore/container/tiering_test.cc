@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The pure parts of tiering: where bytes lie, which objects are dead, the snapshot's bytes.
+// Tests the pure parts of tiering: the map of tiered bytes, the tracking of dead objects, and the snapshot format.
 #include <gtest/gtest.h>
 
 #include "common/base/crc32c.h"
@@ -39,7 +39,7 @@ TEST(TieredMap, DropsWholeExtentsOnlyAndKeepsItsEnd) {
     EXPECT_NE(map.find(15), nullptr);
     EXPECT_EQ(map.drop_all(), std::vector{extent_of(10, 10)});
     EXPECT_EQ(map.end(), 20);
-    map.add(extent_of(50, 1));  // what lies between was truncated
+    map.add(extent_of(50, 1));  // the bytes in between were truncated
     EXPECT_EQ(map.end(), 51);
 }
 
@@ -79,7 +79,7 @@ TEST(ObjectTable, AWindowWithoutAnObjectGivesUpTheOnePlannedForIt) {
     table.plan(id, false, Lsn{10});
     table.none_written(Lsn{12});
     EXPECT_EQ(table.find(id)->dead_since, Lsn{12});
-    // An older version may have used it all the same.
+    // An older version may still have written the object.
     table.written(id, 1, Lsn{14});
     EXPECT_EQ(table.find(id)->dead_since, Lsn{});
 }
@@ -197,7 +197,7 @@ TEST(Snapshot, NoCutAndNoFlippedBitIsMoreThanAnErrorOrAnotherSnapshot) {
     bytes.append(whole.view());
     for (std::size_t bit = 0; bit < bytes.size() * 8; ++bit) {
         bytes[bit / 8] ^= std::byte{1} << (bit % 8);
-        (void)decode_snapshot(bytes.view());  // the body's checksum finds it; this must only not crash
+        (void)decode_snapshot(bytes.view());  // the body's checksum detects this; decoding just must not crash
         bytes[bit / 8] ^= std::byte{1} << (bit % 8);
     }
     bytes.append(as_bytes("x"));

@@ -25,7 +25,7 @@ void put_varint(std::int64_t value, std::string& out) {
     out.push_back(static_cast<char>(value));
 }
 
-// -1: the bytes end early, or are not the shortest form of a 63-bit number.
+// Returns -1 if the bytes end early, or are not the shortest encoding of a 63-bit number.
 std::int64_t take_varint(std::string_view& in) {
     std::int64_t value = 0;
     for (int shift = 0; shift < 63 && !in.empty(); shift += 7) {
@@ -43,7 +43,7 @@ void put_mark(TimeMark before, TimeMark mark, std::string& out) {
     put_varint(mark.end - before.end, out);
 }
 
-// Moves `mark` on to the next one. False: there is no valid one.
+// Advances `mark` to the next mark. Returns false if there is no valid one.
 bool take_mark(std::string_view& in, TimeMark& mark, std::int64_t length) {
     const std::int64_t step = take_varint(in);
     const std::int64_t growth = take_varint(in);
@@ -85,7 +85,7 @@ std::int64_t TimeIndex::offset_at(std::int64_t time_ms, std::int64_t now_ms) con
     const std::int64_t future = second_of(now_ms) + kClockSkew;
     Mark found;
     for_each([&](Mark mark) {
-        // A wrong clock made this mark. Its bytes count as stored with those of the next plausible one.
+        // This mark comes from a wrong clock. Attribute its bytes to the next plausible mark.
         if (mark.second > future || mark.second < found.second) return true;
         if (mark.second < wanted) found = mark;
         return mark.second < wanted;

@@ -43,9 +43,9 @@ private:
     template <class Visit>
     void for_each(Visit visit) const;
 
-    std::string packed_;  // all marks but the newest, each as its difference to the one before
+    std::string packed_;  // all marks but the newest, delta-encoded
     Mark last_packed_;
-    Mark newest_;  // end 0: there are no marks
+    Mark newest_;  // its `end` is 0 if there are no marks
 };
 
 }  // namespace millrace::container

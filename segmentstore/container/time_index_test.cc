@@ -12,7 +12,7 @@ namespace {
 constexpr std::int64_t kNoon = 1'800'000'000'000;
 constexpr std::int64_t kDayMs = 86'400'000;
 
-// 1,000 bytes in each second from noon on.
+// Returns an index with 1,000 bytes per second, starting at noon.
 TimeIndex steady_index(std::int64_t seconds) {
     TimeIndex index;
     for (std::int64_t i = 0; i < seconds; ++i) index.note(kNoon + 1000 * i + 500, 1000 * (i + 1));

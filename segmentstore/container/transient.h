@@ -12,7 +12,7 @@
 
 namespace millrace::container {
 
-// The largest event, and its header.
+// The size of the largest event, including its header.
 inline constexpr std::int64_t kMaxTransientBytes = (std::int64_t{1} << 30) + 8;
 
 inline constexpr std::string_view kTransientTag = "#transient.";

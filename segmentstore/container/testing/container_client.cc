@@ -114,7 +114,7 @@ Task<void> ContainerClient::check() {
     for (const std::size_t name : options_.names) co_await check_segment(name);
 }
 
-// The segment as a client sees it, against the model.
+// Compares the segment, as a client sees it, with the model.
 Task<void> ContainerClient::check_segment(std::size_t name) {
     const std::string segment = name_of(name);
     const ModelSegment* const found = find(name);
@@ -194,7 +194,7 @@ void ContainerClient::answer(Dependency depends_on, std::uint64_t fact) {
     const bool late = judge_.replaced();
     gate_.spawn(executor_, [this, depends_on, fact, late]() -> Task<void> {
         const bool left = co_await container_.wait_settled(depends_on);
-        // A process that is dead answers nobody.
+        // A dead process sends no answers.
         if (left && !dead_) judge_.answered(fact, late);
     });
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: uses a container at random, as sessions do, and compares each outcome with a model.
+// A test client that makes random requests to a container, as sessions do, and compares each outcome with a model.
 // Thread rule: the container's executor. Lifetime: close() must have completed before destruction; the container
 // outlives it.
 #pragma once
@@ -23,10 +23,10 @@ public:
     virtual void violation(std::string what) = 0;
     // Whether another owner has taken the container over by now.
     virtual bool replaced() const { return false; }
-    // An answer was sent. It depends on operations up to `fact`. `asked_late`: replaced() was true already when the
-    // client asked.
+    // Called when an answer was sent that depends on operations up to `fact`. `asked_late` means that replaced() was
+    // already true when the client asked.
     virtual void answered(std::uint64_t fact, bool asked_late) = 0;
-    // Committed bytes could not be read.
+    // Called when committed bytes could not be read.
     virtual void read_failed(const Error& error) = 0;
 
 protected:

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: one container on a fake log in a simulated world, re-opened at will.
+// For tests: one container on a fake log in a simulated world, which a test can reopen at any time.
 #pragma once
 
 #include <gtest/gtest.h>

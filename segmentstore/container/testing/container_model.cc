@@ -31,7 +31,7 @@ void ContainerModel::apply(ModelOperation operation, std::uint64_t lsn) {
             break;
         case OperationType::kObjectPlanned:
         case OperationType::kWindowTiered:
-            break;  // the container's own business
+            break;  // internal to the container, so the model ignores them
         case OperationType::kMergeSegment:
             break;  // merge_test.cc has a model of its own
         case OperationType::kSetAttribute:

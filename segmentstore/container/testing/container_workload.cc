@@ -207,7 +207,7 @@ Task<void> ContainerWorkload::check_recovered(LifePtr life) {
     for (std::uint32_t i = 0; i < kContainers && violation_.empty(); ++i) co_await check_objects(life, i);
 }
 
-// Nothing leaks: the container knows every object in long-term storage.
+// Checks for leaks: the container must know every object in long-term storage.
 Task<void> ContainerWorkload::check_objects(LifePtr life, std::uint32_t number) {
     if (!life->storage) co_return;
     Container& container = *life->containers[number];
@@ -216,7 +216,7 @@ Task<void> ContainerWorkload::check_objects(LifePtr life, std::uint32_t number) 
     if (!listed) co_return;
     for (const storage::ObjectName& name : *listed) {
         if (container.objects().find({name.epoch, name.sequence}) != nullptr) continue;
-        // It may just have been removed.
+        // The object may have just been removed.
         const auto again = co_await life->storage->list(ContainerId{number});
         if (again && std::find(again->begin(), again->end(), name) != again->end()) {
             violation("nobody knows object " + name.to_string());

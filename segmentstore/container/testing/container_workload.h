@@ -25,7 +25,7 @@ public:
     explicit ContainerWorkload(std::uint64_t seed, ContainerMutations mutations = {});
     ~ContainerWorkload();
 
-    // The first violation, or nothing.
+    // Returns the first violation, or an empty string.
     std::string run();
 
     std::uint64_t digest() const { return world_.digest(); }
@@ -62,7 +62,7 @@ private:
         std::unique_ptr<DataCache> cache;
         std::vector<std::unique_ptr<log::DurableLog>> logs;
         std::vector<std::unique_ptr<Container>> containers;
-        std::vector<std::uint64_t> recovered;                   // LSN that each container came back with
+        std::vector<std::uint64_t> recovered;                   // the LSN up to which each container recovered
         std::vector<std::unique_ptr<ContainerClient>> clients;  // one per container
         bool failed = false;
         bool dead = false;

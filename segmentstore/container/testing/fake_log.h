@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: a log in memory whose completions, failures and survivors of a crash the test decides.
+// An in-memory log for tests. The test decides when appends complete or fail, and which ones survive a crash.
 // Thread rule: one executor.
 #pragma once
 
@@ -59,7 +59,7 @@ public:
     std::size_t appends() const { return appends_; }
     std::size_t reads() const { return reads_; }
     std::size_t truncations() const { return truncations_; }  // counts requests
-    // Bodies of appends that were not completed, in order: what a crash may or may not leave.
+    // The bodies of the incomplete appends, in order. A crash may keep or lose them.
     std::vector<Bytes> unacknowledged() const { return waiting_; }
 
     Index first() const override { return disk_.first; }
@@ -73,7 +73,7 @@ public:
         const std::uint64_t ticket = last_ticket_++;
         ++appends_;
         waiting_.emplace_back(std::move(joined));
-        // Even an idle log takes a turn of the loop.
+        // Even an idle log needs one iteration of the event loop.
         co_await yield();
         while (ticket >= refused_before_ && (next_ticket_ != ticket || (held_ && released_ == 0 && !failed_))) {
             co_await turn_.wait();
@@ -130,7 +130,7 @@ public:
         hold_confirmations_ = held;
         turn_.notify_all();
     }
-    // How often ownership was asked for.
+    // The number of ownership checks so far.
     std::size_t confirmations() const { return confirmations_; }
     void set_read_error(bool error) { read_error_ = error; }
 
@@ -144,7 +144,7 @@ private:
     std::uint64_t next_ticket_ = 0;
     bool held_ = false;
     std::uint64_t released_ = 0;
-    std::uint64_t refused_before_ = 0;  // ticket
+    std::uint64_t refused_before_ = 0;  // appends with a lower ticket are refused
     bool refusing_ = false;
     bool full_ = false;
     bool failed_ = false;

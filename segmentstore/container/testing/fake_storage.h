@@ -29,7 +29,7 @@ public:
     std::size_t reads_under_way() const { return reads_under_way_; }
     // The total number of reads started.
     std::size_t reads() const { return reads_; }
-    // After `after` more objects, the next `objects` fail when they are finished.
+    // Lets `after` more objects succeed, then fails the next `objects` when they are finished.
     void refuse(int objects, int after = 0) {
         refuse_ = objects;
         accept_ = after;

@@ -7,7 +7,7 @@ namespace millrace::container {
 
 using namespace std::chrono_literals;
 
-// One process that has, or had, the container.
+// A process that owns the container, or used to own it.
 class OwnersWorkload::Owner final : public ContainerJudge, public std::enable_shared_from_this<Owner> {
 public:
     Owner(OwnersWorkload& workload, sim::Node& node, std::uint64_t owner_number)
@@ -82,7 +82,7 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed, OwnersMutations mutations) : 
     tiering_.window_bytes = random.between(4, 400) * 1024;
     tiering_.max_age = std::chrono::milliseconds{random.between(1, 40)};
     tiering_.retry = std::chrono::milliseconds{random.between(1, 10)};
-    tiering_.late_objects = 3s;  // nobody is paused for longer
+    tiering_.late_objects = 3s;  // no owner is paused for longer
     client_.names = {0, 1, 2, 3};
     client_.large_one_in = random.one_in(2) ? 40 : 1000;
     client_.large_bytes_max = 3'000'000;
@@ -107,7 +107,7 @@ std::string OwnersWorkload::run() {
         owner = hand_over(owner);
     }
     if (owner) finish(owner);
-    // After a violation some are left.
+    // After a violation, some nodes may still be paused.
     for (sim::Node* node : nodes_) node->resume();
     while (!owners_.empty()) end(owners_.back());
     return violation_;
@@ -154,7 +154,7 @@ Task<void> OwnersWorkload::open(OwnerPtr owner) {
                                                    owner->credits, owner->cache, std::move(options), nullptr);
     const auto recovered = co_await owner->container->recover();
     if (!recovered) {
-        // Its process died, or storage was away.
+        // Recovery may fail if the process died or the storage was unavailable.
         const bool excused = recovered.error().is(ErrorCode::kClosed) || recovered.error().is(ErrorCode::kUnavailable);
         if (!excused) owner->violation("does not come up: " + recovered.error().to_string());
         co_return;
@@ -189,7 +189,7 @@ void OwnersWorkload::succeed(Owner& owner) {
     if (owner.dead) owner.client->die();
     newest_ = owner.shared_from_this();
     if (owner.container->anchored_snapshot()) ++counts_.from_snapshots;
-    // Nothing leaks: the container knows every object in long-term storage.
+    // Check for leaks: the container must know every object in long-term storage.
     for (const auto& [name, bytes] : storage_->objects()) {
         if (owner.container->objects().find({name.epoch, name.sequence}) == nullptr) {
             owner.violation("nobody knows object " + name.to_string());
@@ -265,7 +265,7 @@ OwnersWorkload::OwnerPtr OwnersWorkload::hand_over(OwnerPtr owner) {
     return violation_.empty() ? successor : nullptr;
 }
 
-// A replaced owner finds out with the first request, whatever it is.
+// A replaced owner must notice the takeover on its first request of any kind.
 void OwnersWorkload::must_notice(const OwnerPtr& zombie) {
     if (world_.random().one_in(3)) return must_end_reads(zombie);
     const bool adds = world_.random().one_in(2);
@@ -281,7 +281,8 @@ void OwnersWorkload::must_notice(const OwnerPtr& zombie) {
     }
 }
 
-// A replaced owner finds out even if its clients only wait for the next event, which its successor will get.
+// A replaced owner must notice the takeover even if its clients only wait for the next event, which goes to the new
+// owner.
 void OwnersWorkload::must_end_reads(const OwnerPtr& zombie) {
     zombie->stop_working = true;
     const auto ended = std::make_shared<bool>(false);
@@ -310,8 +311,8 @@ std::string OwnersWorkload::garbage(const Owner& owner) const {
     return "";
 }
 
-// In the end there are no more faults: everything admitted is committed, and only what is in use lies in long-term
-// storage.
+// Ends the run without faults. All admitted operations must commit, and long-term storage must hold only objects in
+// use.
 void OwnersWorkload::finish(OwnerPtr owner) {
     log_->heal();
     storage_->heal();

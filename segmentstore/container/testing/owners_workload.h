@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: a container that one owner after the other takes over, on a log and a long-term storage that they share.
-// The previous owner may be dead, alive, or paused in the middle of something; when it wakes up it does not know that
-// it was replaced, and goes on. The test checks that every answer of any owner stays true for all later owners; that a
-// replaced owner sends nothing but committed bytes, and removes and overwrites nothing; and that the objects which dead
-// owners left in long-term storage are removed in the end.
+// A test workload in which successive owners take over one container. They share its log and its long-term storage. The
+// previous owner may be dead, alive, or paused at any point; when it resumes, it continues without knowing that it was
+// replaced. The test checks that every answer of any owner stays true for all later owners; that a replaced owner sends
+// nothing but committed bytes, and removes and overwrites nothing; and that the objects which dead owners left in
+// long-term storage are removed in the end.
 // Thread rule: the world's thread.
 #pragma once
 
@@ -33,7 +33,7 @@ public:
     explicit OwnersWorkload(std::uint64_t seed, OwnersMutations mutations = {});
     ~OwnersWorkload();
 
-    // The first violation, or nothing.
+    // Returns the first violation, or an empty string.
     std::string run();
 
     struct Counts {
@@ -62,7 +62,7 @@ private:
     // Attempts a takeover, and sets `recovered` if it succeeds.
     Task<void> open(OwnerPtr owner);
     void succeed(Owner& owner);
-    // Null after a violation.
+    // Returns null after a violation.
     OwnerPtr open_on(sim::Node& node, bool may_crash);
     Task<void> work(OwnerPtr owner);
     void crash(Owner& owner);
@@ -84,7 +84,7 @@ private:
     std::optional<log::SharedLog> log_;
     std::optional<storage::SharedStorage> storage_;
     ContainerClient::Supply supply_;
-    std::vector<OwnerPtr> owners_;  // those not yet ended
+    std::vector<OwnerPtr> owners_;  // the owners that have not ended yet
     OwnerPtr newest_;               // the last owner that recovered
     std::string violation_;
     Counts counts_;

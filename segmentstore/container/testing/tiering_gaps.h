@@ -11,7 +11,7 @@
 namespace millrace::container {
 
 struct TieringGaps {
-    static constexpr std::size_t kSteps = 8;  // of TieringStep
+    static constexpr std::size_t kSteps = 8;  // the number of TieringStep values
 
     // Indexed by the last completed step.
     std::array<std::uint64_t, kSteps> crashed{};
