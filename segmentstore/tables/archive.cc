@@ -14,7 +14,7 @@ namespace {
 static_assert(container::is_internal_name(kChangelog) && container::is_internal_name(kFilePrefix));
 
 constexpr std::int64_t kReadPieceBytes = 1024 * 1024;
-// Small, because the appends of clients wait behind each piece.
+// The pieces are small, because client appends wait behind each one.
 constexpr std::size_t kCopyPieceBytes = 256 * 1024;
 constexpr std::chrono::seconds kRoomPatience{30};
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The durable form of a container's tables: the changelog and the newest checkpoint. Both lie in internal segments, so
-// the container replicates, tiers, fences and deletes them like any other data. The log commits operations in order:
-// a step here that was admitted after another one never survives a crash without it.
+// the container replicates, tiers, fences and deletes them like any other data. The log commits operations in order: if
+// a step survives a crash, so do all steps admitted before it.
 // Thread rule: the container's executor. Lifetime: no call outlives the archive.
 #pragma once
 
@@ -21,17 +21,17 @@ public:
     // Whether a table of this container was ever changed.
     static bool exists_in(const container::Container& container);
 
-    // Waits until the changelog is committed, and reads the manifest. Before any other call.
+    // Waits until the changelog is committed, and reads the manifest. Call this first.
     Task<Result<void>> load();
-    // Running calls end soon with kClosed.
+    // Makes running calls end soon with kClosed.
     void cancel() { cancelled_ = true; }
 
     // The changelog is readable from checkpointed() to end().
     const Progress& checkpointed() const { return manifest_.progress; }
     std::int64_t end() const;
-    // Some bytes from the start of [begin, end).
+    // Reads a prefix of the changelog range [begin, end).
     Task<Result<Bytes>> read_changes(std::int64_t begin, std::int64_t end);
-    // May take the buffer's memory. REQUIRES: the container has no refusal().
+    // Appends a change to the changelog, and may take the buffer's memory. REQUIRES: the container has no refusal().
     container::Lsn append_change(ByteBuffer& change);
 
     // Copies the checkpoint, if there is one, into a directory without a store.
@@ -41,7 +41,8 @@ public:
     Task<Result<std::uint64_t>> checkpoint(keyvalue::PinnedFiles& pin, Progress progress);
     // Deletes the changes and files that the checkpoint does not need.
     void remove_garbage();
-    // Waits until the log has room for a file of this size, and the container has no refusal(). kNoSpace after a while.
+    // Waits until the log has room for a file of this size, and the container has no refusal(). Times out with
+    // kNoSpace.
     Task<Result<void>> wait_for_room(std::uint64_t file_bytes = UINT64_MAX);
 
 private:

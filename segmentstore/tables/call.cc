@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Checks of all requests, and the requests that change a table.
+// Validates all table requests, and handles those that change a table.
 #include "segmentstore/tables/call.h"
 
 #include <algorithm>
@@ -73,7 +73,7 @@ std::optional<Answer> Call::remove(const wire::DeleteTableSegment& message) {
     }
     const container::Outcome outcome = container_.remove(message.segment);
     if (outcome.status != Status::kOk) return Answer{outcome.status, outcome.depends_on};
-    // A state that opens later finds the segment missing.
+    // If the state is not open yet, it will notice the missing segment when it opens.
     if (state_ != nullptr) state_->drop(id());
     return answer(wire::SegmentDeleted{}, outcome.depends_on);
 }
@@ -137,7 +137,7 @@ Answer Call::unsupported(const char* operation) const {
 
 Answer Call::failed(const Error& error) const {
     if (error.is(ErrorCode::kNoSpace)) return {Status::kFull};
-    // Clients retry after the answer of a stopped container.
+    // Answer as a stopped container does, which makes clients retry.
     if (error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut)) return {};
     wire::ErrorMessage message;
     message.message = "the table cannot be served: " + error.to_string();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One attempt to answer a request: the rules of the protocol (docs/protocol/wire.md, "Table segments").
+// One attempt to answer a table request. It implements the protocol's rules (docs/protocol/wire.md, "Table segments").
 // Thread rule: the container's executor. Lifetime: the arguments outlive the call, and no other call of the same
 // container runs meanwhile.
 #pragma once
@@ -23,13 +23,14 @@ public:
           metrics_{metrics},
           segment_{container.find(segment_of(request))} {}
 
-    // Empty: the request needs an open state, its cold keys, a local store that has caught up, or from_store().
+    // Tries to answer from memory. Returns nothing if the state must first open, load cold keys or let the local store
+    // catch up, or if the request needs from_store().
     std::optional<Answer> from_memory();
-    // Adds the keys of a valid request that are not hot. REQUIRES: a state.
+    // Adds a valid request's cold keys to `keys`. REQUIRES: the state is not null.
     void add_cold_keys(State::Keys& keys) const;
     // Answers a read. REQUIRES: from_memory() had no answer, no key is cold, and the state has caught up.
     Task<Result<Answer>> from_store();
-    // The answer when the tables cannot serve.
+    // The answer to give when the tables are unavailable.
     Answer failed(const Error& error) const;
 
 private:
@@ -44,19 +45,19 @@ private:
         void add(std::string_view key, const Row& row);
     };
 
-    // call.cc
+    // Defined in call.cc.
     bool is_table() const { return segment_ && !segment_->admitted.deleted && segment_->policy.is_table(); }
     TableId id() const { return segment_->key.number(); }
     std::size_t key_bytes() const { return segment_->policy.table_key_bytes(); }
     bool is_hashed() const { return key_bytes() == 0; }
-    // Why the request's keys and values can never be right for this table; empty if they are.
+    // Explains why the request's keys or values are invalid for this table. Empty if they are valid.
     std::string check_keys() const;
     Answer create(const wire::CreateTableSegment& message);
     std::optional<Answer> remove(const wire::DeleteTableSegment& message);
     std::optional<Answer> change(Change::Kind kind, std::int64_t expected_length);
     Answer admit(Change& change);
 
-    // call_reads.cc
+    // Defined in call_reads.cc.
     std::optional<Answer> read_from_memory();
     std::optional<Answer> check_range(const wire::TableIteratorArgs& args) const;
     std::optional<Answer> check_delta(const wire::ReadTableEntriesDelta& message) const;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads of keys, ranges and deltas.
+// Handles reads of keys, ranges and deltas.
 #include <algorithm>
 
 #include "segmentstore/tables/call.h"
@@ -12,7 +12,7 @@ namespace {
 constexpr std::size_t kPageBytes = 2 * 1024 * 1024;
 constexpr std::int32_t kPageRowsMax = 1000;
 constexpr std::size_t kEntryWireBytes = 24;
-// The largest frame, less room for the reply's other fields.
+// The largest frame, minus room for the reply's other fields.
 constexpr std::size_t kReplyBytesMax = 0xFFFFFF - kMaxSegmentNameBytes - 64;
 
 keyvalue::PageLimit page_of(std::int32_t suggested) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The bytes of tables: changes in the changelog, rows in the local store, and manifests of checkpoints
+// The binary formats of tables: changes in the changelog, rows in the local store, and manifests of checkpoints
 // (docs/formats/tables.md). Pure.
 #pragma once
 
@@ -26,7 +26,7 @@ using TableId = std::uint64_t;
 
 // Describes the value of a key.
 struct Stamp {
-    std::int64_t version = -1;  // -1: the key is absent
+    std::int64_t version = -1;  // -1 if the key is absent
     std::uint32_t value_bytes = 0;
 
     bool exists() const { return version >= 0; }
@@ -43,12 +43,12 @@ struct Change {
     };
 
     Kind kind = Kind::kPut;
-    bool has_deltas = false;  // a hash table, which also finds its keys by version
+    bool has_deltas = false;  // set for a hash table, which also indexes its keys by version
     TableId table = 0;
     std::vector<Item> items;
 };
 void encode_change(const Change& change, ByteBuffer& bytes);
-// Decodes the first change and returns its size, or 0 if `bytes` ends within it. kCorrupt, kUnsupported.
+// Decodes the first change and returns its size, or 0 if `bytes` ends within it. Errors: kCorrupt, kUnsupported.
 Result<std::size_t> decode_change(ByteView bytes, Change& change);
 
 // Identifies a prefix of the changelog by its length and its checksum.
@@ -63,16 +63,16 @@ std::string encode_progress(const Progress& progress);
 Result<Progress> decode_progress(std::string_view bytes);
 
 struct Totals {
-    std::int64_t length = 0;  // the next version
+    std::int64_t length = 0;  // also the next version to assign
     std::int64_t keys = 0;
-    std::int64_t bytes = 0;  // of keys and values
+    std::int64_t bytes = 0;  // the total size of keys and values
 };
 std::string encode_totals(TableId table, const Totals& totals);
 Result<std::pair<TableId, Totals>> decode_totals(std::string_view bytes);
 
 struct Row {
     Stamp stamp;
-    std::string value;  // empty if it is large
+    std::string value;  // empty for a large value, which has its own row
 };
 void encode_row(std::int64_t version, std::string_view value, ByteBuffer& bytes);
 Result<Row> decode_row(std::string_view bytes);

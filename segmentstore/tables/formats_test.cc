@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The examples of docs/formats/tables.md, and a seeded fuzzer: each decoder refuses its input or reads exactly the
-// bytes that its encoder would write.
+// Tests the examples of docs/formats/tables.md, and runs a seeded fuzzer. Each decoder must refuse its input or read
+// exactly the bytes that its encoder would write.
 #include "segmentstore/tables/formats.h"
 
 #include <gtest/gtest.h>
@@ -33,7 +33,7 @@ TEST(TableFormats, ExamplesAreExact) {
     EXPECT_TRUE(decode_change(change, decoded).error().is(ErrorCode::kUnsupported));
 }
 
-// Returns the bytes that each accepting decoder has understood.
+// Returns the re-encoded bytes from each decoder that accepts the input.
 std::vector<ByteBuffer> round_trips(const ByteBuffer& input) {
     std::vector<ByteBuffer> all;
     Change change;

@@ -23,7 +23,7 @@ public:
         trim();
     }
 
-    // Null: only the local store knows.
+    // Returns null on a miss; the caller must then ask the local store.
     const Row* find(TableId table, std::string_view key) {
         const auto found = index_.find({table, key});
         if (found == index_.end()) return nullptr;
@@ -63,7 +63,7 @@ public:
     std::int64_t evicted_through() const { return evicted_through_; }
 
 private:
-    // The links of a node, its entry in the index, and the allocator's headers.
+    // The per-row overhead: a node's links, its index entry and the allocator's headers.
     static constexpr std::size_t kNodeOverhead = 112;
 
     struct Node {

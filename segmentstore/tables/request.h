@@ -15,8 +15,8 @@ using Request = std::variant<wire::CreateTableSegment, wire::DeleteTableSegment,
                              wire::ReadTableEntries, wire::ReadTableEntriesDelta>;
 
 struct Answer {
-    // With kOk, `frame` is the reply, which may be a refusal that only tables have. Any other status is answered as for
-    // other segments.
+    // With kOk, `frame` is the reply, which may be a table-specific refusal. For any other status, the session replies
+    // as it does for ordinary segments.
     container::Status status = container::Status::kStopped;
     container::Dependency depends_on{};
     ByteBuffer frame{};

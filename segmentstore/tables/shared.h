@@ -23,7 +23,7 @@ struct Shared {
     // A checkpoint is due after this many bytes of changes, or when a change is this old.
     std::uint64_t checkpoint_bytes = 0;
     std::chrono::nanoseconds checkpoint_age{};
-    // While all containers together hold more than the limit, each evicts its hot rows down to the share.
+    // While the hot rows of all containers exceed hot_bytes_limit, each container evicts down to hot_bytes_share.
     std::size_t hot_bytes_limit = 0;
     std::size_t hot_bytes_share = 0;
 

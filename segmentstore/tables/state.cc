@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Changes on their way to the local store, and rows on their way back.
+// Writes changes to the local store, and loads rows from it.
 #include "segmentstore/tables/state.h"
 
 #include <algorithm>

@@ -22,7 +22,7 @@ namespace millrace::tables {
 class State {
 public:
     struct Table : Totals {
-        container::Lsn newest;  // its last change since open()
+        container::Lsn newest;  // the table's last change since open()
     };
     using Keys = std::vector<std::pair<TableId, std::string_view>>;
 
@@ -30,7 +30,7 @@ public:
     State(Shared& shared, container::Container& container, std::function<void()> on_failed)
         : shared_{shared}, container_{container}, on_failed_{std::move(on_failed)} {}
 
-    // `rebuild`: the local store is known to be damaged.
+    // Set `rebuild` if the local store is known to be damaged.
     Task<Result<void>> open(bool rebuild);
     Task<void> close();
     void fail(Error error);
@@ -38,13 +38,13 @@ public:
 
     Table table(TableId id) const;
     HotRows& hot() { return hot_; }
-    // Makes these keys hot. The caller makes no change meanwhile.
+    // Loads these keys into the hot rows. The caller must make no change meanwhile.
     Task<Result<void>> fetch(Keys keys);
 
     // Admits a put or a removal and fills in its `replaced` stamps.
     // REQUIRES: its keys are hot, and the container has no refusal().
     container::Lsn change(Change& change);
-    // The segment of this table was deleted. Its rows go in the background.
+    // Call this when the table's segment was deleted. Removes its rows in the background.
     void drop(TableId id);
 
     // Whether changes must wait for catch_up(), because too many have not reached the local store.
@@ -57,7 +57,7 @@ private:
     static constexpr std::size_t kBatchBytes = 256 * 1024;
     static constexpr std::int64_t kUnwrittenBytesMax = 4 * 1024 * 1024;
 
-    // state.cc
+    // Defined in state.cc.
     container::Lsn record(const Change& change);
     void apply(const Change& change, container::Lsn lsn);
     void apply_item(const Change& change, const Change::Item& item, Totals& totals);
@@ -65,14 +65,14 @@ private:
     Task<void> write_loop();
     Task<Result<void>> wait_written(std::int64_t offset);
 
-    // state_recovery.cc
+    // Defined in state_recovery.cc.
     std::string directory() const;
     Task<Result<void>> open_store();
     Task<void> close_store();
     Task<Result<bool>> store_matches_changelog();
     Task<Result<void>> replay();
 
-    // state_checkpoints.cc
+    // Defined in state_checkpoints.cc.
     bool changelog_is_long() const;
     Task<void> checkpoint_loop();
     Task<Result<void>> drop_deleted();
@@ -86,17 +86,17 @@ private:
     HotRows hot_{shared_};
     std::unique_ptr<keyvalue::Store> store_;
     std::map<TableId, Table> tables_;
-    std::vector<TableId> deleted_;  // their rows are still there
+    std::vector<TableId> deleted_;  // deleted tables whose rows are not removed yet
 
     Progress admitted_;
-    Progress written_;            // to the local store
+    Progress written_;            // how much of the changelog the local store has applied
     std::int64_t awaited_ = 0;    // a caller waits until this offset is written
     keyvalue::WriteBatch batch_;  // the next write
-    std::set<TableId> changed_;   // by batch_
+    std::set<TableId> changed_;   // the tables that batch_ changes
     ByteBuffer scratch_;
 
     std::uint64_t last_checkpoint_bytes_ = 0;
-    std::uint64_t dropped_bytes_ = 0;  // since the last checkpoint
+    std::uint64_t dropped_bytes_ = 0;  // the size of the tables dropped since the last checkpoint
     std::optional<Error> failure_;
     Signal write_due_;
     Signal wrote_;

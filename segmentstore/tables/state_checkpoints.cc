@@ -65,7 +65,7 @@ Task<Result<std::unique_ptr<keyvalue::PinnedFiles>>> State::pin_files() {
     std::int64_t live = 0;
     for (const auto& [id, totals] : tables_) live += totals.bytes + totals.keys * kStoredKeyOverhead;
     if (statistics.file_bytes <= 3 * static_cast<std::uint64_t>(live) + shared_.checkpoint_bytes / 32) co_return pin;
-    // The files are mostly garbage. The store compacts only while it is written to, so it might keep them for ever.
+    // The files are mostly garbage. The store compacts only while it is written to, so it might keep them forever.
     pin.reset();
     MR_CO_TRY_VOID(co_await store_->compact());
     co_return co_await store_->pin_files();
@@ -73,7 +73,8 @@ Task<Result<std::unique_ptr<keyvalue::PinnedFiles>>> State::pin_files() {
 
 Task<Result<void>> State::checkpoint() {
     const std::uint64_t dropped = dropped_bytes_;
-    // A flush on a full disk stops the local store, and reads with it. Only the space of a deleted table is worth that.
+    // A flush on a full disk stops the local store, and with it all reads. Risk that only to free a deleted table's
+    // space.
     if (dropped == 0) MR_CO_TRY_VOID(co_await archive_.wait_for_room());
     MR_CO_TRY_VOID(co_await catch_up());
     const Progress progress = written_;

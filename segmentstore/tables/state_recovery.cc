@@ -44,7 +44,8 @@ Task<Result<void>> State::open(bool rebuild) {
 }
 
 Task<Result<void>> State::open_store() {
-    // The log throttles writers before the disk is full. Reads depend on writes to this store, so it refuses none.
+    // The log throttles writers before the disk is full. Reads depend on writes to this store, so it must not refuse
+    // any.
     keyvalue::StoreOptions options{.directory = directory(), .keep_free_bytes = 0};
     MR_CO_TRY(store_, co_await shared_.engine.open(shared_.runtime, std::move(options)));
     MR_CO_TRY(const auto progress, co_await store_->get(store_key(0, Family::kProgress)));

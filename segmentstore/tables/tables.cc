@@ -66,7 +66,7 @@ Task<void> Tables::run() {
         } else if (!is_open() && (queue_.empty() || !open_error_)) {
             co_await work_.wait_until(clock, next_open_);
         } else if (const Result<void> advanced = co_await advance(); !advanced) {
-            // The request has changed nothing, so it gets a second chance on a new state.
+            // The request has changed nothing, so it can be retried once on a new state.
             state_->fail(advanced.error());
             if (std::exchange(queue_.front().retried, true))
                 finish(call_for(queue_.front().request).failed(advanced.error()));
@@ -115,7 +115,7 @@ bool Tables::lacks_room(const Request& request) const {
 Task<Result<void>> Tables::advance() {
     const Waiting& first = queue_.front();
     if (lacks_room(first.request)) {
-        // Reads and deletions wait behind this request, so after a while its client has to send it again.
+        // Reads and deletions wait behind this request, so it times out after a while, and its client must resend it.
         Clock& clock = shared_.runtime.clock;
         const MonotonicTime limit = first.since + container::Container::kFullGiveUp;
         if (clock.now() < limit) {

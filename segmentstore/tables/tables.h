@@ -2,8 +2,10 @@
 //
 // The table segments of one container (docs/internals/decisions/tables.md). Requests are decided one at a time, in the
 // order of their arrival. A request whose rows are in memory is decided at once. Any other waits in a queue, and one
-// lookup in the local store serves all that wait. A container without tables opens no store and runs no coroutine.
-// Thread rule: the container's executor. Lifetime: close the container, then this; the container outlives it.
+// lookup in the local store serves all waiting requests. A container without tables opens no store and runs no
+// coroutine.
+// Thread rule: the container's executor. Lifetime: close the container first, then this object; the container outlives
+// it.
 #pragma once
 
 #include <deque>
@@ -30,12 +32,12 @@ public:
     ~Tables();
     Task<void> close();
 
-    // Empty: the request had no effect, and must go to enqueue().
+    // Returns nothing if the request must wait. It then had no effect, and the caller must pass it to enqueue().
     std::optional<Answer> answer_now(const Request& request);
     // `done` is called once, never inside this call. The caller limits how much it enqueues.
     void enqueue(Request request, Done done);
 
-    // Why the tables do not open; empty if they do.
+    // Describes why the tables fail to open. Empty if they are healthy.
     std::string trouble() const;
 
 private:
@@ -63,7 +65,7 @@ private:
     std::optional<Error> open_error_;
     MonotonicTime next_open_{};
     std::chrono::seconds open_pause_{0};
-    bool damaged_ = false;  // the local store
+    bool damaged_ = false;  // whether the local store is damaged
     bool opening_ = false;
     bool running_ = false;
     Signal work_;

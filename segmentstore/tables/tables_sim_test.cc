@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Goal: every key of a table is linearizable through crashes, takeovers and the loss of local state.
-// Method: concurrent clients use the owners of one container by seed, including owners that were replaced. Hot rows and
-// checkpoint intervals are tiny, so that most requests meet the local store and most crashes meet a checkpoint.
+// Method: concurrent clients make random requests to one container's owners, including replaced ones. Hot rows and
+// checkpoint intervals are tiny, so that most requests reach the local store and most crashes interrupt a checkpoint.
 #include <gtest/gtest.h>
 
 #include "common/base/binary.h"
@@ -71,13 +71,13 @@ public:
 private:
     struct Key {
         std::vector<KeyOperation> history;
-        // As a client last saw it.
+        // The key's state as a client last saw it.
         std::uint64_t value = 0;
         std::int64_t version = wire::kTableKeyNotExists;
     };
     struct Reply {
         std::optional<wire::Message> message{};
-        bool in_doubt = false;  // without a message: the request may have taken effect
+        bool in_doubt = false;  // there was no reply, but the request may have taken effect
 
         template <class M>
         const M* as() const {
@@ -135,7 +135,7 @@ private:
             close(*old);
             return open(*nodes_[random_.between(0, 2)]);
         }
-        // The old owner lives on, and is asked for keys that its successor has changed.
+        // The old owner stays alive, and gets requests for keys that its successor has changed.
         if (random_.one_in(2)) {
             old->ending = true;
             world_.run_for(100ms);
@@ -267,7 +267,7 @@ private:
                         {}};
     storage::SharedStorage storage_{world_.fork_seed(), {.delay_max = 1ms, .unavailable_in = now_and_then(40)}};
     std::map<std::pair<std::string, std::uint64_t>, Key> keys_;
-    std::map<std::uint64_t, std::int64_t> versions_;  // by value
+    std::map<std::uint64_t, std::int64_t> versions_;  // keyed by value
     std::uint64_t ticks_ = 0;
 };
 
