@@ -164,7 +164,7 @@ Task<Result<bool>> Mover::do_next() {
         urgent_window_ = std::exchange(tier_now_, false);
         Result<void> moved = co_await move_window(*end);
         if (moved) co_return true;
-        // The room is still needed.
+        // The log still needs the space.
         tier_now_ = tier_now_ || urgent_window_;
         // When the storage is full, a snapshot helps: it is small and lets the mover reclaim deleted data.
         snapshot_due_ = snapshot_due_ || (moved.error().is(ErrorCode::kNoSpace) && snapshots_.awaits_proof());

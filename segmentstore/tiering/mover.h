@@ -38,7 +38,7 @@ public:
         TieredContainer& container;
         Clock& clock;
         log::DurableLog& log;
-        storage::ObjectStorage* storage;  // null: everything stays in the log
+        storage::ObjectStorage* storage;  // if null, all data stays in the log
         Pace& pace;
         container::SegmentTable& table;
         container::ContainerMetrics& metrics;
@@ -111,11 +111,11 @@ private:
     bool removals_due_ = false;
     bool space_short_ = false;
     bool storage_full_ = false;  // the last attempt failed for lack of space
-    bool proof_due_ = false;     // objects died while space was short
+    bool proof_due_ = false;     // objects became unreferenced while space was short
     MonotonicTime proved_at_;    // when the last snapshot was anchored
     bool retry_soon_ = false;    // something has changed since the last failure
     std::string trouble_;
-    std::optional<MonotonicTime> progress_at_;  // the last progress of the attempt under way
+    std::optional<MonotonicTime> progress_at_;  // when the current attempt last made progress
     std::uint64_t windows_moved_ = 0;
     std::uint64_t snapshots_anchored_ = 0;
     Signal wake_;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The bytes of an object of segment data: docs/formats/object.md. Pure; little-endian.
-// An object holds runs of bytes of any number of segments, cut into extents. Its footer says which, with the segments'
-// names, so that a scan of long-term storage alone can rebuild what was in it.
+// The format of an object of segment data: docs/formats/object.md. Pure; little-endian. An object holds runs of bytes
+// of any number of segments, cut into extents. Its footer lists the extents and the segments' names, so a scan of
+// long-term storage alone can recover the contents.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,7 @@ namespace millrace::tiering {
 inline constexpr std::uint32_t kObjectVersion = 1;
 inline constexpr std::size_t kObjectHeaderBytes = 64;
 inline constexpr std::size_t kObjectTrailerBytes = 64;
-// An extent is read whole, because its checksum covers it whole.
+// An extent is always read in full, because one checksum covers all of it.
 inline constexpr std::size_t kMaxExtentBytes = 1024 * 1024;
 // Limits the memory that a damaged trailer can make a reader allocate.
 inline constexpr std::size_t kMaxFooterBytes = 256 * 1024 * 1024;
@@ -32,12 +32,12 @@ struct ObjectHeader {
 };
 
 ByteBuffer encode_object_header(const ObjectHeader& header);
-// kCorrupt; kUnsupported: written by a newer version. `bytes` has kObjectHeaderBytes.
+// `bytes` must be kObjectHeaderBytes long. Errors: kCorrupt, kUnsupported (written by a newer version).
 Result<ObjectHeader> decode_object_header(ByteView bytes);
 
-// `length` bytes of a segment from `offset`, at `position` of the object.
+// `length` bytes of a segment, starting at `offset`. They are stored at `position` in the object.
 struct StoredExtent {
-    std::uint64_t segment = 0;  // its key: the LSN of its creation
+    std::uint64_t segment = 0;  // the segment's key, which is the LSN of its creation
     std::int64_t offset = 0;
     std::uint64_t position = 0;
     std::uint32_t length = 0;
@@ -52,8 +52,8 @@ struct StoredSegment {
 };
 
 struct ObjectFooter {
-    std::vector<StoredSegment> segments;  // by key
-    std::vector<StoredExtent> extents;    // by position, without gaps from the header on
+    std::vector<StoredSegment> segments;  // sorted by key
+    std::vector<StoredExtent> extents;    // sorted by position; they follow the header without gaps
     bool operator==(const ObjectFooter&) const = default;
 };
 
@@ -68,7 +68,7 @@ struct ObjectTrailer {
 
 // Footer and trailer, which end an object. `footer_begin` is where the data ends.
 ByteBuffer encode_object_end(const ObjectFooter& footer, std::uint64_t footer_begin);
-// `bytes` has kObjectTrailerBytes.
+// `bytes` must be kObjectTrailerBytes long.
 Result<ObjectTrailer> decode_object_trailer(ByteView bytes);
 // kCorrupt: the footer is inconsistent or does not match the trailer.
 Result<ObjectFooter> decode_object_footer(ByteView bytes, const ObjectTrailer& trailer);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Objects of segment data: their bytes, and what a reader makes of damaged ones.
+// Tests the format of segment data objects, and how a reader handles damaged ones.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -79,7 +79,7 @@ TEST(ObjectFormat, FootersThatContradictThemselvesAreRefused) {
     EXPECT_TRUE(refused({{segment}, {{8, 0, 64, 2, 1}}}, 66));   // a segment that is not listed
     EXPECT_TRUE(refused({{segment}, {{7, -1, 64, 2, 1}}}, 66));  // before the segment's start
     EXPECT_TRUE(refused({{segment}, {{7, 0, 65, 2, 1}}}, 67));   // a gap
-    EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 2, 1}}}, 67));   // the footer elsewhere
+    EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 2, 1}}}, 67));   // the footer is at the wrong offset
     EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 0, 1}}}, 64));   // an empty extent
     EXPECT_TRUE(refused({{segment}, {{7, 0, 64, 1024 * 1024 + 1, 1}}}, 64 + 1024 * 1024 + 1));
     EXPECT_TRUE(refused({{segment, {7, "twice"}}, {{7, 0, 64, 2, 1}}}, 66));

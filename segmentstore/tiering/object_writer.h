@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Writes an object of segment data (header, extents, footer), and reads it back with checksum verification.
-// Thread rule: the container's executor. Lifetime: the storage outlives both.
+// Thread rule: the container's executor. Lifetime: the storage outlives the writer and the reads.
 #pragma once
 
 #include <memory>
@@ -15,7 +15,7 @@ namespace millrace::tiering {
 
 class DataObjectWriter {
 public:
-    // Errors as ObjectStorage::create().
+    // Errors: those of ObjectStorage::create().
     static Task<Result<std::unique_ptr<DataObjectWriter>>> create(storage::ObjectStorage& storage,
                                                                   storage::ObjectName name,
                                                                   storage::Claim claim = storage::Claim::kOrdinary);
@@ -36,7 +36,7 @@ private:
     ObjectFooter footer_;
 };
 
-// The bytes of one extent. kCorrupt names object and position; otherwise as ObjectStorage::read().
+// Reads and verifies one extent. Errors: kCorrupt (names the object and the position), those of ObjectStorage::read().
 Task<Result<Bytes>> read_extent(storage::ObjectStorage& storage, storage::ObjectName object, StoredExtent extent);
 // Reads and verifies the footer. kCorrupt and kUnsupported name the object.
 Task<Result<ObjectFooter>> read_footer(storage::ObjectStorage& storage, storage::ObjectName object);

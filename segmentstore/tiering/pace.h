@@ -15,7 +15,7 @@ namespace millrace::tiering {
 
 class Pace {
 public:
-    // Below this, a container's bytes are not worth a move before their window is full.
+    // A container with fewer untiered bytes than this does not move them until its window is full.
     static constexpr std::uint64_t kMinMoved = 2 * 1024 * 1024;
     // Throttling ends when the storage has made no progress for this long.
     static constexpr std::chrono::seconds kProgressWithin{2};
@@ -31,7 +31,7 @@ public:
     void change_untiered(std::uint64_t before, std::uint64_t now);
 
     // Whether a container with this many untiered bytes should move them now: the total fills a quarter of the cache,
-    // and the container's share is at least average. As many bytes again may be appended while these move.
+    // and the container's share is at least average. The same amount may be appended during the move.
     bool should_move(std::uint64_t bytes) const {
         return bytes >= kMinMoved && untiered_bytes_ >= cache_bytes_ / 4 &&
                bytes >= untiered_bytes_ / untiered_containers_;
@@ -50,7 +50,7 @@ public:
             --pace_.moves_;
             pace_.moved_bytes_ -= bytes_;
         }
-        // The storage has taken `bytes` more. They stay untiered until the whole window is stored.
+        // Records that `bytes` more were written to storage. They count as untiered until the whole window is stored.
         void moved(std::size_t bytes, MonotonicTime now) {
             bytes_ += bytes;
             pace_.moved_bytes_ += bytes;
@@ -58,7 +58,7 @@ public:
         }
         // Whether to skip pauses. Turns true when half of the cache is untiered, and false again below an eighth.
         bool is_urgent() const { return pace_.urgent_; }
-        // How long to wait after `bytes` when it is not urgent.
+        // How long to pause after writing `bytes`, if the move is not urgent.
         std::chrono::nanoseconds pause(std::size_t bytes) const;
 
     private:
@@ -76,10 +76,10 @@ public:
 private:
     const std::size_t cache_bytes_;
     std::uint64_t untiered_bytes_ = 0;
-    std::uint64_t untiered_containers_ = 0;  // with any untiered bytes
+    std::uint64_t untiered_containers_ = 0;  // the number of containers that have untiered bytes
     bool urgent_ = false;
     std::size_t moves_ = 0;
-    std::uint64_t moved_bytes_ = 0;  // by the moves under way
+    std::uint64_t moved_bytes_ = 0;  // the bytes written so far by the moves in progress
     MonotonicTime progress_at_;
 };
 

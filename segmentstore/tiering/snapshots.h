@@ -25,7 +25,7 @@ public:
               Steps& steps, container::ContainerMutations mutations)
         : clock_{clock}, log_{log}, storage_{storage}, table_{table}, steps_{steps}, mutations_{mutations} {}
 
-    // Fills the table from the snapshot that the log names. kCorrupt: there should be one, and it is lost or damaged.
+    // Fills the table from the snapshot that the log names. kCorrupt: that snapshot is missing or damaged.
     Task<Result<void>> load();
 
     // Stores a snapshot and truncates the log to the table's cursor. If truncation fails with kUnavailable, the next
@@ -44,7 +44,7 @@ public:
 
     // A replaced owner may still write its planned objects until `end`, so they are removed now and again at `end`.
     void expect_late_objects_until(MonotonicTime end) { late_objects_end_ = end; }
-    // When such objects have to be removed again.
+    // The time at which those late objects must be removed again.
     std::optional<MonotonicTime> late_removal() const {
         return removed_early_.empty() ? std::nullopt : std::optional{late_objects_end_};
     }
@@ -69,7 +69,8 @@ private:
     const container::ContainerMutations mutations_;
     std::optional<container::Anchor> anchored_;
     std::optional<Unanchored> unanchored_;
-    // Planned by an earlier owner and never seen: removed, but it may still be written.
+    // Objects that an earlier owner planned but that never appeared. They were removed, but that owner may still write
+    // them.
     std::set<container::ObjectId> removed_early_;
     MonotonicTime late_objects_end_;
 };

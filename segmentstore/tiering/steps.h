@@ -22,10 +22,10 @@ namespace millrace::tiering {
 // The steps of tiering one window. Each step is durable before the next begins.
 enum class TieringStep : std::uint8_t {
     kIdle,
-    kDataPlanned,      // the log names the object of a window
+    kDataPlanned,      // the log records the name of the window's object
     kDataStored,       // the object is stored
-    kWindowCommitted,  // the log says which bytes it holds
-    kSnapshotPlanned,  // the log names the object of a snapshot
+    kWindowCommitted,  // the log records which bytes the object holds
+    kSnapshotPlanned,  // the log records the name of the snapshot's object
     kSnapshotStored,   // the object is stored
     kAnchored,         // the log begins at the cursor and names the snapshot
     kRemoving,         // some of the objects that the snapshot proves dead are removed
@@ -37,8 +37,8 @@ struct TieringOptions {
     std::uint64_t window_bytes = 64ull * 1024 * 1024;
     // The longest time that data waits for its window to fill.
     std::chrono::nanoseconds max_age = std::chrono::minutes{5};
-    // A replaced owner may still write an object that it had planned. Such objects are looked for again after this
-    // time; one that appears even later is garbage that nobody removes.
+    // A replaced owner may still write an object that it had planned. The new owner checks for such objects again after
+    // this time. An object that appears even later is never removed.
     std::chrono::nanoseconds late_objects = std::chrono::minutes{10};
     // The first pause after a failure. The pause grows linearly with each failure, up to thirty times this value.
     std::chrono::nanoseconds retry = std::chrono::seconds{1};
@@ -50,18 +50,19 @@ struct TieringOptions {
 class TieredContainer {
 public:
     virtual bool stopped() const = 0;
-    // The log has no space.
+    // Whether the log is out of space.
     virtual bool full() const = 0;
     // Completes when the operation is committed. Errors: kNoSpace (the log is full), kClosed (the container stopped).
     virtual Task<Result<void>> commit(container::OperationType type, container::Operation::What what) = 0;
     // Completes when it is proven that no other owner has taken the log over. kClosed: the container stopped first.
     virtual Task<Result<void>> prove_ownership() = 0;
-    // Committed bytes from `offset` on, at most `length`. Empty: they were truncated, or the segment deleted.
+    // Reads at most `length` committed bytes at `offset`. Returns no bytes if they were truncated or the segment was
+    // deleted.
     virtual Task<Result<Bytes>> read_committed(std::shared_ptr<container::Segment> segment, std::int64_t offset,
                                                std::size_t length) = 0;
-    // The storage has taken bytes: writers that were throttled may go on.
+    // Called when a write to storage has made progress, so throttled writers may continue.
     virtual void on_progress() = 0;
-    // Another owner has taken the log over.
+    // Called when another owner has taken over the log.
     virtual void on_replaced(Error error) = 0;
 
 protected:
@@ -81,7 +82,7 @@ public:
     // stopped.
     Task<Result<void>> reached(TieringStep step, bool linger);
 
-    // An object that the log names and that certainly does not exist yet, so that it can still be written.
+    // An object whose name is in the log but that certainly does not exist yet, so it can still be written.
     class Plan {
     public:
         // Commits the name of a new object to the log, or reuses the last name if it is still unused.

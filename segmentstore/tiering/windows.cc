@@ -8,7 +8,7 @@ namespace millrace::tiering {
 
 namespace {
 
-// Ends that are closer together than this are not all kept.
+// Thins out window ends that are closer together than this.
 constexpr std::uint64_t kMinDistance = 64 * 1024;
 
 }  // namespace
@@ -16,7 +16,7 @@ constexpr std::uint64_t kMinDistance = 64 * 1024;
 bool Windows::add_end(container::LogPosition position, std::uint64_t bytes, MonotonicTime now) {
     newest_ = {position, bytes};
     if (ends_.empty()) {
-        // The operations of tiering itself are no reason to tier again.
+        // Tiering's own operations do not trigger another window.
         if (bytes == cursor_bytes_) return false;
         waiting_since_ = now;
     } else if (!replaying_ && ends_.back().position != under_way_) {

@@ -27,14 +27,14 @@ public:
     // Records that all operations before `position`, `bytes` in total, are committed. Returns false if there is nothing
     // to move.
     bool add_end(container::LogPosition position, std::uint64_t bytes, MonotonicTime now);
-    // During replay every end is kept, because any of them may be the cursor of a later operation.
+    // Until this call, every boundary is kept, because any of them may be the cursor of a later operation.
     void replay_ended() { replaying_ = false; }
     // Records that all data before `cursor` is in long-term storage.
     void move_cursor(container::LogPosition cursor, MonotonicTime now);
     // Restores the cursor from a snapshot.
     void begin_at(container::LogPosition cursor) { cursor_ = cursor; }
 
-    // The end of the next window when it is time for one. `room_needed`: the log needs room, so any window will do.
+    // Returns the end of the next window, if one is due. With `room_needed` (the log needs space), any window is due.
     std::optional<End> due(bool room_needed, MonotonicTime now) const;
     // Pins this end until the cursor reaches it.
     void keep(const End& end) { under_way_ = end.position; }
@@ -46,10 +46,10 @@ public:
 private:
     const TieringOptions& options_;
     const Pace& pace_;
-    std::deque<End> ends_;  // after the cursor
+    std::deque<End> ends_;  // the possible window ends after the cursor
     End newest_;
     container::LogPosition cursor_;
-    std::uint64_t cursor_bytes_ = 0;  // of operations before the cursor
+    std::uint64_t cursor_bytes_ = 0;  // the total size of the operations before the cursor
     container::LogPosition under_way_;
     MonotonicTime waiting_since_;
     bool replaying_ = true;
