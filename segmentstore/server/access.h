@@ -12,11 +12,11 @@
 namespace millrace::segmentstore {
 
 enum class Resource : std::uint8_t {
-    kConnection,  // nothing beyond the connection itself
-    kWriter,      // the segment for which its writer was set up, checked then
-    kSegment,     // the segment that it names
-    kMerge,       // the target and the sources that it names
-    kStore,       // the store as a whole
+    kConnection,  // needs only an open connection
+    kWriter,      // needs access to the writer's segment, which was checked at set-up
+    kSegment,     // needs access to the segment that the frame names
+    kMerge,       // needs access to the target and the sources
+    kStore,       // needs access to the whole store
 };
 
 struct Access {

@@ -15,7 +15,7 @@ namespace millrace::segmentstore {
 // Codes of wire::ErrorMessage.
 inline constexpr std::int32_t kUnspecifiedError = -1;
 inline constexpr std::int32_t kIllegalArgument = 0;
-// Codes of wire::AuthTokenCheckFailed; clients fetch a new token after the second.
+// Codes of wire::AuthTokenCheckFailed; clients fetch a new token after the second code.
 inline constexpr std::int32_t kTokenCheckFailed = 0;
 inline constexpr std::int32_t kTokenExpired = 1;
 

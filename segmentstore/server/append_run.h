@@ -31,7 +31,8 @@ public:
     }
 
     bool empty() const { return writer_ == nullptr; }
-    // Whether the append may join. One whose event number does not rise stays out, so the container can reject it.
+    // Whether the append may join the run. It may not if its event number does not rise, so that the container can
+    // reject it.
     bool takes(const SessionWriter& writer, const wire::Append& append) const {
         return writer_.get() == &writer && may_hold(append) && append.event_number > events_.last &&
                append.event_count <= std::numeric_limits<std::int32_t>::max() - events_.count &&

@@ -29,12 +29,12 @@ public:
     explicit ContainerDirectory(std::uint32_t containers) : places_(containers), moves_(containers) {}
 
     std::uint32_t size() const { return static_cast<std::uint32_t>(places_.size()); }
-    // The container that a segment of this name belongs to, wherever it serves.
+    // The container that owns this segment name, on whichever store it runs.
     ContainerId container_of(std::string_view segment) const { return millrace::container_of(segment, size()); }
 
     // Returns an empty handle if the container does not serve here now.
     const ContainerHandle& find(ContainerId id) const { return places_[id.number()].container; }
-    // Null: the container does not serve here now, or the store has no tables. Valid until the caller waits.
+    // Null if the container does not serve here now, or the store has no tables. Valid until the caller suspends.
     tables::Tables* tables_of(ContainerId id) const { return places_[id.number()].tables; }
     // Whether the container is opening, so that requests may wait for it.
     bool is_opening(ContainerId id) const { return places_[id.number()].opening; }
@@ -56,7 +56,7 @@ public:
     }
     // Whether another store serves the container or is about to, so that clients should ask for its address at once.
     bool moves_away(ContainerId id) const { return is_paused(id) || moves_[id.number()].moved; }
-    // Lasts until the container opens here again.
+    // Marks the container as moved until it opens here again.
     void set_moved(ContainerId id) { moves_[id.number()].moved = true; }
 
     // Notified after each change of the above.

@@ -38,7 +38,7 @@ public:
     // A closing container abandons uncommitted operations after this time, because its own log may have no quorum.
     static constexpr std::chrono::seconds kCommitLimit{10};
 
-    // All outlive the host.
+    // All of these must outlive the host.
     struct Parts {
         Runtime runtime;
         log::Logs& logs;
@@ -78,7 +78,7 @@ public:
     // halted, or the first corruption error if no container serves.
     Task<Result<void>> tried();
 
-    // Which containers do not serve because of damage, or because opening them fails; empty: none.
+    // Describes the containers that are down because of damage or a failure to open. Empty if there are none.
     std::string halted() const;
 
     // Commits what was admitted, closes the containers and their logs, then `logs`.
@@ -95,11 +95,11 @@ private:
         bool tried = false;
         std::unique_ptr<log::DurableLog> log;
         std::optional<MonotonicTime> taking_over_since;
-        std::optional<Error> error;   // why it does not serve
-        std::optional<Error> failed;  // why it cannot serve any longer
-        bool halted = false;          // by damage; `error` names it
+        std::optional<Error> error;   // why the container is not serving
+        std::optional<Error> failed;  // the failure that ended its service
+        bool halted = false;          // stopped by damaged data, which `error` describes
         bool failing = false;         // the last attempt to open it failed
-        Signal changed;               // `wanted`, `failed`, closing_
+        Signal changed;               // notified when `wanted`, `failed` or closing_ changes
     };
 
     Task<void> run(Place& place);
@@ -115,8 +115,8 @@ private:
     const Parts parts_;
     const Options options_;
     const Events events_;
-    std::deque<Place> places_;  // by id
-    Signal changed_;            // a state, or `tried`
+    std::deque<Place> places_;  // indexed by container id
+    Signal changed_;            // notified when a container's state or `tried` changes
     bool closing_ = false;
     Gate gate_;
 };

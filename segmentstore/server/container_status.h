@@ -10,11 +10,11 @@
 namespace millrace::segmentstore {
 
 struct ContainerStatus {
-    bool wanted = false;  // it serves here, or the store tries to open it
+    bool wanted = false;  // the container serves here, or the store is trying to open it
     bool serving = false;
     bool halted = false;   // stopped because its data is damaged
     bool failing = false;  // the last attempt to open it failed, and another follows
-    // Since when a takeover or a commit has waited for the log's servers.
+    // The time at which a takeover or a commit began waiting for the log's servers.
     std::optional<MonotonicTime> waiting_since;
 };
 

@@ -18,7 +18,7 @@ namespace millrace::segmentstore {
 
 class DeletedNames {
 public:
-    // About 3 MiB.
+    // This many names take about 3 MiB.
     static constexpr std::size_t kRemembered = 65'536;
 
     void add(std::string_view segment) {

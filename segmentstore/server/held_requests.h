@@ -34,7 +34,7 @@ public:
     // One throttled request still gets through at this interval.
     static constexpr std::chrono::seconds kThrottledRequestEvery{4};
     static constexpr std::chrono::seconds kThrottledLookEvery{1};
-    // How long requests wait for a container that opens.
+    // How long requests wait for a container to open.
     static constexpr std::chrono::seconds kOpeningLimit{30};
     // The session keeps reading until it holds this many bytes of requests, so that it can serve the ones behind them.
     static constexpr std::size_t kBytesMax = 1024 * 1024;
@@ -42,20 +42,20 @@ public:
     static constexpr std::size_t kAllBytesMax = 256 * 1024 * 1024;
     static constexpr std::size_t kLittle = 16 * 1024;
 
-    // Called once, unless the connection ends before.
+    // Called once, unless the connection ends first.
     using Answer = UniqueFunction<void(bool refused)>;
 
-    // Its coroutines run in `gate`.
+    // The object's coroutines run in `gate`.
     HeldRequests(SessionShared& shared, ReplyRoom& replies, Gate& gate)
         : shared_{shared}, replies_{replies}, gate_{gate} {}
 
-    // Whether a request must be held, either for its own sake or to stay behind earlier ones.
+    // Whether a request must be held, either because it cannot run yet or because earlier requests are held.
     bool has_to_wait(wire::FrameType type, ContainerId place) const;
     void hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer);
 
     bool empty() const { return requests_.empty(); }
     bool are_too_many() const { return bytes_ > bytes_max(); }
-    // Both also complete after stop().
+    // Both waits also end after stop().
     Task<void> wait_until_fewer();
     Task<void> wait_until_empty();
 
@@ -76,7 +76,7 @@ private:
         shared_.held_bytes -= request.bytes;
     }
     Task<void> serve(ContainerId place);
-    // Waits until the request's turn has come. False: it cannot be served.
+    // Waits until the request's turn has come. Returns false if it cannot be served.
     Task<bool> wait_for_turn(ContainerId place, const Request& request);
 
     SessionShared& shared_;

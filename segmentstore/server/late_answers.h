@@ -23,12 +23,12 @@ public:
     static constexpr std::chrono::seconds kLateMax{10};
     static constexpr std::size_t kAnswersMax = 1000;  // per connection
 
-    // Its coroutine runs in `gate`.
+    // The object's coroutine runs in `gate`.
     LateAnswers(SessionShared& shared, Gate& gate) : shared_{shared}, gate_{gate} {}
 
-    // `turns_away`: the answer ends a writer's set-up.
+    // Set `turns_away` if the answer ends a writer's set-up.
     void add(UniqueFunction<void()> answer, bool turns_away = false);
-    // Gives no more answers.
+    // Stops sending answers.
     void stop();
 
     bool empty() const { return answers_.empty(); }

@@ -24,13 +24,13 @@ class ReplyQueue;
 // One set-up of a writer on a connection.
 struct SessionWriter {
     std::shared_ptr<const wire::AppendWriter> set_up;
-    wire::RequestId request = 0;  // of the set-up
+    wire::RequestId request = 0;  // the id of the set-up request
     ContainerId place;            // the segment's container, which may run on another store
     ContainerHandle container;    // empty until the set-up was handled, and once the container has closed
     ReplyQueue* queue = nullptr;  // that container's reply queue
     container::WriterHandle handle;
     std::int64_t acknowledged = kNoEventNumber;  // the last event number reported to the client
-    // After an error its appends are dropped until it is set up again.
+    // After an error, the session drops the writer's appends until the writer is set up again.
     bool failed = false;
     bool missing = false;  // the segment did not exist at set-up
 
@@ -95,7 +95,7 @@ private:
     struct Item {
         container::Dependency depends_on;
         std::shared_ptr<SessionWriter> writer;
-        std::unique_ptr<Frame> frame;  // none: an acknowledgement
+        std::unique_ptr<Frame> frame;  // null for an acknowledgement
         std::int64_t event_number = 0;
         std::int64_t length_after = 0;
         wire::RequestId request = 0;

@@ -70,7 +70,7 @@ Task<void> SegmentReads::answer_readable() {
     answering_ = false;
 }
 
-// One at a time, because room_to_prepare() grants room for one.
+// Loads one read at a time, because room_to_prepare() grants room for only one.
 Task<void> SegmentReads::read_back() {
     while (!uncached_.empty()) {
         const auto drained = co_await connection_.drained(kReadBelowQueued);

@@ -35,10 +35,10 @@ public:
     // A connection closes after waiting this long for room under the store-wide limit.
     static constexpr std::chrono::seconds kRoomLimit{60};
     static constexpr std::chrono::seconds kRoomLookEvery{1};
-    // Data is read for a reply only when no more than this is unsent.
+    // The session reads data for a reply only while at most this many bytes wait to be sent.
     static constexpr std::size_t kReadBelowQueued = 256 * 1024;
 
-    // Its coroutines run in `gate`.
+    // The object's coroutines run in `gate`.
     SegmentReads(SessionShared& shared, transport::Connection& connection, ReadAnswers& answers, Gate& gate)
         : shared_{shared}, connection_{connection}, answers_{answers}, gate_{gate} {}
 
@@ -89,7 +89,7 @@ private:
     transport::Connection& connection_;
     ReadAnswers& answers_;
     Gate& gate_;
-    std::list<Read> waiting_;   // at the ends of their segments
+    std::list<Read> waiting_;   // reads that wait at the end of a segment
     std::list<Read> readable_;  // ready to be answered; oldest first
     std::list<Read> uncached_;  // cache misses; oldest first
     bool answering_ = false;

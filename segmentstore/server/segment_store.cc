@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Start, stop, accept.
+// Implements the store's startup, shutdown and accept loop.
 #include "segmentstore/server/segment_store.h"
 
 #include <algorithm>
@@ -171,7 +171,8 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
     make_host();
     shared_.deleted.emplace();
     shared_.is_elsewhere = [this](ContainerId id) {
-        // A new Rust writer panics at WrongHost, so the store says that only when it is sure.
+        // A new Rust writer panics on WrongHost, so the store sends it only when it knows that the container is
+        // elsewhere.
         if (!options_.knows_its_containers()) return false;
         const ContainerHandle& here = containers_.find(id);
         return here ? here->stopped() : !containers_.is_opening(id) && !host_->status(id).halted;
@@ -242,7 +243,7 @@ void SegmentStoreImpl::make_host() {
             .engine = *options_.table_engine,
             .credits = credits_,
             .directory = options_.data_directory + "/tables",
-            // Most changes are then truncated before their window moves to long-term storage.
+            // With this interval, most changes are truncated before their window moves to long-term storage.
             .checkpoint_bytes = options.tiering.window_bytes / 2,
             .checkpoint_age = options_.tiering_age_max,
             .hot_bytes_limit = options_.table_hot_bytes,
@@ -377,7 +378,7 @@ Task<void> SegmentStoreImpl::accept_loop() {
             if (const auto dropped = refused_.line()) {
                 MR_LOG_WARN("cannot accept", {"reason", stream.error().to_string()}, {"lines_dropped", *dropped});
             }
-            co_await sleep_for(runtime_.clock, kAcceptRetry);  // such as too many open files
+            co_await sleep_for(runtime_.clock, kAcceptRetry);  // after errors such as too many open files
             continue;
         }
         if (sessions_.size() >= options_.connections_max) {

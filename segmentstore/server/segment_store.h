@@ -30,25 +30,27 @@ class ContainerDirectory;
 
 struct SegmentStoreOptions {
     std::string data_directory;     // exists and is locked by the caller; the journal lies in <dir>/journal
-    Endpoint listen;                // port 0: any free one
+    Endpoint listen;                // port 0 picks a free port
     std::uint32_t containers = 16;  // fixed when the directory is formatted
-    // Memory for appended bytes that readers may ask for, for all containers together. 8 MiB .. 64 GiB.
+    // The cache for appended data, shared by all containers. 8 MiB .. 64 GiB.
     std::size_t cache_bytes = 256ull * 1024 * 1024;
     std::uint64_t journal_file_bytes = 64ull * 1024 * 1024;
-    // 0: only the disk limits it. Writers are throttled when three quarters of it wait for long-term storage.
+    // The journal's size limit; 0 means that only the disk limits it. Writers are throttled when untiered data takes
+    // three quarters of it.
     std::uint64_t journal_total_bytes_max = 0;
-    std::size_t journal_batch_bytes_max = 2 * 1024 * 1024;        // of entries in one group commit
-    std::uint64_t journal_keep_free_bytes = 64ull * 1024 * 1024;  // left on the file system when a file is made
+    std::size_t journal_batch_bytes_max = 2 * 1024 * 1024;        // the limit on entry bytes in one group commit
+    std::uint64_t journal_keep_free_bytes = 64ull * 1024 * 1024;  // the disk space that a new file must leave free
 
-    // Long-term storage; empty: <data_directory>/storage. Formatted together with the data directory.
+    // The location of long-term storage; defaults to <data_directory>/storage. It is formatted together with the data
+    // directory.
     std::string storage_directory;
-    // A container moves its data from its log to long-term storage when it has this much, or when the oldest is this
-    // old. 64 KiB .. 1 GiB; less if journal_total_bytes_max is small.
+    // A container moves its data from its log to long-term storage when the untiered data reaches this size or this
+    // age. 64 KiB .. 1 GiB; less if journal_total_bytes_max is small.
     std::uint64_t tiering_window_bytes = 64ull * 1024 * 1024;
     std::chrono::nanoseconds tiering_age_max = std::chrono::minutes{5};
 
     std::size_t connections_max = 10'000;
-    // Bytes admitted and not committed, for all containers together.
+    // The limit on admitted but uncommitted bytes, across all containers.
     std::size_t admitted_bytes_max = 64ull * 1024 * 1024;
     // Memory for received bytes; see transport::ConnectionResources. Admitted bytes count as well, until they are
     // copied or committed. The default is enough for fifteen of the largest frames, and as much again for ordinary
@@ -59,10 +61,10 @@ struct SegmentStoreOptions {
     std::size_t unsent_bytes_max = 256ull * 1024 * 1024;
     // The store stops reading from a connection that has more unsent bytes than this.
     std::size_t send_queue_bytes = 4ull * 1024 * 1024;
-    // Ends connections without a first frame. Clients send Hello as soon as they are connected.
+    // Closes a connection that sends no first frame within this time. Clients send Hello as soon as they connect.
     std::chrono::nanoseconds first_frame_limit = std::chrono::seconds{60};
-    // Ends connections that leave a frame or an append block incomplete. Clients send both at once, or end a block
-    // within milliseconds.
+    // Closes a connection that leaves a frame or an append block incomplete for this long. Clients send each in one go,
+    // or end a block within milliseconds.
     std::chrono::nanoseconds incomplete_limit = std::chrono::seconds{60};
     // Closes a connection whose peer reads none of its pending bytes for this long. Progress counts in whole writes of
     // up to 256 KiB, so a peer must read 5 KB/s.
@@ -75,7 +77,8 @@ struct SegmentStoreOptions {
     // While this returns true, appends wait, so that tiering gets the room that is left in the caller's logs.
     std::function<bool()> logs_lack_room = nullptr;
 
-    // Keeps the rows of table segments in <data_directory>/tables. Null: table requests are answered as unsupported.
+    // Keeps the rows of table segments in <data_directory>/tables. If null, the store rejects table requests as
+    // unsupported.
     std::shared_ptr<keyvalue::Engine> table_engine = nullptr;
     // Memory for recently used rows, for all containers together.
     std::size_t table_hot_bytes = 32ull * 1024 * 1024;
@@ -84,11 +87,11 @@ struct SegmentStoreOptions {
 class SegmentStore {
 public:
     // Completes when every container serves or is halted, see halted(). Errors: those of Journal::open and
-    // Network::listen, and the first damage if no container can serve.
+    // Network::listen, and the first corruption error if no container can serve.
     static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options);
-    // The same on logs and a storage that the caller has opened, as a node of a cluster does. The options for
-    // the storage directory and the journal do not count. Completes as soon as the port is open: no container opens
-    // until serve() asks for it. Errors as Network::listen.
+    // Starts on logs and a storage that the caller has opened, as a cluster node does. Ignores the options for the
+    // storage directory and the journal. Completes as soon as the port is open; no container opens until serve() asks
+    // for it. Errors: those of Network::listen.
     static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options,
                                                              std::unique_ptr<log::Logs> logs,
                                                              std::unique_ptr<storage::ObjectStorage> storage);
@@ -96,11 +99,11 @@ public:
     virtual ~SegmentStore() = default;
 
     virtual Endpoint local() const = 0;
-    // Stops accepting, commits what was admitted, closes.
+    // Stops accepting connections, commits the admitted operations, and closes the store.
     virtual Task<void> close() = 0;
 
-    // Whether a container should serve here. It opens or closes in the background, and
-    // connections go on meanwhile. A container that damage has halted is tried once more.
+    // Sets whether a container should serve here. It opens or closes in the background, while connections stay open. If
+    // damage has halted the container, this retries it once.
     virtual void serve(ContainerId container, bool here) = 0;
     // Moves the container's data to long-term storage soon, so that its log can be truncated.
     virtual void shorten_log(ContainerId container) = 0;
@@ -117,7 +120,7 @@ public:
     virtual std::vector<ContainerId> take_load(bool roll_call, const container::LoadVisitor& visit) = 0;
 
     // kShort: appends wait, because the journal has had no room for some seconds or too few servers of the logs answer;
-    // journal_trouble() says why. kFull: they are refused.
+    // journal_trouble() says why. kFull: the store refuses appends.
     enum class Health : std::uint8_t { kServing, kShort, kFull, kFailed };
     virtual Health health() const = 0;
     // Describes why tiering is stalled; empty if it works. Appends continue until the journal is full, then wait.
@@ -125,9 +128,9 @@ public:
     // Describes why the journal cannot add a file, or why the logs are blocked; empty if healthy. With the store's own
     // journal, appends continue while the existing files have space.
     virtual std::string journal_trouble() const = 0;
-    // Which containers do not serve, because of damage or because opening them fails, with the file and offset, the
-    // object or the ledger; empty: none. Requests for their segments are answered WrongHost, so clients wait and try
-    // again. The damaged files are not changed.
+    // Describes the containers that are down because of damage or a failure to open, naming the file and offset, the
+    // object or the ledger. Empty if there are none. The store answers requests for their segments with WrongHost, so
+    // clients wait and retry. It leaves the damaged files unchanged.
     virtual std::string halted() const = 0;
     // Completes when a write or sync of the store's own journal has failed: the process must stop with exit code 74 and
     // restart.

@@ -26,18 +26,18 @@ namespace millrace::segmentstore {
 class SegmentStoreImpl final : public SegmentStore {
 public:
     static constexpr std::uint32_t kMaxContainers = 1024;
-    // Entries are up to 1 MiB, and a file must take four.
+    // An entry has up to 1 MiB, and a file must hold four entries.
     static constexpr std::uint64_t kMinJournalFileBytes = 4 * 1024 * 1024;
     static constexpr std::chrono::seconds kHousekeepingEvery{5};
     static constexpr std::chrono::seconds kLookAtSpaceEvery{1};
-    // Reserves on disk for operations that free space, a 16th of each disk at most.
+    // Disk space reserved for operations that free space, capped at 1/16 of each disk.
     static constexpr std::uint64_t kJournalReserveBytes = 16 * 1024 * 1024;
     static constexpr std::uint64_t kStorageReserveBytes = 96 * 1024 * 1024;
     static constexpr std::chrono::milliseconds kAcceptRetry{100};
     // The journal fills briefly whenever writes outpace long-term storage. health() reports that only after this time.
     static constexpr std::chrono::seconds kShortAfter{5};
 
-    // `with_journal`: the store opens a journal of its own, see open(); otherwise it gets its logs from outside.
+    // If `with_journal` is set, the store opens its own journal (see open()). Otherwise the caller supplies the logs.
     SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, bool with_journal);
     ~SegmentStoreImpl() override;
 
@@ -81,7 +81,7 @@ private:
     const bool with_journal_;
     std::unique_ptr<storage::ObjectStorage> storage_;
     std::unique_ptr<log::Logs> logs_;
-    log::Journal* journal_ = nullptr;  // logs_, if the store has its own journal
+    log::Journal* journal_ = nullptr;  // points to logs_ if the store has its own journal
     container::AdmissionCredits credits_;
     container::DataCache cache_;
     ContainerDirectory containers_;

@@ -63,7 +63,7 @@ Task<void> Session::serve_frames() {
         for (const transport::FrameView frame : *run) {
             if (!replies_have_room()) {
                 store_run();
-                if (const auto room = co_await room_for_replies(); !room) break;  // receive_run() tells why
+                if (const auto room = co_await room_for_replies(); !room) break;  // receive_run() reports the reason
                 room_seen_ = 0;
             }
             if (frame.type == wire::FrameType::kReadSegment && !reads_.have_room()) {

@@ -54,7 +54,7 @@ public:
     Session(SessionShared& shared, std::unique_ptr<ByteStream> stream);
     ~Session();
 
-    // Serves until the connection is over.
+    // Serves requests until the connection ends.
     Task<void> run();
     // Stops reading frames. Admitted requests still get their replies.
     void stop_intake();
@@ -62,7 +62,7 @@ public:
     void end_after_drain();
     // Drops the handles of a container that has closed.
     void forget(const container::Container& closed);
-    // Sends WrongHost to the writers of a container that has moved, also to idle ones.
+    // Sends WrongHost to the writers of a container that has moved, including idle ones.
     void redirect_writers(ContainerId place);
 
 private:
@@ -96,7 +96,7 @@ private:
     bool has_to_wait(wire::FrameType type, const SessionWriter& writer);
     void set_up(const std::shared_ptr<SessionWriter>& writer, const std::shared_ptr<SessionWriter>& previous,
                 const wire::SetupAppend& message, bool refused);
-    // Stores an append or holds it. `frame_bytes`: the largest frame that its pieces came in.
+    // Stores an append or holds it. `frame_bytes` is the size of the largest frame that carried one of its pieces.
     void take(wire::FrameType type, wire::Append append, std::size_t frame_bytes);
     // Stores the append now, or batches it with others of the same writer.
     void store(const std::shared_ptr<SessionWriter>& writer, const wire::Append& append, std::size_t frame_bytes);
@@ -113,7 +113,8 @@ private:
     void store(const std::shared_ptr<SessionWriter>& writer, const Stored& stored);
     void refuse(const std::shared_ptr<SessionWriter>& writer, const Stored& stored,
                 const container::AppendOutcome& outcome);
-    // Refuses a set-up for a missing segment. `again`: the previous set-up failed the same way, so delay the reply.
+    // Refuses a set-up for a missing segment. Delays the reply if `again` is set, which means that the previous set-up
+    // failed the same way.
     void refuse_missing(const std::shared_ptr<SessionWriter>& writer, const container::Dependency& depends_on,
                         wire::RequestId request, bool again);
     // Stores the batched appends. Call this before any other request, which must see them, and before any wait.
@@ -128,7 +129,7 @@ private:
     Next on(wire::GetSegmentAttribute message);
     Next on(wire::UpdateSegmentAttribute message);
     template <class Other>
-    Next on(Other message);  // table requests, and replies, which a client must not send
+    Next on(Other message);  // handles table requests, and rejects reply frames from a client
 
     // The container of a segment. REQUIRES: it serves here, which admit() ensures.
     const ContainerHandle& container_for(const std::string& segment) const;
@@ -137,7 +138,7 @@ private:
     void send_message(const M& message) {
         connection_.send_encoded([&message](ByteBuffer& out) { wire::encode(message, out); });
     }
-    // Sends now, or when `depends_on` is settled.
+    // Sends the reply now, or as soon as `depends_on` is settled.
     template <class M>
     void reply(const ContainerHandle& container, const container::Dependency& depends_on, const M& message,
                std::string segment, std::shared_ptr<SessionWriter> writer = nullptr, bool close_after = false,
@@ -168,7 +169,7 @@ private:
     void reply_later(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
                      wire::RequestId request, std::string segment, std::shared_ptr<SessionWriter> writer,
                      bool close_after, std::shared_ptr<SessionWriter> set_up);
-    // Sends what is ready, and listens for the rest.
+    // Sends the replies that are ready, and subscribes to commits for the rest.
     void flush_or_listen(ReplyQueue& queue);
     void flush(ReplyQueue& queue);
     // Forgets the replies that wait for the container's log, and returns the requests that need another answer.
@@ -178,31 +179,31 @@ private:
     void refuse_stopped(const Asked& asked);
     void release(SessionWriter& writer);
     void forget_finished_writers();
-    // Answers a request whose segment's name is too long or internal. Returns whether it did.
+    // Refuses the request if the segment name is too long or internal. Returns true if it refused.
     bool refuse_name(const std::string& segment, wire::RequestId request);
 
-    // session_merges.cc
+    // Defined in session_merges.cc.
     Next on(wire::CreateTransientSegment message);
     Next on(wire::MergeSegments message);
     Next on(wire::MergeSegmentsBatch message);
-    // Answers a merge that may not use this source. Returns whether it did.
+    // Refuses the merge if it may not use this source. Returns true if it refused.
     bool refuse_source(const Asked& target, const std::string& source, const std::string& token);
     Next refuse_merge(const ContainerHandle& container, const container::MergeOutcome& outcome, const Asked& asked);
     // Deletes the segment if this connection created it as a transient one.
     void abandon_transient(const std::string& name);
 
-    // session_tables.cc
+    // Defined in session_tables.cc.
     Next on_table(tables::Request request);
     void send_table_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer);
-    // As refuse_name(), and also refuses a table: for requests that treat a segment as bytes.
+    // Like refuse_name(), but also refuses table segments. Use it for requests that treat a segment as bytes.
     bool refuse_non_stream(const std::string& segment, wire::RequestId request);
 
-    // session_reads.cc
+    // Defined in session_reads.cc.
     bool answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) override;
     void send_read_data(const Asked& asked, container::ReadOutcome& outcome);
     void send_piece(Bytes piece);
 
-    // session_late.cc
+    // Defined in session_late.cc.
     // Cancels the writer's set-up after a transient error. Some clients set up again at once, others only after a
     // disconnect, and none reports an error to its user. So the session closes the connection after a delay, unless it
     // is still in use.
@@ -222,27 +223,27 @@ private:
     SessionShared& shared_;
     transport::Connection connection_;
     wire::AppendAssembler assembler_;
-    std::size_t block_bytes_ = 0;  // of the block that is open
+    std::size_t block_bytes_ = 0;  // the size of the open append block
     std::unordered_map<WriterId, std::shared_ptr<SessionWriter>> writers_;
     std::shared_ptr<SessionWriter> recent_;  // the writer of the last append
-    AppendRun run_;                          // empty whenever this session waits
+    AppendRun run_;                          // always empty while this session is suspended
     // Caches the last throttle check until this session next waits: appends may proceed while the credits taken stay
     // below room_seen_. If containers are throttled separately, this holds only for room_seen_in_.
     std::size_t room_seen_ = 0;
     const container::Container* room_seen_in_ = nullptr;
-    std::unordered_map<std::uint32_t, std::unique_ptr<ReplyQueue>> queues_;  // by container; never removed
+    std::unordered_map<std::uint32_t, std::unique_ptr<ReplyQueue>> queues_;  // keyed by container; never removed
     std::size_t waiting_replies_ = 0;
     std::size_t waiting_reply_bytes_ = 0;
     std::size_t queued_table_weight_ = 0;
     Signal fewer_replies_;
-    std::set<std::string> transients_;  // created here and not merged yet
+    std::set<std::string> transients_;  // transient segments that this session created and has not merged yet
 
     // The principal and the token of the latest request.
     std::shared_ptr<const Principal> principal_;
     std::string token_;
 
     bool finished_ = false;  // no reply may be queued any more
-    bool draining_ = false;  // frames are dropped
+    bool draining_ = false;  // the session discards incoming frames
     bool ending_ = false;    // end_after_drain() is in progress
     Gate gate_;
     HeldRequests held_{shared_, *this, gate_};

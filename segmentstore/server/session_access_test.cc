@@ -6,7 +6,7 @@
 namespace millrace::segmentstore {
 namespace {
 
-// Tokens are a list of words: "read" or "update", "expired", and the one segment for which they are good.
+// A token is a list of words: "read" or "update", "expired", and the name of the one segment that it is valid for.
 class WordTokens final : public TokenVerifier {
 public:
     Result<std::shared_ptr<const Principal>> verify(std::string_view token) const override {

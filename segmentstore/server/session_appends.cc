@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writers: set-ups and appends of one connection.
+// Handles the writer set-ups and appends of one connection.
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -43,7 +43,7 @@ Session::Next Session::on(wire::SetupAppend message) {
     MR_TRY(writer->set_up, assembler_.setup_append(message));
     writer->request = message.request_id;
     writer->place = shared_.containers.container_of(message.segment);
-    // What the writer sends from now on belongs to the new set-up, even while that is held.
+    // The writer's later appends belong to the new set-up, even while the set-up request is held.
     const std::shared_ptr<SessionWriter> previous = std::exchange(writers_[message.writer_id], writer);
     if (held_.has_to_wait(wire::SetupAppend::kType, writer->place)) {
         held_.hold(wire::SetupAppend::kType, writer->place, sizeof message + message.segment.size(),
@@ -71,7 +71,7 @@ void Session::set_up(const std::shared_ptr<SessionWriter>& writer, const std::sh
     if (!refused) writer->container = shared_.containers.find(writer->place);
     if (!writer->container) return refuse_set_up(*writer, message.request_id, "");
     writer->queue = &queue_of(writer->container);
-    // A name that is too long is simply not found.
+    // An overlong name is reported as a missing segment.
     if (message.segment.size() <= kMaxSegmentNameBytes && refuse_non_stream(message.segment, message.request_id)) {
         writer->failed = true;
         return;
@@ -140,7 +140,7 @@ Session::Next Session::on(wire::ConditionalBlockEnd message) {
 }
 
 void Session::take(wire::FrameType type, wire::Append append, std::size_t frame_bytes) {
-    // Appends of one writer mostly follow each other.
+    // Consecutive appends usually come from the same writer.
     if (!recent_ || recent_->set_up != append.writer) {
         const auto found = writers_.find(append.writer->id);
         MR_CHECK(found != writers_.end() && found->second->set_up == append.writer);
@@ -232,7 +232,8 @@ void Session::refuse(const std::shared_ptr<SessionWriter>& writer, const Stored&
         failed.writer_id = writer->set_up->id;
         failed.event_number = stored.events.first;
         if (stored.may_be_several) {
-            // A client that batches writes treats those from this number on as failed, and waits for the earlier ones.
+            // A client that batches writes treats the writes from this number on as failed, and keeps waiting for the
+            // earlier ones.
             failed.event_number = outcome.last_event_number == kNoEventNumber ? 0 : outcome.last_event_number + 1;
         }
         failed.request_id = stored.first_request;
@@ -244,7 +245,7 @@ void Session::refuse(const std::shared_ptr<SessionWriter>& writer, const Stored&
         invalid.writer_id = writer->set_up->id;
         invalid.request_id = stored.first_request;
         invalid.event_number = stored.events.first;
-        // Where the writer was set up elsewhere, the queue would drop the answer with its acks.
+        // If the writer was set up again elsewhere, the queue would drop this reply along with its acknowledgements.
         const bool owned = container->owns(writer->handle);
         return reply(container, outcome.depends_on, invalid, segment, owned ? writer : nullptr, true);
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writers of one connection: set-ups, appends in every form, conditional appends.
+// Tests the writers of one connection: set-ups, every form of append, and conditional appends.
 #include <limits>
 
 #include "segmentstore/server/testing/session_fixture.h"
@@ -20,11 +20,11 @@ std::string without_blanks(std::string text) {
     return text;
 }
 
-// The worked example of docs/protocol/wire.md, each form of the same two events.
+// The worked example of docs/protocol/wire.md, which sends the same two events in each form.
 TEST_F(SessionTest, WorkedExampleIsBitExactInEveryForm) {
     struct Form {
         const char* sent;
-        const char* answer;  // after AppendSetup
+        const char* answer;  // the expected bytes after AppendSetup
     };
     const char* const both_at_once =
         "00000007 00000030 112233445566778899aabbccddeeff00 0000000000000002 8000000000000000 0000000100000000 "
@@ -88,15 +88,16 @@ TEST_F(SessionTest, NothingLeavesBeforeTheLogHasIt) {
     EXPECT_TRUE(taken(c).empty());
     Connected& other = connect();
     send(other, setup());
-    EXPECT_TRUE(taken(other).empty());  // its number would acknowledge what is not durable
+    EXPECT_TRUE(taken(other).empty());  // the reply's event number would acknowledge an uncommitted append
     log_.hold(false);
     EXPECT_EQ(take_one<wire::AppendSetup>(other).last_event_number, 7);
-    // The first session was overtaken: nothing is acknowledged on it, its other requests are answered.
+    // The new set-up superseded the first session. That session gets no acknowledgements, but its other requests are
+    // answered.
     const auto rest = taken(c);
     ASSERT_EQ(rest.size(), 2u);
     EXPECT_EQ(std::get<wire::StreamSegmentInfo>(rest[0]).write_offset, 11);
     EXPECT_EQ(std::get<wire::SegmentAlreadyExists>(rest[1]).request_id, 6);
-    // And a late append on it is refused and ends it.
+    // A late append on the first session is refused and closes it.
     send(c, append(8, "late"));
     const auto invalid = take_one<wire::InvalidEventNumber>(c);
     EXPECT_EQ(invalid.request_id, kRequest);
@@ -114,7 +115,7 @@ TEST_F(SessionTest, AcknowledgementsOfOneCommitAreOnePerWriter) {
     for (int i = 1; i <= 5; ++i) send(c, append(i * 10, "x"), append(i, "yy", kOther));
     EXPECT_TRUE(taken(c).empty());
     log_.hold(false);
-    // Two entries were made of it; each writer's acknowledgements join without a gap.
+    // The appends went into two entries. Each writer's acknowledgements must follow each other without a gap.
     std::map<WriterId, std::int64_t> acknowledged{{kWriter, kNoEventNumber}, {kOther, kNoEventNumber}};
     std::size_t acks = 0;
     for (const auto& message : taken(c)) {
@@ -208,7 +209,7 @@ TEST_F(SessionTest, AWriterThatWasSetUpElsewhereIsNeverAcknowledgedHereAgain) {
     send(before, append(3, "c"));
     log_.hold(false);
     EXPECT_EQ(take_one<wire::AppendSetup>(after).last_event_number, 2);
-    // Nothing but the refusal, although 1 and 2 are stored.
+    // The only reply is the refusal, although events 1 and 2 are stored.
     const auto refused = take_one<wire::InvalidEventNumber>(before);
     EXPECT_EQ(refused.event_number, 3);
     EXPECT_EQ(refused.writer_id, kWriter);
@@ -222,7 +223,7 @@ TEST_F(SessionTest, ConditionalAppendsAreStoredOnlyWhereTheSegmentEndsThere) {
     create_segment();
     Connected& c = connect();
     set_up(c);
-    // "abc" as an event has 11 bytes.
+    // The event "abc" takes 11 bytes with its header.
     arrive(c,
            "00000005 00000037 112233445566778899aabbccddeeff00 0000000000000001 0000000000000000 "
            "00000000 00000003 616263 0000000100000008 00000000");
@@ -254,7 +255,7 @@ TEST_F(SessionTest, ConditionalAppendsAreStoredOnlyWhereTheSegmentEndsThere) {
            "00000000 00000003 616263 0000000100000008 00000000");
     EXPECT_EQ(take_one<wire::ConditionalCheckFailed>(c).event_number, 7);
     set_up(c);
-    // Two at once are answered one by one: each request waits for its own id.
+    // Two conditional appends get separate replies, because each request waits for its own id.
     arrive(c,
            "00000059 0000002f 112233445566778899aabbccddeeff00 0000000000000002 000000000000000b 00000003 616263 "
            "000000010000000a "
@@ -266,7 +267,7 @@ TEST_F(SessionTest, ConditionalAppendsAreStoredOnlyWhereTheSegmentEndsThere) {
     EXPECT_EQ(std::get<wire::DataAppended>(messages[0]).request_id, 0x000000010000000a);
     EXPECT_EQ(std::get<wire::DataAppended>(messages[1]).request_id, 0x000000010000000b);
     EXPECT_EQ(std::get<wire::DataAppended>(messages[1]).current_segment_write_offset, 17);
-    // The event's number is looked at before the offset.
+    // The event number is checked before the offset.
     arrive(c,
            "00000059 0000002f 112233445566778899aabbccddeeff00 0000000000000003 0000000000000000 00000003 616263 "
            "000000010000000c");
@@ -385,17 +386,17 @@ TEST_F(AppendRunTest, IsBoundedInBytesAndEvents) {
     for (std::int64_t number = 1; number <= 16; ++number) wire::encode(append(number, data), bytes);
     c_.peer->arrive(bytes.view());
     EXPECT_EQ(take_one<wire::DataAppended>(c_).event_number, 16);
-    // A run also ends with what one receive brings.
+    // A run also ends at the end of each receive.
     EXPECT_GE(operations(), before + bytes.size() / AppendRun::kBytesMax + 1);
     EXPECT_LE(operations(), before + 8);
 
-    // A large one goes alone, between others.
+    // A large append between small ones is stored on its own.
     before = operations();
     send(c_, append(17, "s"), append(18, data + "x"), append(19, "t"));
     EXPECT_EQ(take_one<wire::DataAppended>(c_).event_number, 19);
     EXPECT_EQ(operations(), before + 3);
 
-    // Counts are the client's to choose.
+    // The client may claim any event count.
     auto many = append(20, "m");
     many.num_events = std::numeric_limits<std::int32_t>::max();
     send(c_, many, append(21, "n"));
@@ -417,7 +418,7 @@ TEST_F(AppendRunTest, WhatCameBeforeABrokenFrameIsStored) {
     ByteBuffer bytes;
     wire::encode(append(1, "one"), bytes);
     wire::encode(append(2, "two"), bytes);
-    wire::encode(append(1, "back"), bytes);  // numbers of one set-up never fall
+    wire::encode(append(1, "back"), bytes);  // event numbers must rise within a set-up
     c_.peer->arrive(bytes.view());
     settle();
     EXPECT_TRUE(c_.ended);

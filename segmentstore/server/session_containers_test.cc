@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Containers that open, close and stall while connections live. There are two, each with a log of its own, and what
-// happens to the second must not concern the first.
+// Tests containers that open, close and stall while connections stay open. There are two containers with separate logs,
+// and trouble with the second must not affect the first.
 #include "segmentstore/server/testing/session_fixture.h"
 
 namespace millrace::segmentstore {
@@ -26,7 +26,7 @@ protected:
         second_container_ = open_container(ContainerId{1}, *second_log_);
         containers_.set_serving(ContainerId{1}, second_container_);
     }
-    // As ContainerHost does it: log and container are gone afterwards.
+    // Closes the second container as ContainerHost does, and destroys it and its log.
     void close_second() {
         if (!second_container_) return;
         containers_.set_away(ContainerId{1});
@@ -55,7 +55,7 @@ protected:
         return requests;
     }
 
-    // One request of each kind about the second container's segment; their ids are 10 to 16.
+    // Sends one request of each kind for the second container's segment, with ids 10 to 16.
     void send_one_of_each(Connected& c) {
         const AttributeId attribute{kOther.bytes};
         send(c, wire::GetStreamSegmentInfo{10, second_, ""}, wire::GetSegmentAttribute{11, second_, attribute, ""},
@@ -206,7 +206,7 @@ TEST_F(TwoContainersTest, AWriterFindsItsContainerAgain) {
     EXPECT_EQ(taken(c).size(), 3u);
     close_second();
     open_second();
-    // Its set-up was the old owner's.
+    // The writer was set up with the previous owner, so it must set up again.
     send(c, append(2, "dropped"), append(3, "too"));
     world_.run_for(2s);
     EXPECT_THAT(refused(c), ::testing::ElementsAre(kRequest));
@@ -233,7 +233,7 @@ TEST_F(TwoContainersTest, ALogThatCommitsNothingStopsItsOwnWritersOnly) {
     }
     settle();
     EXPECT_TRUE(credits_.available());
-    // The connection that both use stands still for a few seconds; then the second one's writer is turned away.
+    // The shared connection stalls for a few seconds. Then the second container's writer is turned away.
     world_.run_for(7s);
     EXPECT_THAT(refused(shared), ::testing::ElementsAre(kRequest));
     for (int i = 1; i <= 50; ++i) expect_first_goes_on(shared, i);

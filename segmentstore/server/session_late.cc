@@ -36,7 +36,8 @@ void Session::turn_away(SessionWriter& writer, wire::RequestId request, const ch
 }
 
 // An idle Java writer would otherwise keep this address, and try it for half a minute after the process has ended. The
-// writers stay set up, because other clients ignore a reply that they do not wait for. Their next append gets another.
+// writers stay set up, because other clients ignore a reply that they do not wait for. Their next append gets another
+// WrongHost.
 void Session::redirect_writers(ContainerId place) {
     if (draining_) return;
     for (const auto& [id, writer] : writers_) {

@@ -48,7 +48,7 @@ Session::Next Session::on(wire::CreateTransientSegment message) {
     created.request_id = message.request_id;
     created.segment = container::transient_name(message.parent_segment, message.writer_id, unique);
 
-    // The Rust client repeats a refused request at once and for ever, so refusals come late.
+    // The Rust client retries a refused request immediately and forever, so delay the refusal.
     const auto refuse_late = [&](std::string why, std::int32_t code) {
         late_.add([this, refusal = error_message(message.request_id, message.parent_segment, std::move(why), code)] {
             send_message(refusal);
@@ -130,7 +130,7 @@ Session::Next Session::on(wire::MergeSegments message) {
                       wire::SegmentsMerged{message.request_id, message.target, message.source, outcome.length_after},
                       asked);
     }
-    // The writer begins again with a new transient segment, and its pooled connection may stay open for days.
+    // The writer starts over with a new transient segment, and its pooled connection may stay open for days.
     if (outcome.status != container::Status::kConditionFailed) abandon_transient(message.source);
     // Clients expect the name of the source, whichever segment is the cause.
     return refuse_merge(container, outcome, {message.request_id, message.source});
@@ -156,7 +156,7 @@ Session::Next Session::on(wire::MergeSegmentsBatch message) {
     for (std::string& source : message.sources) {
         container::MergeOutcome outcome{container::Status::kFull, {}};
         if (shared_.throttle.may_free()) outcome = container->merge(message.target, source);
-        // An earlier attempt has merged a source that is gone.
+        // A missing source is not an error: an earlier attempt has merged it.
         if (outcome.status != container::Status::kOk && !outcome.lacks_only_source)
             return refuse_merge(container, outcome, asked);
         depends_on = both(depends_on, outcome.depends_on);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Replies that wait for commits, and what becomes of them when a container is full or closes.
+// Handles replies that wait for commits, including when a container fills up or closes.
 #include <utility>
 
 #include "segmentstore/server/session.h"

@@ -47,7 +47,7 @@ Session::Next Session::on(wire::CreateSegment message) {
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.deleted && shared_.deleted->contains(message.segment)) {
         MR_PROBE("store.late_creation");
-        // The segment still exists if the deletion has failed.
+        // If the deletion failed, the segment still exists.
         const container::InfoOutcome found = container->info(message.segment);
         const bool exists = found.status == container::Status::kOk;
         outcome = {exists ? container::Status::kAlreadyExists : found.status, found.depends_on};

@@ -32,7 +32,7 @@ struct SessionShared {
     // Reports a connection that closed because its peer sent bad input or stopped reading.
     std::function<void(const std::string& peer, const Error& reason)> report_bad_peer;
 
-    // Committed bytes could not be read.
+    // Reports a failure to read committed bytes.
     std::function<void(const Error& reason)> report_bad_read;
 
     std::size_t waiting_reads = 0;
@@ -50,7 +50,7 @@ struct SessionShared {
 
     // The store-wide limit on waiting reads; see SegmentReads::kWaitingAlways. Each read takes about 200 bytes.
     std::size_t waiting_reads_max = 500'000;
-    // Empty outside a cluster, where only one controller creates and deletes.
+    // Empty outside a cluster, where only one controller creates and deletes segments.
     std::optional<DeletedNames> deleted{};
     // When the last delayed answer is due.
     MonotonicTime late_until{};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests of one connection, every field of them, and their answers.
+// Tests every field of a connection's requests, and the replies.
 #include <limits>
 #include <set>
 
@@ -15,7 +15,7 @@ TEST_F(SessionTest, AnswersHelloAndKeepAlive) {
     EXPECT_EQ(taken_hex(c), "ffffff81000000080000001000000005");
     arrive(c, "00000064 00000000");
     EXPECT_EQ(taken_hex(c), "0000006400000000");
-    // Peers at 15 and 17 are fine, and may ask again.
+    // Peers with protocol versions 15 and 17 are accepted, and may send Hello again.
     arrive(c, "ffffff81 00000008 0000000f 00000005 ffffff81 00000008 00000011 00000005");
     EXPECT_EQ(taken_hex(c), "ffffff81000000080000001000000005ffffff81000000080000001000000005");
     EXPECT_FALSE(c.ended);
@@ -161,7 +161,7 @@ TEST_F(SessionTest, ARecordIsReadWholeWhereverItLies) {
             EXPECT_EQ(reply.at_tail, at == all.size());
         }
     }
-    // As much as a reply may have, and as much as there is.
+    // A reply holds the requested length, or all remaining data if that is less.
     send(c, read(5, 1 << 20));
     EXPECT_TRUE(take_one<wire::SegmentRead>(c).data == Bytes::copy_of(all.substr(5, 1 << 20)));
     send(c, read(static_cast<std::int64_t>(all.size()) - 700'000, 1 << 20));
@@ -215,13 +215,13 @@ TEST_F(SessionTest, WaitingReadsOfAllTogetherAreBounded) {
     ask(modest, SegmentReads::kWaitingAlways);
     EXPECT_EQ(shared_->waiting_reads, 1000u + SegmentReads::kWaitingAlways);
     set_up(modest);
-    // It goes on where others have fewer.
+    // The waiting connection continues once the store has fewer waiting reads.
     send(modest, append(1, "!"));
     EXPECT_EQ(taken(modest).size(), 1 + SegmentReads::kWaitingAlways);
     world_.run_for(2s);
     EXPECT_EQ(taken(greedy).size(), 1201u);
     EXPECT_EQ(shared_->waiting_reads, 0u);
-    // Not for ever.
+    // A connection does not wait for room forever.
     Connected& stuck = connect();
     ByteBuffer many;
     for (int i = 0; i < 1200; ++i) wire::encode(read(1), many);
@@ -237,8 +237,8 @@ TEST_F(SessionTest, WaitingReadsOfAllTogetherAreBounded) {
 TEST_F(SessionTest, BadFramesEndOnlyTheirConnection) {
     create_segment();
     const char* const bad[] = {
-        "00000006 00000000",                                   // a code that nobody uses
-        "000003e7 00000004 00000000",                          // unknown
+        "00000006 00000000",                                   // an unused type code
+        "000003e7 00000004 00000000",                          // an unknown type code
         "00000001 00000005 0000000000",                        // cut short
         "00000009 ffffffff",                                   // negative length
         "00000003 01000000",                                   // oversized
@@ -418,7 +418,7 @@ TEST_F(SessionTest, FieldsOutOfRangeHaveTheirDocumentedAnswers) {
     send(good, append(2, "unharmed"));
     EXPECT_EQ(take_one<wire::DataAppended>(good).event_number, 2);
     EXPECT_EQ(stored(), "0123456789abunharmed");
-    // What was stored of all that can be read back at the next start.
+    // Everything that these requests stored must be readable after the next start.
     log::FakeLog next_log{disk_};
     container::DataCache cache{8 * 1024 * 1024};
     container::ContainerOptions options;
@@ -431,7 +431,7 @@ TEST_F(SessionTest, FieldsOutOfRangeHaveTheirDocumentedAnswers) {
 }
 
 TEST_F(SessionTest, EveryTypeThatIsNoRequestEndsTheConnection) {
-    // As the protocol numbers them; what is not offered is answered, see KnownRequestsThatWeDoNotOfferAreAnswered.
+    // The protocol's request types. Unsupported ones get a reply too; see KnownRequestsThatWeDoNotOfferAreAnswered.
     const std::set<std::int32_t> requests{-127, -1, 1,  3,  4,  5,  9,  11, 20, 28, 30, 32, 34, 36, 38,
                                           40,   41, 58, 68, 70, 71, 74, 76, 78, 83, 85, 88, 89, 90, 100};
     const auto ended_by = [this](std::int32_t type) {
@@ -507,7 +507,7 @@ TEST_F(SessionTest, TruncationAnswersAsTheProtocolSays) {
     (void)take_one<wire::DataAppended>(c);
     truncate(4);
     EXPECT_EQ(take_one<wire::SegmentTruncated>(c).request_id, 77);
-    truncate(4);  // again
+    truncate(4);  // repeating a truncation is allowed
     EXPECT_EQ(take_one<wire::SegmentTruncated>(c).segment, kSegment);
     for (const std::int64_t offset : {3, 11, -1}) {
         truncate(offset);
@@ -523,7 +523,7 @@ TEST_F(SessionTest, TruncationAnswersAsTheProtocolSays) {
     seal.segment = kSegment;
     send(c, seal);
     (void)take_one<wire::SegmentSealed>(c);
-    truncate(10);  // sealed segments too
+    truncate(10);  // a sealed segment can be truncated too
     EXPECT_EQ(take_one<wire::SegmentTruncated>(c).request_id, 77);
 }
 
@@ -614,7 +614,7 @@ TEST_F(SessionTest, AFailedLogEndsItsWritersWithoutAnotherAck) {
     send(c, append(1, "doomed"));
     settle();
     log_.fail();
-    world_.run_for(2s);  // nobody else uses the connection, so it ends, late
+    world_.run_for(2s);  // the connection has no other user, so it closes after a delay
     EXPECT_TRUE(taken(c).empty());
     EXPECT_TRUE(c.ended);
 }

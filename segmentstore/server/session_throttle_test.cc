@@ -27,7 +27,7 @@ TEST_F(SessionTest, APeerThatNeverReadsIsBoundedAndCutOff) {
     EXPECT_EQ(shared_->waiting_reads, 0u);
     ASSERT_EQ(bad_peers_.size(), 1u);
     EXPECT_NE(bad_peers_[0].find("took nothing for 60 s"), std::string::npos) << bad_peers_[0];
-    // A slow one that takes a little now and then is served.
+    // A slow peer that reads a little now and then is still served.
     Connected& slow = connect();
     slow.peer->take_until(0);
     slow.peer->arrive(requests.view().first(requests.size() / 500 * 10));
@@ -49,10 +49,10 @@ TEST_F(SessionTest, AFullDiskEndsWritersLateAndKeepsReadsGoing) {
     (void)take_one<wire::DataAppended>(c);
     log_.set_full(true);
     send(c, append(2, "stuck"));
-    EXPECT_TRUE(taken(c).empty());  // it commits when there is space
+    EXPECT_TRUE(taken(c).empty());  // the append commits once there is space
     world_.run_for(5500ms);
     EXPECT_FALSE(c.ended);
-    // Clients wait for ever after an error message.
+    // After an error message, clients would wait forever.
     world_.run_for(1s);
     EXPECT_TRUE(taken(c).empty());
     EXPECT_TRUE(c.ended);
@@ -196,7 +196,7 @@ TEST_F(SessionTest, WritersThatAreTurnedAwayComeBackOneByOne) {
     world_.run_for(1s);
     EXPECT_GT(ended(), 500);
     EXPECT_LT(ended(), 1500);
-    // A store that stops does not wait for them.
+    // A stopping store does not wait for the delayed answers.
     for (Connected* const writer : writers) {
         if (!writer->ended) writer->session->end_after_drain();
     }
@@ -245,7 +245,7 @@ TEST_F(SessionTest, EverythingThatAddsToTheLogIsThrottled) {
     send(removing, wire::DeleteSegment{6, kSegment, ""});
     world_.run_for(3s);
     EXPECT_EQ(container_->admitted(), before);
-    world_.run_for(2s);  // one each gets through
+    world_.run_for(2s);  // one request each gets through
     EXPECT_GT(container_->admitted(), before);
     log_.hold(false);
     EXPECT_EQ(take_one<wire::SegmentCreated>(other).request_id, 4);

@@ -28,7 +28,7 @@ struct StoreFormat {
 };
 
 ByteBuffer encode_store_format(const StoreFormat& format);
-// kCorrupt; kUnsupported when a newer version wrote it.
+// Errors: kCorrupt, kUnsupported (a newer version wrote the file).
 Result<StoreFormat> decode_store_format(ByteView bytes);
 
 // Reads the file and changes nothing. Errors: kNotFound (not formatted), kCorrupt, kUnsupported, those of Disk.
@@ -39,9 +39,9 @@ struct OpenedStore {
     std::unique_ptr<storage::LongTermStorage> storage;
 };
 
-// Checks the data directory and opens the long-term storage at `storage_root`, a place as open_storage() takes it.
-// Formats both if they are new. Errors: kFailedPrecondition (another number of containers, another store's storage),
-// kNotFound (the storage is gone; is it mounted?), kCorrupt, kUnsupported, those of Disk.
+// Checks the data directory and opens the long-term storage at `storage_root`, a location in the format of
+// open_storage(). Formats both if they are new. Errors: kFailedPrecondition (another number of containers, another
+// store's storage), kNotFound (the storage is gone; is it mounted?), kCorrupt, kUnsupported, those of Disk.
 Task<Result<OpenedStore>> open_store(Runtime runtime, std::string directory, std::string storage_root,
                                      std::uint32_t containers);
 

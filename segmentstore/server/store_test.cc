@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A whole store: in a simulated machine with the real journal, and on the kernel's sockets and files.
+// Tests a whole store, both on a simulated machine with the real journal and on real sockets and files.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -288,7 +288,7 @@ TEST_F(SimStore, RefusesToStartWithoutItsJournal) {
     EXPECT_TRUE(gone.error().is(ErrorCode::kNotFound));
     EXPECT_TRUE(journal_files().empty());
 
-    // A first start that came no further than the format file, and one of an older version.
+    // Simulate a format file that names no journal, as an interrupted first start or an older version leaves it.
     format.journal.reset();
     node_.disk().overwrite(kFormatFile, 0, encode_store_format(format).view());
     ASSERT_TRUE(start().ok());
@@ -341,7 +341,7 @@ TEST_F(SimStore, RefusesOptionsThatCannotWork) {
     ASSERT_TRUE(start().ok());
 }
 
-// On the kernel: sockets, files, real time.
+// Runs a test on real sockets and files, in real time.
 template <class Body>
 void on_real_machine(Body body) {
     char directory[] = "/tmp/millrace-store-XXXXXX";
@@ -373,7 +373,7 @@ TEST(RealStore, ServesTwoHundredConnections) {
                 if (!client) co_return;
                 const std::string segment = segment_of(n % 10);
                 client->send(wire::CreateSegment{1, segment, 0, 0, "", 0});
-                (void)co_await client->receive();  // made, or made by another already
+                (void)co_await client->receive();  // created now, or earlier by another client
                 const auto set_up =
                     co_await client->call<wire::AppendSetup>(wire::SetupAppend{1, test_writer(n), segment, ""});
                 EXPECT_TRUE(set_up.has_value());
@@ -414,12 +414,12 @@ TEST(RealStore, GarbageAndSilenceHarmNobody) {
         const auto large = co_await good->call<wire::DataAppended>(block(test_writer(1), 1, 1, data));
         EXPECT_TRUE(large.has_value());
 
-        // One that asks for 200 MB and never reads.
+        // This client asks for 200 MB and never reads.
         auto silent = co_await TestClient::connect(runtime, store.local());
         EXPECT_TRUE(silent != nullptr);
         if (!silent) co_return;
         for (int i = 0; i < 200; ++i) silent->send(wire::ReadSegment{segment_of(0), 0, 1 << 20, "", 1});
-        // And ones that send nonsense.
+        // These clients send garbage.
         for (std::uint64_t seed = 1; seed <= 20; ++seed) {
             auto stream = co_await runtime.network.connect(store.local(), Deadline::after(runtime.clock, 10s));
             EXPECT_TRUE(stream.ok());
@@ -427,7 +427,7 @@ TEST(RealStore, GarbageAndSilenceHarmNobody) {
             SeededRandom random{seed};
             std::vector<std::byte> garbage(random.between(20, 5000));
             random.fill(garbage);
-            garbage[0] = std::byte{0x7f};  // surely no frame type that we know
+            garbage[0] = std::byte{0x7f};  // guarantees an unknown frame type
             const std::vector<ByteView> pieces{ByteView{garbage}};
             (void)co_await stream.value()->write(pieces);
             std::byte answer[16];

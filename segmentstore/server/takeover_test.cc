@@ -150,7 +150,7 @@ TEST_F(TakeoverTest, ASecondStoreTakesOverAndClientsAreSentAway) {
 
     start(second_);
     wait_until_opened(second_);
-    // The replaced store finds out as soon as it is asked for something.
+    // The replaced store notices the takeover on its next request.
     EXPECT_TRUE(call<wire::WrongHost>(*writer, block(test_writer(0), 6, 1, "too late")));
     const ContainerId asked = container_of(segment_of(0), kContainers);
     EXPECT_TRUE(world_.run_until([&] { return !first_.store->status(asked).wanted; }, 10s));
@@ -197,7 +197,7 @@ TEST_F(TakeoverTest, AWriterGetsAnAnswerWhenItsErrorIsGivenUp) {
     EXPECT_TRUE(call<wire::SegmentSealed>(*writer, wire::SealSegment{3, segment_of(0), ""}));
     start(second_);
     wait_until_opened(second_);
-    // "Sealed" waits for a proof of ownership, which fails.
+    // The "sealed" reply needs a proof of ownership, which fails.
     EXPECT_TRUE(call<wire::WrongHost>(*writer, block(test_writer(0), 1, 1, "too late")));
     world_.run([&] { return writer->close(); });
 }

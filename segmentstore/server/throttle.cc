@@ -7,8 +7,8 @@ namespace millrace::segmentstore {
 
 namespace {
 
-// Creating a segment, setting its policy and committing transactions count too: the stream cannot be truncated before
-// such a step has ended.
+// Creating a segment, setting its policy and committing transactions count as freeing space too, because the stream
+// cannot be truncated before such a step has ended.
 bool frees_space(wire::FrameType type) {
     return type == wire::FrameType::kTruncateSegment || type == wire::FrameType::kSealSegment ||
            type == wire::FrameType::kDeleteSegment || type == wire::FrameType::kCreateSegment ||
@@ -49,7 +49,7 @@ bool Throttle::may_handle(wire::FrameType type, const container::Container& cont
 
 bool Throttle::may_add(const container::Container& container) const {
     if (credits_.troubled() > 0) {
-        if (refuses(container)) return true;  // it is refused, not held back
+        if (refuses(container)) return true;  // the request will be refused rather than held
         if (refuses_from(container)) return false;
     }
     return credits_.available() && has_share(container);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Decides whether a request that writes to a log may run now or must wait for memory or disk space. If the disk stays
-// full, the store refuses such requests; it keeps accepting those that free space for longer.
+// full, the store refuses such requests; requests that free space are accepted for longer.
 //
 // All containers share one budget of admitted bytes. When each has its own log, one stalled log must not exhaust the
 // budget and block all other writers. So a container may hold only as many bytes as are still free, and at most an
@@ -31,7 +31,7 @@ public:
     // A container may always use 1 / kLeastShare of the budget.
     static constexpr std::size_t kLeastShare = 256;
 
-    // `logs_share_a_journal`: then they are full together, and stall together.
+    // If `logs_share_a_journal` is set, all logs fill up and stall together.
     Throttle(Clock& clock, const ContainerDirectory& containers, container::AdmissionCredits& credits,
              bool logs_share_a_journal)
         : clock_{clock}, containers_{containers}, credits_{credits}, logs_share_a_journal_{logs_share_a_journal} {}

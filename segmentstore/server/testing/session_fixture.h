@@ -47,7 +47,7 @@ protected:
         bool ended = false;
     };
 
-    // `exclusive`: nobody can take the container's log over. Of several containers only the first serves.
+    // With `exclusive`, no other owner can take over the log. If there are several containers, only the first serves.
     explicit SessionTest(bool exclusive = true, std::uint32_t containers = 1, bool logs_share_a_journal = true)
         : containers_{containers}, throttle_{world_.clock(), containers_, credits_, logs_share_a_journal} {
         disk_.exclusive = exclusive;

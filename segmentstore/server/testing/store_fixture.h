@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests of a whole store: a plain client, and requests for it.
+// Helpers for tests of a whole store: a simple client, and its requests.
 #pragma once
 
 #include <chrono>
@@ -25,7 +25,7 @@ inline WriterId test_writer(std::uint32_t n) {
     return id;
 }
 
-// A plain client: one request, one reply.
+// A simple client that sends one request and waits for its reply.
 class TestClient {
 public:
     static Task<std::unique_ptr<TestClient>> connect(Runtime runtime, Endpoint endpoint) {
@@ -50,7 +50,7 @@ public:
         wire::encode(message, frame);
         connection->send(std::move(frame));
     }
-    // Empty once the connection is over.
+    // Returns nothing once the connection has closed.
     Task<std::optional<wire::Message>> receive() {
         while (next_ == frames_.size()) {
             auto frames = co_await connection->receive();
