@@ -47,8 +47,8 @@ private:
 
 struct DecodedRecord {
     RecordHeader header;
-    ByteView body;              // into the batch
-    std::uint32_t body_at = 0;  // from the batch's start
+    ByteView body;              // points into the batch
+    std::uint32_t body_at = 0;  // the body's offset in the batch
     bool damaged = false;       // an entry's body fails its checksum; needs BodyChecks::kTellOfEntries
 };
 

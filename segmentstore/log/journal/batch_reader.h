@@ -25,7 +25,7 @@ struct WholeBatch {
 // The expected offset, sequence number and predecessor of a batch.
 struct BatchPlace {
     std::uint64_t offset = kBlockBytes;
-    std::optional<std::uint64_t> batch_seq;  // empty: accept any
+    std::optional<std::uint64_t> batch_seq;  // if empty, any sequence number is accepted
     std::uint32_t previous_crc = 0;
 };
 

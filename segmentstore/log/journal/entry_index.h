@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where the entries of one log lie: 16 bytes an entry, in memory, rebuilt at every start.
+// Maps one log's entries to their locations on disk. The index takes 16 bytes of memory per entry and is rebuilt at
+// every start.
 // Thread rule: the journal's executor.
 #pragma once
 
@@ -16,7 +17,7 @@ struct EntryLocation {
     std::uint32_t file_seq = 0;
     std::uint32_t offset = 0;  // the body's offset; files have at most 1 GiB
     std::uint32_t bytes = 0;
-    std::uint32_t crc = 0;  // of the body
+    std::uint32_t crc = 0;  // the body's checksum
 };
 
 class EntryIndex {

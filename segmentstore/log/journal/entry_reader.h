@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads entries back from journal files: aligned, straight from the disk, checked. Keeps a few
-// files open and a few buffers warm; caches no contents (the container does). Thread rule: the
-// journal's executor. Lifetime: outlives its reads.
+// Reads entries from journal files with aligned, direct reads, and verifies them. It keeps a few files open and reuses
+// a few buffers, but leaves caching to the container. Thread rule: the journal's executor. Lifetime: outlives its
+// reads.
 #pragma once
 
 #include <cstdint>
@@ -35,7 +35,7 @@ public:
     }
 
 private:
-    // At most this many reads at a time: each holds a buffer of up to 1 MiB and 8 KiB.
+    // The limit on concurrent reads. Each read holds a buffer of up to 1 MiB + 8 KiB.
     static constexpr std::size_t kReadsMax = 16;
     static constexpr std::size_t kFilesMax = 64;
     static constexpr std::size_t kBuffersMax = 4;
@@ -50,7 +50,7 @@ private:
     bool check_bodies_;
     std::size_t reading_ = 0;
     Signal turn_;
-    std::list<std::pair<std::uint32_t, std::shared_ptr<File>>> files_;  // last used first
+    std::list<std::pair<std::uint32_t, std::shared_ptr<File>>> files_;  // most recently used first
     std::vector<AlignedBuffer> buffers_;
 };
 

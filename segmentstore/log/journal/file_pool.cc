@@ -16,7 +16,7 @@ constexpr std::uint64_t kFirstFileBytes = 8 * 1024 * 1024;
 // Files made from the reserve are small, so that a second one fits before the first is freed. An entry can be 1 MiB.
 constexpr std::uint64_t kReserveFileBytes = 8 * 1024 * 1024;
 constexpr std::uint64_t kLeastReserveFileBytes = 1024 * 1024;
-// More ready files than this only take space.
+// More ready files than this would only waste space.
 constexpr std::size_t kReadyMax = 2;
 // How often the pool checks a full disk for free space.
 constexpr std::chrono::seconds kFullDiskLook{1};

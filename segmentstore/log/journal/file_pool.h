@@ -34,11 +34,11 @@ public:
         bool of_reserve = false;
     };
     struct Events {
-        // Whether the present file is full enough for the next one to be made.
+        // Whether the active file is full enough to start creating the next one.
         std::function<bool()> needs_next;
-        // There is more room than before.
+        // Called when more space becomes available.
         std::function<void()> on_space_freed;
-        // The disk takes no further file: the logs should be truncated.
+        // Called when the disk has no room for another file, so the logs should be truncated.
         std::function<void()> starved;
     };
 
@@ -57,7 +57,7 @@ public:
     Task<Result<NewFile>> take(std::uint64_t first_batch_bytes, bool may_use_reserve);
     // Records which file the journal is writing.
     void set_active(std::uint64_t seq) { active_seq_ = seq; }
-    // Makes the next file if it is due.
+    // Starts creating the next file if it is due.
     void prepare_in_background();
     // Recycles or removes a retired file.
     void give_back(SealedFile file);
@@ -77,9 +77,9 @@ public:
     bool is_starved() const { return ready_.empty() && !disk_takes_a_file(); }
     std::uint64_t recycled() const { return recycled_; }
 
-    // Makes no more files, and gives up the one that is being made.
+    // Stops creating files, and abandons the one in progress.
     void stop();
-    // Refuses work in the background from now on, without waiting.
+    // Refuses new background work from now on. Does not wait.
     void shut();
     Task<void> close();
 
@@ -91,7 +91,7 @@ private:
     Result<std::uint64_t> next_file_bytes() const;
     bool disk_takes_a_file() const;
     Task<Result<void>> look_at_disk();
-    // Whether there is space again, after a file could not be made.
+    // Whether space has become available since a file creation failed.
     bool has_space_again();
     void watch_space();
     Task<void> watch_short_space();
@@ -112,7 +112,7 @@ private:
     bool prepare_failed_ = false;  // retry only when a file is needed or space is freed
     std::uint64_t claimed_ = 0;
     std::string lack_of_space_;
-    Signal changed_;  // a file was made, or could not be
+    Signal changed_;  // notified when a file creation succeeds or fails
     FillPace pace_;
     std::uint64_t next_file_seq_ = 1;
     std::uint64_t first_seq_ = 0;  // the first file that this process created

@@ -39,7 +39,7 @@ Result<FileHeader> decode_file_header(ByteView block);
 
 struct BatchHeader {
     static constexpr std::size_t kBytes = 64;
-    // flags
+    // Bits of the flags field.
     static constexpr std::uint16_t kFirstOfFile = 1;
     static constexpr std::uint16_t kContinued = 2;  // the file is full; the next one holds durable data
 
@@ -49,22 +49,22 @@ struct BatchHeader {
     std::uint64_t synced_through = 0;
     std::uint32_t records_bytes = 0;  // record headers and bodies
     std::uint32_t record_count = 0;
-    std::uint32_t records_crc = 0;  // of the record headers
+    std::uint32_t records_crc = 0;  // the checksum of the record headers
     std::uint16_t flags = 0;
     std::uint32_t padded_bytes = 0;  // the whole batch; a multiple of kBlockBytes
     std::uint32_t previous_crc = 0;  // header_crc of the batch before it in the file; 0 for the first
-    std::uint64_t wall_time_ms = 0;  // for humans
+    std::uint64_t wall_time_ms = 0;  // informational only
     std::uint32_t header_crc = 0;    // set by encoding and decoding
 };
 
 // Writes the header over the first kBytes and returns its crc.
 std::uint32_t encode_batch_header(const BatchHeader& header, std::uint64_t salt, MutableByteView into);
-// kCorrupt for whatever is not a batch header written with this salt.
+// Returns kCorrupt unless the bytes are a batch header written with this salt.
 Result<BatchHeader> decode_batch_header(ByteView bytes, std::uint64_t salt);
 
 enum class RecordType : std::uint8_t {
     kEntry = 1,     // an entry of a log
-    kPromise = 2,   // a new owner took the log over: only `epoch` counts
+    kPromise = 2,   // a new owner took over the log; only `epoch` is meaningful
     kLogState = 3,  // the state of every log, as of just before this batch
     kFileList = 4,  // the older files that must exist
     kTruncate = 5,  // a log's first needed index, with its anchor
@@ -95,7 +95,7 @@ struct LogStateItem {
     std::uint64_t epoch = 0;
     std::uint64_t first = 1;  // entries [first, next) exist
     std::uint64_t next = 1;
-    std::string anchor;  // opaque
+    std::string anchor;  // opaque to the journal
 
     bool operator==(const LogStateItem&) const = default;
 };
@@ -108,7 +108,7 @@ struct FileListItem {
 
     std::uint64_t file_seq = 0;
     std::uint64_t salt = 0;
-    std::uint64_t end = 0;  // offset
+    std::uint64_t end = 0;  // an offset in the file
     std::uint64_t last_batch = 0;
 
     bool operator==(const FileListItem&) const = default;
@@ -120,9 +120,9 @@ Result<std::vector<FileListItem>> decode_file_list(ByteView body);
 void encode_retired(const std::vector<std::uint64_t>& files, ByteBuffer& out);
 Result<std::vector<std::uint64_t>> decode_retired(ByteView body);
 
-// "000000000000001a.wal"
+// Returns a name such as "000000000000001a.wal".
 std::string file_name(std::uint64_t file_seq);
-// The number in such a name, 0 for every other name.
+// Parses the number from a journal file's name. Returns 0 for any other name.
 std::uint64_t file_seq_of(std::string_view name);
 
 }  // namespace millrace::log

@@ -217,7 +217,7 @@ TEST(JournalFormat, StatesAndListsComeBackAsTheyWere) {
     ByteBuffer long_anchor;
     encode_log_states({{1, 1, 1, 1, std::string(256, 'x')}}, long_anchor);
     ASSERT_TRUE(decode_log_states(long_anchor.view()).ok());
-    long_anchor[4] = std::byte{1};  // 257
+    long_anchor[4] = std::byte{1};  // an anchor length of 257
     long_anchor.resize(long_anchor.size() + 8);
     EXPECT_FALSE(decode_log_states(long_anchor.view()).ok());
 

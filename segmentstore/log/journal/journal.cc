@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Group commit: from the queue to the disk, and back to the callers. rotation.cc begins the next file.
+// Implements group commit: writes queued records to disk and acknowledges them. rotation.cc starts the next file.
 #include "segmentstore/log/journal/journal.h"
 
 #include <algorithm>
@@ -351,10 +351,10 @@ bool JournalImpl::head_fits() const {
            fits(batch_bytes(1, head.bytes), head.type == RecordType::kEntry ? entry_reserve() : kBlockBytes);
 }
 
-// Whether to write and sync on this thread. That pays for a lone writer that waits for each of its appends, if the disk
-// is fast: the switch to the disk's thread and back would take as long as the disk itself. As soon as batches have
-// several entries, it would keep other work waiting. On a slow disk it is still tried now and then, to notice when the
-// disk has become faster.
+// Whether to write and sync on this thread. With a fast disk, this helps a lone writer that waits for each append,
+// because switching to the disk's thread and back would take as long as the write. Once batches have several entries,
+// it would block other work. With a slow disk, the journal still tries it occasionally, to notice if the disk has
+// become faster.
 bool JournalImpl::worth_waiting_here(std::size_t entries, std::size_t bytes) {
     const bool alone = entries == 1 && queue_.empty() && bytes <= kHereBytesMax;
     lone_batches_ = alone ? lone_batches_ + 1 : 0;
@@ -400,7 +400,7 @@ void JournalImpl::publish(const std::vector<PendingPtr>& batch, const std::vecto
                 break;
             case RecordType::kLogState:
             case RecordType::kFileList:
-                MR_CHECK(false);  // only a file's first batch has them
+                MR_CHECK(false);  // only a file's first batch holds these record types
         }
     }
     metrics_.queue_bytes.set(static_cast<double>(queue_bytes_));

@@ -20,7 +20,7 @@
 
 namespace millrace::log {
 
-// Rules that tests break on purpose, to see that the crash tests notice. Never set elsewhere.
+// Deliberate defects that check whether the crash tests detect them. Only tests set these flags.
 struct JournalMutations {
     bool acknowledge_before_sync = false;
     bool skip_record_checksum = false;
@@ -31,7 +31,8 @@ struct JournalMutations {
 
 struct JournalOptions {
     std::string directory;
-    // The store that the files must belong to. Empty: any files will do, and without files a new journal is made.
+    // The store that the files must belong to. If empty, the journal accepts any store's files, and starts a new
+    // journal if there are none.
     std::optional<StoreUuid> store = std::nullopt;
     // Size of each preallocated file; a multiple of 4 KiB, 1 MiB .. 1 GiB. The first file after a
     // start is smaller, so that starting is quick. If this is less than 4 MiB, an entry can have at
@@ -39,20 +40,22 @@ struct JournalOptions {
     std::uint64_t file_bytes = 64ull * 1024 * 1024;
     // A batch takes at most this many bytes of entries, but at least one entry.
     std::size_t batch_bytes_max = 2 * 1024 * 1024;
-    // Largest total size of the files; beyond it appends answer kNoSpace. 0: only the disk limits it.
-    // A start may exceed it by the one file that it needs.
+    // The limit on the total size of the files; beyond it, appends fail with kNoSpace. 0 means no limit. Startup may
+    // exceed the limit by the one file that it needs.
     std::uint64_t total_bytes_max = 0;
-    // Largest size of all queued appends; an append beyond it answers kTooLarge. Callers limit their
-    // own appends, so they never get there.
+    // The limit on the total size of queued appends; beyond it, an append fails with kTooLarge. Callers throttle
+    // themselves, so they never reach it.
     std::size_t queue_bytes_max = 256ull * 1024 * 1024;
-    // A new file leaves this much of the file system free, or an 8th of it if that is less. A start may use that space.
+    // Creating a file must leave this much of the file system free, or 1/8 of it if that is less. Startup may use this
+    // space.
     std::uint64_t keep_free_bytes = 64ull * 1024 * 1024;
-    // Size of a reserve on disk, a 16th of the disk at most; 0: none. When the disk or total_bytes_max is used up,
-    // small files are made from it for records that free space.
+    // The size of a disk reserve, capped at 1/16 of the disk; 0 disables it. When the disk or total_bytes_max is
+    // exhausted, the journal uses the reserve to create small files for records that free space.
     std::uint64_t reserve_bytes = 0;
-    // When the full files exceed this size, on_over_limit is called for each log that keeps the oldest of them from
-    // being removed, once for every file that becomes full. 0: half of total_bytes_max, or 2 GiB. While the disk has no
-    // room for another file, it is called for every log that keeps any file. The log should then be truncated.
+    // When the full files exceed this size, the journal calls on_over_limit for each log that pins the oldest file. It
+    // does so each time a file fills up. 0 means half of total_bytes_max, or 2 GiB. While the disk has no room for
+    // another file, it calls on_over_limit for every log that pins any file. The log's owner should then truncate the
+    // log.
     std::uint64_t soft_limit_bytes = 0;
     std::function<void(ContainerId log)> on_over_limit = nullptr;
     // Called when room() grows. Both callbacks run on the journal's executor.
@@ -82,7 +85,7 @@ public:
 
     // Bytes that can be written until total_bytes_max is reached; the largest number if there is no such limit.
     virtual std::uint64_t room() const = 0;
-    // Bytes that can be written even if the disk fills up: into existing files, and the one that is being made.
+    // The bytes that can be written even if the disk fills up: the room in existing files and the one being created.
     virtual std::uint64_t room_in_hand() const = 0;
     // How much of room_in_hand() may stay unused, because an entry does not fit into the rest of a file.
     virtual std::uint64_t waste_in_hand() const = 0;
@@ -99,13 +102,13 @@ public:
     struct Stats {
         std::uint64_t batches = 0;
         std::uint64_t entries = 0;
-        std::uint64_t entry_bytes = 0;    // bodies
+        std::uint64_t entry_bytes = 0;    // counts entry bodies only
         std::uint64_t bytes_written = 0;  // headers and padding included
         std::uint64_t files = 0;
-        std::uint64_t retirements = 0;  // durable lists of files that are not needed any more
+        std::uint64_t retirements = 0;  // the kRetired records made durable
         std::uint64_t recycled = 0;     // files that were used again
-        bool direct = false;            // direct I/O granted
-        bool full = false;              // the last append met kNoSpace
+        bool direct = false;            // whether direct I/O is in use
+        bool full = false;              // the last append failed with kNoSpace
         bool failed = false;            // a write or sync failed: the process must stop
     };
     virtual Stats stats() const = 0;

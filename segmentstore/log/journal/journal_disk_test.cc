@@ -90,7 +90,7 @@ TEST_F(JournalOnDisk, KeepsEntriesAcrossRestarts) {
         ASSERT_TRUE(after.ok()) << after.error().to_string();
         entries = *after;
     }
-    // More than one file of 4 MiB, and none left unfinished.
+    // Expect more than one file of 4 MiB, and no unfinished file.
     std::size_t files = 0;
     for (const auto& found : std::filesystem::directory_iterator(options().directory)) {
         EXPECT_NE(file_seq_of(found.path().filename().string()), 0u) << found.path();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Making and reading journal files. A file gets its name only when it is zero-filled and its header
-// is durable, so whatever is called *.wal has a valid header or is damaged.
+// Creates and reads journal files. A file gets its name only when it is zero-filled and its header is durable, so every
+// *.wal file has a valid header or is damaged.
 // Thread rule: the journal's executor.
 #pragma once
 
@@ -23,8 +23,8 @@ inline constexpr std::string_view kUnfinishedSuffix = ".tmp";
 struct FillPace {
     bool urgent = true;  // appends wait for the file
     bool cancelled = false;
-    // Called when the file system has allocated all of the file, long before it is filled. Some file systems cannot do
-    // so.
+    // Called once the file system has reserved the whole file's space, long before the fill ends. Not called on file
+    // systems that cannot reserve space.
     std::function<void(std::uint64_t bytes)> claimed = nullptr;
     Signal changed;
 };

@@ -30,9 +30,9 @@ namespace millrace::log {
 // One log as the journal sees it.
 struct LogSlot {
     ContainerId id;
-    std::uint64_t epoch = 0;  // durable
-    EntryIndex entries;       // durable, and not truncated
-    Bytes anchor;             // durable
+    std::uint64_t epoch = 0;  // the durable epoch
+    EntryIndex entries;       // the durable entries that are not truncated
+    Bytes anchor;             // the durable anchor
     bool owned = false;
 };
 
@@ -42,10 +42,10 @@ struct Pending {
     RecordType type = RecordType::kEntry;
     std::vector<Bytes> pieces;
     std::size_t bytes = 0;
-    std::uint32_t crc = 0;        // of all pieces; computed when they are queued, while the disk is busy
-    Index first_needed;           // truncations only
+    std::uint32_t crc = 0;        // covers all pieces; computed at queueing time, while the disk is busy
+    Index first_needed;           // set only for truncations
     bool may_use_reserve = true;  // whether it may go into a file that was made from the reserve
-    OneShot<Result<Index>> done;  // the index has a meaning for entries only
+    OneShot<Result<Index>> done;  // the index is meaningful only for entries
 };
 using PendingPtr = std::shared_ptr<Pending>;
 
@@ -83,14 +83,14 @@ public:
     std::size_t entry_bytes_max() const { return entry_bytes_max_; }
     const std::vector<SealedFile>& sealed_files() const { return sealed_; }
     std::uint64_t used_bytes() const;
-    // Makes the next file if it is due, as after each commit. An idle journal thereby learns that the disk is full.
+    // Creates the next file if it is due, as each commit does. This lets an idle journal notice a full disk.
     void prepare_next_file() { files_.prepare_in_background(); }
-    // The number of the newest durable batch: now, and when the journal was opened.
+    // The number of the newest durable batch, now and at the time the journal was opened.
     std::uint64_t durable_batches() const { return synced_through_; }
     std::uint64_t batches_before_open() const { return batches_before_open_; }
     // The last damage that salvage skipped; empty if there was none.
     const std::string& salvaged() const { return salvaged_; }
-    // When the group commit that is under way began.
+    // The start time of the group commit in progress, if any.
     std::optional<MonotonicTime> committing_since() const { return committing_since_; }
 
 private:
@@ -104,7 +104,7 @@ private:
         FileUse use;
     };
 
-    // journal.cc
+    // Defined in journal.cc.
     Result<PendingPtr> submit(LogSlot& slot, RecordType type, std::vector<Bytes> pieces, std::size_t bytes);
     Task<void> commit_loop();
     Task<void> commit_some();
@@ -122,7 +122,7 @@ private:
     void refuse_queued(const Error& error, bool entries_only);
     void fail(const Error& error);
 
-    // rotation.cc
+    // Defined in rotation.cc.
     Task<Result<void>> start_first_file(Recovered& recovered);
     Task<Result<void>> begin_file(FilePool::NewFile file, std::vector<SealedFile> older, std::vector<TailRecord> tail);
     Task<void> tidy_up(Recovered& recovered);

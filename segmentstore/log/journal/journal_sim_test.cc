@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Goal: after any crash, acknowledged entries are intact, in order and without gaps, and only a prefix of the
-// unacknowledged ones survives. Method: JournalWorkload by seed. Journals with one broken rule test the checker itself.
+// unacknowledged ones survives. Method: run JournalWorkload for many seeds. Journals with one broken rule test the
+// checker itself.
 #include <gtest/gtest.h>
 
 #include "segmentstore/log/journal/testing/journal_workload.h"
@@ -12,7 +13,7 @@ namespace {
 
 class JournalCrash : public sim::SeededTest {
 protected:
-    // Its disks fail now and then.
+    // The workload's disks sometimes fail.
     JournalCrash() { expect_error_lines("journal failed"); }
 };
 
@@ -49,7 +50,7 @@ TEST(JournalWorkloadTest, ReachesWhatItIsMeantToReach) {
     EXPECT_GT(recycled, 10u);
 }
 
-// The first seed whose run finds fault with a broken journal; 0 when none does.
+// Returns the first seed that detects the broken journal, or 0 if none does.
 std::uint64_t seed_that_catches(JournalMutations mutations) {
     constexpr std::uint64_t kSeedsMax = 300;
     for (std::uint64_t seed = 1; seed <= kSeedsMax; ++seed) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The journal, scene by scene, on a simulated disk.
+// Tests the journal with scripted scenarios on a simulated disk.
 #include <gtest/gtest.h>
 
 #include <map>
@@ -87,7 +87,7 @@ protected:
         return names;
     }
     static std::string path(std::uint64_t seq) { return "/data/journal/" + file_name(seq); }
-    // The power fails while nothing is under way.
+    // Cuts the power while the journal is idle, and restarts.
     void restart() {
         node.crash();
         close();
@@ -168,7 +168,7 @@ TEST_F(JournalTest, ALogThatWasClosedCanBeTakenOverAgain) {
     world.run([&] { return log->close(); });
     auto again = world.run([&] { return journal->take_over(kLog); });
     ASSERT_TRUE(again.ok());
-    // A second close of the old owner takes nothing from the new one.
+    // Closing the old owner a second time must not affect the new one.
     world.run([&] { return log->close(); });
     EXPECT_FALSE(world.run([&] { return journal->take_over(kLog); }).ok());
     log = std::move(*again);
@@ -230,11 +230,11 @@ TEST_F(JournalTest, GoesOnInTheNextFile) {
         expect_entry(static_cast<std::uint64_t>(i) + 1, 100'000, static_cast<char>('a' + i % 26));
 }
 
-// A witness is written without a sync. The next file lists it as part of the old one, so that it must
-// not be lost once that list is durable.
+// A witness is written without a sync. The next file lists it as part of the old one, so it must not be lost once that
+// list is durable.
 TEST_F(JournalTest, AWitnessIsDurableBeforeTheNextFileListsIt) {
     ASSERT_TRUE(open_log().ok());
-    constexpr std::uint64_t kEntries = 24;  // about four a file
+    constexpr std::uint64_t kEntries = 24;  // about four per file
     for (std::uint64_t i = 0; i < kEntries; ++i) {
         ASSERT_TRUE(append(200 * 1024, static_cast<char>('a' + i)).ok());
         world.run_for(50ms);
@@ -274,7 +274,7 @@ TEST_F(JournalTest, AnswersNoSpaceAndGoesOnWhenThereIsSomeAgain) {
     EXPECT_GT(stored, 20u);
     EXPECT_TRUE(journal->stats().full);
     EXPECT_FALSE(journal->stats().failed);
-    // Several at once, all refused, and reads go on.
+    // The journal refuses all concurrent appends, but reads still work.
     for (const auto& refused : append_together({100'000, 100'000, 10}))
         EXPECT_TRUE(refused.error().is(ErrorCode::kNoSpace));
     expect_entry(stored, 100'000, 'a');
@@ -403,7 +403,7 @@ TEST_F(JournalTest, KnowsWhatItHasInHandAndLooksAgainWhileTheDiskIsFull) {
     options.on_space_freed = [&more] { ++more; };
     ASSERT_TRUE(open_log().ok());
     node.disk().fill_up();
-    // Beyond the point where the next file is begun.
+    // Append enough that the journal starts to prepare the next file.
     for (int i = 0; i < 4; ++i) ASSERT_TRUE(append(100'000, 'a').ok());
     world.run_for(1s);
     const std::uint64_t left = journal->room_in_hand();
@@ -557,7 +557,7 @@ TEST_F(JournalTest, AReadNoticesFlippedBits) {
     const auto at =
         static_cast<std::uint64_t>(std::find(bytes.begin() + 8192, bytes.end(), std::byte{'a'}) - bytes.begin());
     node.disk().flip(path(1), at + 40'000, 1);
-    // Also when the part asked for is not the damaged one.
+    // The read fails even if the requested part is not the damaged one.
     const auto part = read(1, 0, 10);
     ASSERT_FALSE(part.ok());
     EXPECT_TRUE(part.error().is(ErrorCode::kCorrupt));
@@ -591,7 +591,7 @@ protected:
         EXPECT_EQ(*append(100, 'd'), Index{4});
         close();
     }
-    // Where the batch of entry `value` begins.
+    // Returns the offset of the batch that holds the entry `value`.
     std::uint64_t batch_of(char value) {
         const auto bytes = node.disk().contents(path(1));
         const auto body = filled(100, value);
@@ -604,7 +604,7 @@ protected:
 
 TEST_F(DamagedJournalTest, DamageInTheMiddleNamesFileAndOffset) {
     const std::uint64_t begin = batch_of('a');
-    const std::uint64_t end = batch_of('b') + 64 + 32 + 10'000;  // all but the last padding
+    const std::uint64_t end = batch_of('b') + 64 + 32 + 10'000;  // excludes the last batch's padding
     const std::uint64_t b = batch_of('b');
     std::size_t tried = 0;
     for (std::uint64_t at = begin; at < end; at += at % 4096 < 128 ? 3 : 611) {
@@ -707,7 +707,7 @@ TEST_F(DamagedJournalTest, ATruncatedFileIsNoticed) {
     expect_corrupt({path(1)});
 }
 
-// Files 1 to 4 or so, all in use.
+// A fixture with about four files, all in use.
 class ManyFilesTest : public JournalTest {
 protected:
     ManyFilesTest() {
@@ -724,7 +724,7 @@ protected:
 TEST_F(ManyFilesTest, AMissingFileIsNoticed) {
     for (const std::string& name : files()) {
         node.disk().load(*image);
-        // The last one may be prepared and empty: then nothing is lost with it.
+        // The last file may be prepared but still empty. Removing it then loses nothing.
         if (name == files().back() && node.disk().contents("/data/journal/" + name)[4096] == std::byte{0}) continue;
         node.disk().remove("/data/journal/" + name);
         const auto opened = open();
@@ -780,7 +780,7 @@ TEST_F(ManyFilesTest, AFileOfAnotherStoreIsNoticed) {
 }
 
 TEST_F(ManyFilesTest, AnOlderCopyOfAFileIsNoticed) {
-    // The header is right, the batches at the end are not there yet.
+    // The header is valid, but the batches at the end are not written yet.
     node.disk().overwrite(path(2), 600 * 1024, filled(424 * 1024, 0).view());
     expect_corrupt({path(2), "newer file proves"});
 }
@@ -803,8 +803,8 @@ TEST_F(JournalTest, ANewerFormatIsRefusedByName) {
     EXPECT_NE(opened.error().detail().find(path(1)), std::string::npos);
 }
 
-// A start that dies before its first batch leaves an empty file, and it may still be there when the
-// start after it has made its own.
+// A start that dies before its first batch leaves an empty file, which may still exist after the next start has created
+// its own file.
 TEST_F(JournalTest, SurvivesTheLeftoversOfAFirstStart) {
     ASSERT_TRUE(open_log().ok());
     ASSERT_TRUE(append(10, 'a').ok());

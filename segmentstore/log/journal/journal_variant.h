@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What differs between the journal of a standalone server, which the defaults describe, and that of a bookie
-// (docs/formats/bookie.md).
+// The settings in which a bookie's journal differs from a standalone server's (docs/formats/bookie.md). The defaults
+// describe the standalone server.
 #pragma once
 
 #include <chrono>
@@ -15,12 +15,13 @@ namespace millrace::log {
 
 inline constexpr std::uint32_t kBookieFormatVersion = 3;
 
-// As in format.h, for a journal of either version. kUnsupported says whose file it is instead.
+// Like the functions in format.h, but for either journal version. kUnsupported says which kind of server wrote the
+// file.
 void encode_file_header(const FileHeader& header, std::uint32_t version, MutableByteView block);
 Result<FileHeader> decode_file_header(ByteView block, std::uint32_t version);
 
-// When salvage skips a batch of the newest file, nobody knows which logs had records in it. The epoch of this log then
-// rises, atomically with the start.
+// When salvage skips a batch of the newest file, it cannot tell which logs had records in that batch. It then raises
+// this log's epoch, atomically with the startup.
 inline constexpr std::uint32_t kLossLog = 0;
 
 struct JournalVariant {
@@ -29,7 +30,7 @@ struct JournalVariant {
     // Start despite damaged batches and missing older files, because other servers have copies. Lost entries keep their
     // index, and on_entry is not called for them.
     bool salvage = false;
-    // Never give the number of a rewritten batch to another one, so that durable_batches() never falls.
+    // Never reuse the number of a rewritten batch, so that durable_batches() never decreases.
     bool numbers_only_rise = false;
     // Whether a lone writer's sync may block the executor.
     bool may_sync_here = true;

@@ -31,7 +31,7 @@ struct FoundFile {
 // A batch that was read but that nothing has proven durable yet.
 struct HeldBatch {
     std::uint64_t seq = 0;
-    std::uint64_t end = 0;  // offset after it
+    std::uint64_t end = 0;  // the offset just past the batch
     std::optional<std::uint64_t> damaged_at;
     std::vector<std::pair<TailRecord, std::uint32_t>> records;  // with the body's offset in the file
 };
@@ -53,8 +53,8 @@ public:
         MR_CO_TRY_VOID(skip_unreadable_files());
         if (!files_.empty()) out_.store = files_.begin()->second.header.store;
         if (newest_ == 0) {
-            // Any files are empty: a process crashed before its first batch was durable. Keep their store id, because
-            // they may survive this start too.
+            // All existing files are empty, because a process crashed before its first batch was durable. Keep their
+            // store id, because the files may survive this start too.
             for (const auto& [seq, found] : files_) out_.useless.push_back(file_name(seq));
             co_return std::move(out_);
         }
@@ -64,7 +64,8 @@ public:
         MR_CO_TRY_VOID(co_await replay_newest());
         MR_CO_TRY_VOID(forget_garbage());
         for (std::size_t i = 0; i < out_.files.size(); ++i) {
-            // Shorten only files with much unused space, as after a restart. A rotated file has too little.
+            // Shorten only files with much unused space, as after a restart. A rotated file has too little to be worth
+            // it.
             if (out_.files[i].disk_bytes >= out_.files[i].item.end + kWorthCutting) out_.oversized.push_back(i);
         }
         for (const auto& [seq, found] : files_) {
@@ -87,14 +88,14 @@ private:
                 continue;
             }
             const std::uint64_t seq = file_seq_of(name);
-            if (seq == 0) continue;  // not ours
+            if (seq == 0) continue;  // not a journal file
             out_.next_file_seq = std::max(out_.next_file_seq, seq + 1);
             MR_CO_TRY_VOID(co_await open_file(seq, directory_ + "/" + name));
         }
         co_return ok();
     }
 
-    // Returns the error, unless salvage may go on after it.
+    // Returns the error, unless salvage may continue after it.
     Result<void> tolerate(Result<void> result) {
         if (result || !variant_.salvage || !is_about_bytes(result.error())) return result;
         out_.salvaged = result.error().detail();
@@ -141,7 +142,7 @@ private:
         co_return ok();
     }
 
-    // The newest file with a whole first batch. Newer ones must be empty: made, but not yet used.
+    // Finds the newest file with an intact first batch. Newer files must be empty: created, but never used.
     Task<Result<void>> find_newest() {
         std::uint64_t oldest_hint = 0;  // the highest previous_seq among the empty files
         for (auto at = files_.rbegin(); at != files_.rend(); ++at) {
@@ -554,8 +555,7 @@ private:
                 continue;
             }
             if ((batch->header.flags & BatchHeader::kContinued) != 0) co_return not_continued(found, offset);
-            // The first batch describes what came before it, and nothing of this file is applied
-            // yet.
+            // The first batch describes the state before this file, and no record of this file is applied yet.
             MR_CO_TRY_VOID(check_state(found, offset, *batch));
             seq = batch->header.batch_seq;
             HeldBatch hold;
@@ -627,7 +627,7 @@ private:
     std::vector<FileListItem> listed_;
     std::uint64_t last_batch_ = 0;  // the newest batch that is proven durable
     std::uint64_t last_read_ = 0;
-    std::map<std::uint64_t, Error> unreadable_;  // salvage: files whose header is damaged
+    std::map<std::uint64_t, Error> unreadable_;  // files with a damaged header, which salvage skips
     bool lost_in_newest_ = false;
 };
 

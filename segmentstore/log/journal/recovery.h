@@ -44,7 +44,7 @@ struct TailRecord {
 };
 
 struct Recovered {
-    std::optional<StoreUuid> store;              // empty: no file was here
+    std::optional<StoreUuid> store;              // empty if the directory had no journal file
     std::map<std::uint32_t, RecoveredLog> logs;  // excludes the records in `tail`
     std::vector<SealedFile> files;               // the files that are still needed, oldest first
     std::vector<TailRecord> tail;
@@ -56,12 +56,12 @@ struct Recovered {
     // Files that were created but never used. The journal may remove them at once to free space. Also in `useless`.
     std::vector<std::string> unused;
     // Files to remove because they hold nothing needed, and files to shorten (as indexes into `files`). The journal
-    // must wait with both until the next file's first batch is durable.
+    // must do neither until the next file's first batch is durable.
     std::vector<std::string> useless;
     std::vector<std::size_t> oversized;
-    // For the log line; empty: the journal ended cleanly.
+    // Describes the torn tail for the diagnostic log. Empty if the journal ended cleanly.
     std::string torn;
-    // The last damage that salvage skipped; empty: none.
+    // Describes the last damage that salvage skipped. Empty if there was none.
     std::string salvaged;
 };
 

@@ -41,7 +41,7 @@ BatchHeader JournalImpl::next_batch_header() const {
 std::vector<LogStateItem> JournalImpl::log_states() const {
     std::vector<LogStateItem> states;
     for (const auto& [id, slot] : slots_) {
-        if (slot->epoch == 0) continue;  // nobody ever owned it durably
+        if (slot->epoch == 0) continue;  // the log never had a durable owner
         states.push_back({id.number(), slot->epoch, slot->entries.first().number(), slot->entries.next().number(),
                           std::string{as_text(slot->anchor)}});
     }
@@ -257,7 +257,7 @@ void JournalImpl::ask_for_truncation() {
     for (const std::uint32_t log : logs) options_.on_over_limit(ContainerId{log});
 }
 
-// Called when truncations are durable. The list travels through the queue like everything else.
+// Called when truncations are durable. The list of retired files goes through the queue like any other record.
 void JournalImpl::retire_dead_files() {
     if (retiring_ || failure_) return;
     const auto first_needed = [this](std::uint32_t log) {

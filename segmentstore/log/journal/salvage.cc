@@ -7,7 +7,7 @@ namespace millrace::log {
 
 namespace {
 
-// Bounds the memory that a number read from the disk can claim.
+// Limits the memory that a damaged number on disk can make recovery allocate.
 constexpr std::uint64_t kLostEntriesMax = 1 << 22;
 
 }  // namespace
@@ -46,7 +46,8 @@ void bridge_gap(RecoveredLog& log, const RecordHeader& record) {
 }
 
 void record_loss(Recovered& recovered) {
-    // The lost batches may have raised this epoch too, by one each time. The file number keeps the new epoch apart.
+    // The lost batches may have raised this epoch too, by one each time. Deriving the new epoch from the file number
+    // keeps it distinct from those.
     std::uint64_t epoch = recovered.next_file_seq << 20;
     const auto known = recovered.logs.find(kLossLog);
     if (known != recovered.logs.end()) epoch = std::max(epoch, known->second.epoch + 1);

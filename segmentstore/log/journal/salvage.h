@@ -8,13 +8,13 @@
 
 namespace millrace::log {
 
-// Treats the entries up to before `next` as lost.
+// Treats the missing entries before `next` as lost.
 void skip_entries(RecoveredLog& log, Index next);
-// Treats the needed entries that no file holds as lost. False if they are too many to be real.
+// Treats the needed entries that no file holds as lost. Returns false if their number is implausibly large.
 bool mark_lost_front(RecoveredLog& log);
 // Makes the log agree with the state that a file's first batch records.
 void adopt_state(RecoveredLog& log, const LogStateItem& state);
-// Assumes whatever lost records it takes for `record` to continue the log.
+// Assumes that records were lost, as many as needed for `record` to continue the log.
 void bridge_gap(RecoveredLog& log, const RecordHeader& record);
 // Raises the epoch of kLossLog through a record at the end of the tail.
 void record_loss(Recovered& recovered);

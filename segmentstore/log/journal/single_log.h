@@ -14,7 +14,7 @@ struct LogSlot;
 
 class SingleLog final : public DurableLog {
 public:
-    // Both outlive this object.
+    // The journal and the slot must outlive this object.
     SingleLog(JournalImpl& journal, LogSlot& slot);
 
     Index first() const override;
@@ -33,7 +33,7 @@ private:
     LogSlot& slot_;
     const OwnerEpoch epoch_;
     bool failed_ = false;
-    bool owner_ = true;  // until it is closed
+    bool owner_ = true;  // true until the log is closed
     Gate gate_;
 };
 

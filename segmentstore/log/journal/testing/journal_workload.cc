@@ -98,7 +98,7 @@ std::string JournalWorkload::run() {
         if (!life) continue;
         work(life, std::chrono::microseconds{world_.random().between(0, 80'000)});
         if (world_.random().one_in(5)) {
-            // An orderly end: everything sent is answered, nothing may be lost.
+            // In a clean shutdown, every append gets an answer and nothing may be lost.
             world_.run_until([&] { return life->running == 0; }, 1min);
             bury(life);
             if (world_.random().one_in(2)) die();
@@ -303,7 +303,8 @@ Task<void> JournalWorkload::truncate(LifePtr life, LogModel& log, std::uint64_t 
         violation("a truncated entry is still read");
 }
 
-// With everything truncated and a few files filled, the journal keeps only what it needs to go on.
+// Checks that space is freed: after truncating everything and filling a few files, the journal keeps only the files
+// that it needs.
 void JournalWorkload::check_space_returns(LifePtr life) {
     const auto settle = [&] { world_.run_until([&] { return life->running == 0; }, 1min); };
     for (int round = 0; round < 3 && violation_.empty(); ++round) {

@@ -40,15 +40,15 @@ private:
     };
     struct LogModel {
         ContainerId id;
-        std::uint64_t epoch = 0;                                // highest that a take-over returned
-        std::vector<SentEntry> durable;                         // as of the last recovery
-        std::vector<SentEntry> sent;                            // since then, in order, without what was refused
-        std::size_t acknowledged = 0;                           // a prefix of `sent`
-        std::uint64_t first = 1;                                // as of the last recovery, or acknowledged since
+        std::uint64_t epoch = 0;         // the highest epoch that a takeover returned
+        std::vector<SentEntry> durable;  // the entries that the last recovery found
+        std::vector<SentEntry> sent;     // the entries sent since then, in order, except refused ones
+        std::size_t acknowledged = 0;    // the length of the acknowledged prefix of `sent`
+        std::uint64_t first = 1;         // the first needed index, as last recovered or acknowledged
         std::map<std::uint64_t, std::string> anchors{{1, ""}};  // the anchor of every requested truncation
         bool truncating = false;
     };
-    // One process.
+    // One run of the process, from its start to its crash or shutdown.
     struct Life {
         std::unique_ptr<Journal> journal;
         std::map<ContainerId, std::unique_ptr<DurableLog>> logs;
@@ -84,7 +84,7 @@ private:
     std::uint64_t reserve_bytes_ = 0;
     std::uint64_t eio_one_in_ = 0;
     bool tight_disk_ = false;
-    bool quiet_ = false;  // no more faults
+    bool quiet_ = false;  // set once faults are switched off
     std::uint64_t next_number_ = 1;
     std::uint64_t acknowledged_ = 0;
     std::uint64_t recovered_unacknowledged_ = 0;
