@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The vectors were computed by BookKeeper's own classes.
+// BookKeeper's own classes computed these test vectors.
 #include <gtest/gtest.h>
 
 #include <string>

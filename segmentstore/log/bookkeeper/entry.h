@@ -22,9 +22,9 @@ namespace millrace::bookkeeper {
 struct Entry {
     LedgerId ledger;
     EntryId id;
-    EntryId last_confirmed = kNoEntry;  // as its writer knew when it first sent the entry
+    EntryId last_confirmed = kNoEntry;  // the last confirmed entry when the writer first sent this one
     std::uint64_t ledger_bytes = 0;     // payload bytes of the ledger, up to and including this entry
-    std::vector<Bytes> payload;         // in pieces; one piece when a bookie sent it
+    std::vector<Bytes> payload;         // may have several pieces; an entry from a bookie has one
 
     std::size_t payload_bytes() const;
 };

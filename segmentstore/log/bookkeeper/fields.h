@@ -46,7 +46,7 @@ class FieldReader {
 public:
     explicit FieldReader(ByteView message) : rest_{message} {}
 
-    // False at the end, and after damage.
+    // Returns false at the end of the message, or if it is malformed.
     bool next();
     std::uint32_t field() const { return field_; }
 

@@ -10,9 +10,9 @@
 
 namespace millrace::bookkeeper {
 
-// Not negative.
+// A ledger id is never negative.
 using LedgerId = StrongId<std::int64_t, struct LedgerIdTag>;
-// 0 for a ledger's first entry.
+// A ledger's entries are numbered from 0.
 using EntryId = StrongId<std::int64_t, struct EntryIdTag>;
 inline constexpr EntryId kNoEntry{-1};
 // The name under which ledgers list a member. It is not an address, because a bookie may move.

@@ -19,7 +19,7 @@ enum class LedgerState : std::uint32_t { kOpen = 1, kInRecovery = 2, kClosed = 3
 enum class DigestType : std::uint32_t { kCrc32 = 1, kMac = 2, kCrc32c = 3, kDummy = 4 };
 
 struct LedgerMetadata {
-    // The bookies that have the entries from `first` on, up to the next ensemble's first.
+    // The bookies that store the entries from `first` up to the start of the next ensemble.
     struct Ensemble {
         EntryId first{0};
         std::vector<BookieId> members;
@@ -30,15 +30,15 @@ struct LedgerMetadata {
     std::uint32_t ensemble_size = 0;
     std::uint32_t ack_quorum = 0;
     LedgerState state = LedgerState::kOpen;
-    // Payload bytes, and the last entry: both known once the ledger is closed.
+    // The total payload size and the last entry. Both are known once the ledger is closed.
     std::uint64_t length = 0;
     EntryId last = kNoEntry;
     std::vector<Ensemble> ensembles;
     DigestType digest = DigestType::kCrc32c;
     std::string password;
-    std::int64_t created_ms = 0;                // since 1970; for people
-    std::map<std::string, std::string> custom;  // for people and tools: whose ledger it is
-    std::int64_t creation_token = 0;            // 0: none
+    std::int64_t created_ms = 0;                // ms since 1970; informational only
+    std::map<std::string, std::string> custom;  // identifies the ledger's owner, for operators and tools
+    std::int64_t creation_token = 0;            // 0 if there is none
 
     bool operator==(const LedgerMetadata&) const = default;
 };

@@ -8,7 +8,7 @@
 namespace millrace::bookkeeper {
 
 Result<Layout> parse_layout(std::string_view value) {
-    // "2\n<class of the ledger manager's factory>:<its version>"
+    // The value has the form "2\n<class of the ledger manager's factory>:<its version>".
     const std::size_t line = value.find('\n');
     const std::size_t colon = value.rfind(':');
     if (line == std::string_view::npos || colon == std::string_view::npos || colon < line) {

@@ -13,16 +13,16 @@ namespace millrace::bookkeeper {
 
 // The value of this node says how ledgers are arranged.
 inline constexpr std::string_view kLayoutPath = "/LAYOUT";
-// A child for each bookie that takes new ledgers, and the child "readonly".
+// This node has one child per bookie that accepts new ledgers, plus the child "readonly".
 inline constexpr std::string_view kAvailablePath = "/available";
 inline constexpr std::string_view kReadOnlyName = "readonly";
 
 enum class Layout : std::uint8_t {
     kHierarchical,      // short paths for ids below 2^31 - 1, long ones for the others
-    kLongHierarchical,  // always long ones
+    kLongHierarchical,  // long paths for all ids
 };
 
-// kUnsupported names the layout; kCorrupt.
+// Errors: kUnsupported (names the layout), kCorrupt.
 Result<Layout> parse_layout(std::string_view value);
 
 // "/00/0000/L0001", or "/000/0000/0000/0000/L0001". REQUIRES: the id is not negative.

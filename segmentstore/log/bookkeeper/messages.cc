@@ -30,7 +30,7 @@ struct Envelope {
     std::uint64_t transaction = 0;
 };
 
-// Enough for all fields but bodies.
+// Enough space for all fields except the body.
 constexpr std::size_t kFieldsBytes = 64;
 
 ByteBuffer fields_buffer() {
@@ -60,7 +60,7 @@ bool read_header(ByteView bytes, Envelope& envelope) {
 
 std::uint32_t field_of(Operation operation) { return operation == Operation::kAddEntry ? kAddField : kReadField; }
 
-// `outer`: the fields before the operation's own message, `inner`: that message up to its body.
+// `outer` holds the fields before the operation's own message, and `inner` holds that message up to its body.
 ByteBuffer frame_head(const ByteBuffer& outer, Operation operation, const ByteBuffer& inner, std::size_t body_bytes) {
     const std::size_t inner_bytes = inner.size() + body_bytes;
     const std::size_t length = outer.size() + begin_bytes_size(field_of(operation), inner_bytes) + inner_bytes;

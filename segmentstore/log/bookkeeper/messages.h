@@ -35,7 +35,7 @@ enum class Status : std::uint32_t {
     kTooManyRequests = 506,
     kUnknownLedgerState = 507,  // the bookie may have lost entries, so it cannot confirm that one is absent
 };
-// "EFENCED (504)"
+// Formats a status, such as "EFENCED (504)".
 std::string to_string(Status status);
 
 struct Request {
