@@ -131,7 +131,7 @@ Result<Index> SharedLogOwner::answer(const Append& append) {
         case State::kNoSpace:
             return Error{ErrorCode::kNoSpace, "the log is full"};
         case State::kSurvived:
-            // Its acknowledgement may be on the way to us still.
+            // The append's acknowledgement may still be on its way to this owner.
             if (log_.random_.one_in(2)) {
                 next_ = millrace::next(append.index);
                 return append.index;

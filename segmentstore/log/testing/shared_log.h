@@ -22,15 +22,15 @@ namespace millrace::log {
 
 // A value of N fails one call in N; 0 means never.
 struct SharedLogFaults {
-    std::chrono::nanoseconds delay_max = std::chrono::milliseconds{1};  // each way of a call
+    std::chrono::nanoseconds delay_max = std::chrono::milliseconds{1};  // the maximum one-way delay of a call
     std::uint64_t append_unknown_in = 0;    // this and later appends get an unknown fate; the log closes
     std::uint64_t truncate_unknown_in = 0;  // a truncation gets an unknown fate; the log stays open
-    std::uint64_t unproven_in = 0;          // confirm_ownership() ends kUnavailable
-    std::uint64_t unavailable_in = 0;       // an entry cannot be read, or the log not truncated; nothing has changed
-    std::uint64_t no_space_in = 0;          // an append is refused, and with it all that are under way
+    std::uint64_t unproven_in = 0;          // confirm_ownership() fails with kUnavailable
+    std::uint64_t unavailable_in = 0;       // a read or a truncation fails without any effect
+    std::uint64_t no_space_in = 0;          // refuses an append, along with all appends in flight
 };
 
-// Promises that tests break, to see that their users notice.
+// Deliberate violations of the log's contract. Tests use them to check that the violations are detected.
 struct SharedLogMutations {
     bool forget_promise = false;  // appends of a fenced owner are acknowledged
 };
@@ -45,7 +45,7 @@ public:
     // kFenced: another takeover came first.
     Task<Result<std::unique_ptr<SharedLogOwner>>> take_over(Clock& clock);
 
-    // No more faults; calls still take a while.
+    // Stops injecting faults. Calls keep their delays.
     void heal();
 
     Index first() const { return first_; }
@@ -75,9 +75,9 @@ private:
     SeededRandom random_;
     SharedLogFaults faults_;
     const SharedLogMutations mutations_;
-    OwnerEpoch epoch_;  // promised: no lower one appends, truncates or confirms
+    OwnerEpoch epoch_;  // the promised epoch; lower ones cannot append, truncate or confirm
     Index first_{1};
-    std::deque<Bytes> entries_;  // from first_ on
+    std::deque<Bytes> entries_;  // the entries from index first_ on
     Bytes anchor_;
     std::deque<std::shared_ptr<Append>> under_way_;  // the owner's undecided appends, in order
     TakeOvers take_overs_;
@@ -118,7 +118,7 @@ private:
     Index first_;
     Index next_;
     Bytes anchor_;
-    std::deque<std::shared_ptr<Append>> asked_;  // unanswered, in order
+    std::deque<std::shared_ptr<Append>> asked_;  // the unanswered appends, in order
     Index next_asked_;
     std::size_t refused_ = 0;  // appends in asked_ that got kNoSpace; later ones are refused too
     bool dead_ = false;

@@ -130,7 +130,7 @@ TEST_F(SharedLogTest, ATruncationOfUnknownFateMayHaveHappened) {
         const auto truncated = world.run([&a] { return a->truncate(Index{2}, Bytes::copy_of("anchor")); });
         ASSERT_FALSE(truncated.ok());
         EXPECT_EQ(truncated.error().fate(), millrace::Fate::kUnknown);
-        EXPECT_EQ(append(a, "two").value(), Index{2});  // still open
+        EXPECT_EQ(append(a, "two").value(), Index{2});  // the log is still open
         const Owner b = take_over(hostile);
         EXPECT_EQ(b->anchor().empty(), b->first() == Index{1});
         happened += b->first() == Index{2} ? 1 : 0;
