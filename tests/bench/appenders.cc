@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Appends as frames of the data port (docs/protocol/wire.md), and as XADD of Redis.
+// Appenders that send data-port frames (docs/protocol/wire.md) or Redis XADD commands.
 #include <cstring>
 #include <string_view>
 
@@ -121,7 +121,7 @@ public:
         }
     }
 
-    // "$LENGTH\r\nID\r\n" each.
+    // Each reply has the form "$LENGTH\r\nID\r\n".
     std::size_t take_replies(ByteView in) override {
         const std::string_view text = as_text(in);
         std::size_t taken = 0;
@@ -139,7 +139,7 @@ public:
 
     void clean_up() override {
         send_all(socket(), as_bytes("*2\r\n$3\r\nDEL\r\n" + bulk(key_)));
-        ByteBuffer answer(4);  // ":1\r\n"
+        ByteBuffer answer(4);  // the expected reply is ":1\r\n"
         receive_all(socket(), answer.mutable_view());
     }
 

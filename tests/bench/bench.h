@@ -25,7 +25,7 @@ inline double seconds_between(SteadyClock::time_point from, SteadyClock::time_po
     return std::chrono::duration<double>(to - from).count();
 }
 
-// The result of a system call; a failure ends the program.
+// Returns the result of a system call, or ends the program if the call failed.
 template <class T>
 T checked(T result) {
     if (result < 0) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The servers that take turns in a measurement, each a child process with its files below one directory.
+// Runs the servers that a benchmark compares in turn. Each is a child process, and all keep their files under one
+// directory.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +25,7 @@ struct Running {
 
 class BenchServers {
 public:
-    // Makes the directory.
+    // Creates the directory.
     BenchServers(std::string millrace, std::string directory);
 
     bool has_redis() const { return has_redis_; }
@@ -36,7 +37,7 @@ public:
     Running start(Kind kind, const std::vector<std::string>& more = {}) const;
     void clear_store() const;
 
-    // What `millrace bench limits` measures here.
+    // Returns the results of `millrace bench limits` on this machine.
     nlohmann::json limits() const;
 
 private:

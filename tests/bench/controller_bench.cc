@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A controller under many callers at once, over gRPC: `millrace standalone` as a child process, and calls of its
-// protocol as bytes on a few channels. The life of many streams, one kind of call after the other:
+// Measures a controller with many concurrent gRPC callers. It starts `millrace standalone` as a child process, and
+// runs these calls on many streams, one kind of call at a time:
 //
 //     create, ask for the current segments, scale, truncate, seal, delete
 //
-// Prints calls a second, the median and the 99th percentile of a call's time, and the server's CPU for each call.
+// Prints the calls per second, the median and 99th percentile latency, and the server's CPU time per call.
 //
 //     millrace_controller_bench MILLRACE DIRECTORY [STREAMS=5000] [CALLERS=64] [CHANNELS=4]
 #include <atomic>

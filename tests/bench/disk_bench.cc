@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Write and fdatasync of 4 KiB and 64 KiB, one after the other, into a file that was zero-filled: through our Disk
-// seam, on its threads and on the caller's, against a loop of pwrite and fdatasync. All three take turns in each round,
-// on files of their own in one directory. Prints calls/s, the median latency, and the ratio of each round: its median
-// and spread.
+// Measures sequential write + fdatasync calls of 4 KiB and 64 KiB on a zero-filled file. Compares three variants: our
+// Disk interface on its own threads, the same on the caller's thread, and a plain loop of pwrite and fdatasync. They
+// take turns in each round, on separate files in one directory. Prints calls/s, the median latency, and the median and
+// spread of the per-round ratio.
 #include <fcntl.h>
 #include <unistd.h>
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Echo of length-prefixed frames: our transport (real sockets, Connection, the event loop of a shard)
-// against a bare epoll loop on the same sockets' options, alternating in one run. Both are loaded by
-// the same client, a thread of plain system calls that keeps a window of frames under way on each of
-// a few connections. Prints messages/s and MB/s of both and the ratio of each round: its median and spread.
+// Measures the echo of length-prefixed frames. Compares our transport (real sockets, Connection, a shard's event loop)
+// with a bare epoll loop that uses the same socket options, alternating within one run. One client thread loads both
+// with plain system calls, and keeps a window of frames in flight on each of a few connections. Prints messages/s and
+// MB/s for both, and the median and spread of the per-round ratio.
 //
 //     millrace_echo_bench [rounds] [milliseconds per measurement] [part of a load's name]
 #include <sys/epoll.h>
@@ -73,7 +73,7 @@ private:
     struct Peer {
         int fd = -1;
         std::vector<std::byte> bytes = std::vector<std::byte>(256 * 1024);
-        std::size_t end = 0;    // received
+        std::size_t end = 0;    // the end of the received bytes
         std::size_t whole = 0;  // received bytes that form whole frames
         std::size_t sent = 0;
         bool waits_to_write = false;
@@ -222,27 +222,27 @@ struct Load {
     const char* name;
     std::size_t payload_bytes;
     std::size_t connections;
-    std::size_t window;  // frames under way on each
+    std::size_t window;  // the frames in flight per connection
     double least_ratio;
 };
 
 struct Figures {
     double messages_per_second = 0;
-    double megabytes_per_second = 0;  // one way
+    double megabytes_per_second = 0;  // counts one direction only
 };
 
-// Keeps `window` frames under way on every connection for `time`, and counts those that came back.
+// Keeps `window` frames in flight on every connection for `time`, and counts those that came back.
 Figures measure(std::uint16_t port, const Load& load, std::chrono::milliseconds time) {
     struct Socket {
         int fd = -1;
-        std::size_t to_send = 0;  // bytes
-        std::size_t at = 0;       // in the block, of the next byte to send
+        std::size_t to_send = 0;  // the bytes still to send
+        std::size_t at = 0;       // the offset in the block of the next byte to send
         std::uint64_t received = 0;
-        std::uint64_t credited = 0;  // frames that came back and made room for one more
+        std::uint64_t credited = 0;  // echoed frames, each of which made room for one more
         bool waits_to_write = false;
     };
     const std::size_t frame_bytes = kHeaderBytes + load.payload_bytes;
-    // Frames one after the other, to send from at any frame's byte.
+    // The block holds consecutive frames, so that a send can start at any byte of a frame.
     const std::size_t frames_in_block = std::max<std::size_t>(load.window, 256 * 1024 / frame_bytes + 1);
     ByteBuffer block;
     for (std::size_t i = 0; i < frames_in_block; ++i) {
@@ -280,7 +280,7 @@ Figures measure(std::uint16_t port, const Load& load, std::chrono::milliseconds 
         socket.to_send = load.window * frame_bytes;
         send_more(socket);
     }
-    // A fifth of the time to warm up.
+    // Warm up for a fifth of the time.
     const auto begin = SteadyClock::now() + time / 5;
     const auto end = SteadyClock::now() + time;
     std::optional<std::pair<SteadyClock::time_point, std::uint64_t>> first;

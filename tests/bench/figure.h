@@ -21,11 +21,11 @@ inline constexpr Target kNoTarget{};
 constexpr Target at_least(double value) { return {Target::Kind::kAtLeast, value}; }
 constexpr Target at_most(double value) { return {Target::Kind::kAtMost, value}; }
 
-// Where figures are written down: a line of JSON for each round's value,
-// {scenario, figure, value} and where there is a target {at_least} or {at_most}.
+// Logs the figures as one JSON line per round's value: {scenario, figure, value}, plus {at_least} or {at_most} if there
+// is a target.
 class FigureLog {
 public:
-    // Appends to the file; an empty name: writes nothing. A file that cannot be written ends the program.
+    // Appends to the file, or writes nothing if `path` is empty. Ends the program if the file cannot be written.
     explicit FigureLog(const std::string& path);
 
     void add(const std::string& scenario, const std::string& figure, double value, const Target& target);
@@ -37,14 +37,14 @@ private:
 
 class Figure {
 public:
-    // `scenario`: its number in docs/performance.md. The log outlives the figure.
+    // `scenario` is the scenario's number in docs/performance.md. The log must outlive the figure.
     Figure(FigureLog& log, std::string scenario, std::string name, Target target = kNoTarget)
         : log_{log}, scenario_{std::move(scenario)}, name_{std::move(name)}, target_{target} {}
 
     void add(double value);
     // REQUIRES: a value was added.
     double last() const { return values_.back(); }
-    // Median and spread; nothing when no value was added.
+    // Prints the median and the spread, or nothing if no value was added.
     void print() const;
 
 private:

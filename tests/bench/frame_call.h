@@ -14,7 +14,7 @@ void receive_all(int socket, MutableByteView into);
 // The payload of the next frame, which must be of this type.
 ByteBuffer receive_frame(int socket, wire::FrameType expected);
 
-// REQUIRES: nothing is under way on the connection.
+// REQUIRES: no request is in flight on the connection.
 template <class Request>
 ByteBuffer call(int socket, const Request& request, wire::FrameType expected) {
     ByteBuffer out;

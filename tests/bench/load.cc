@@ -13,10 +13,10 @@
 namespace millrace::bench {
 namespace {
 
-// Small blocks go out together.
+// Small blocks are combined into sends of this size.
 constexpr std::size_t kSendBytes = 64 * 1024;
 constexpr timespec kIdle{.tv_sec = 0, .tv_nsec = 100'000'000};
-// A server that acknowledges nothing for so long has failed.
+// A server that acknowledges nothing for this long has failed.
 constexpr std::chrono::seconds kPatience{30};
 
 double own_cpu_seconds() {
@@ -32,8 +32,8 @@ double own_cpu_seconds() {
 struct Lane {
     Appender* appender = nullptr;
     std::uint64_t first = 0;  // the first event of this run
-    std::uint64_t turn = 0;   // which connection's turn at a fixed rate
-    std::uint64_t sent = 0;   // events
+    std::uint64_t turn = 0;   // this connection's position in the rotation, at a fixed rate
+    std::uint64_t sent = 0;   // the number of events sent
     SteadyClock::time_point sent_at;
     ByteBuffer out;
     std::size_t out_at = 0;
@@ -135,7 +135,8 @@ private:
         turned_ = all;
     }
 
-    // How many events the next block may have: a full one, or none; at a fixed rate what is due.
+    // The number of events for the next block. At a fixed rate, these are the events due; otherwise a full block or
+    // none.
     std::uint64_t next_block(const Lane& lane) const {
         if (ending_) return 0;
         const std::size_t event_bytes = lane.appender->event_bytes();
@@ -161,7 +162,7 @@ private:
         }
     }
 
-    // Whether everything that was put together is sent.
+    // Sends the lane's buffered bytes. Returns whether all of them were sent.
     bool flush(Lane& lane) {
         while (lane.out_at < lane.out.size()) {
             const ssize_t count = ::send(lane.appender->socket(), lane.out.data() + lane.out_at,
@@ -230,7 +231,7 @@ private:
     const Load load_;
     std::vector<Lane> lanes_;
     const int epoll_;
-    std::uint64_t turned_ = 0;  // events that were due when their connections were last looked at
+    std::uint64_t turned_ = 0;  // the number of events that were due at the last visit to the connections
     bool ending_ = false;
     Latencies latencies_;
     SteadyClock::time_point begin_;

@@ -50,13 +50,13 @@ private:
 // How events become frames of the data port.
 enum class Framing { kBlocks, kConditionalAppends };
 
-// Creates the segment and sets the one writer up.
+// Creates the segment and sets up its only writer.
 std::unique_ptr<Appender> frame_appender(std::uint16_t port, std::string segment, std::size_t event_bytes,
                                          Framing framing);
-// XADD to the stream `key`, an event a call.
+// Appends to the Redis stream `key`, with one XADD per event.
 std::unique_ptr<Appender> redis_appender(std::uint16_t port, std::string key, std::size_t event_bytes);
 
-// Microseconds.
+// Latency samples in microseconds.
 class Latencies {
 public:
     void add(double microseconds) { values_.push_back(microseconds); }
@@ -70,9 +70,9 @@ private:
 
 struct Load {
     std::size_t block_bytes = 64 * 1024;         // the size of one append; at least one event
-    std::size_t window_bytes = 4 * 1024 * 1024;  // not acknowledged, on each connection
-    double events_per_second = 0;                // over all connections, which take turns; 0: as fast as it goes
-    std::chrono::microseconds pace{1000};        // with a rate: the send interval; 0: each event when due
+    std::size_t window_bytes = 4 * 1024 * 1024;  // the limit on unacknowledged bytes per connection
+    double events_per_second = 0;                // the total for all connections, which take turns; 0: unlimited
+    std::chrono::microseconds pace{1000};        // the send interval at a fixed rate; 0 sends each event when it is due
     // Measures each event's latency from its due time. Without a rate, measures from its send time, with a window of
     // one event.
     bool latencies = false;
@@ -85,16 +85,16 @@ struct Figures {
     double seconds = 0;
     double events_per_second = 0;
     double megabytes_per_second = 0;
-    double server_us = 0;  // of CPU time, per event
+    double server_us = 0;  // the server's CPU time per event
     double client_us = 0;
-    Latencies latencies;  // where the load asks for them
+    Latencies latencies;  // filled only if Load::latencies is set
 };
 
 // Samples `server_cpu_seconds` at the start and end of the measurement.
 Figures run_load(const std::vector<std::unique_ptr<Appender>>& appenders, const Load& load,
                  const std::function<double()>& server_cpu_seconds);
 
-// One event under way at a time, without waiting in between.
+// Appends one event at a time, with no pause in between.
 Latencies lone_appends(Appender& appender, std::size_t count);
 
 }  // namespace millrace::bench

@@ -24,13 +24,14 @@ constexpr std::chrono::milliseconds kWarmUp{500};
 constexpr std::uint64_t kFramedEvent = kMediumEvent + wire::kEventHeaderBytes;
 constexpr std::size_t kLoneEvents = 1000;
 
-// From the sending of an event, one at a time, to its acknowledgement and to each reader.
+// The times from sending an event to its acknowledgement, and to its arrival at each reader. Events are sent one at a
+// time.
 struct TailTimes {
     Latencies acknowledged;
     Latencies read;
 };
 
-// One thread of plain system calls is the writer and all readers.
+// A single thread acts as the writer and all readers, using plain system calls.
 class FanOut {
 public:
     FanOut(std::uint16_t port, std::size_t readers)
@@ -46,7 +47,7 @@ public:
     FanOut& operator=(const FanOut&) = delete;
     ~FanOut() { ::close(epoll_); }
 
-    // Bytes a second, over all readers.
+    // Returns the total bytes per second across all readers.
     double run(std::chrono::milliseconds time) {
         const auto begin = SteadyClock::now();
         const std::uint64_t before = read();
@@ -54,7 +55,7 @@ public:
         return static_cast<double>(read() - before) / seconds_between(begin, SteadyClock::now());
     }
 
-    // REQUIRES: before any other run.
+    // REQUIRES: no other run came before this one.
     TailTimes one_at_a_time(std::size_t events) {
         TailTimes times;
         for (std::size_t i = 0; i < events; ++i) {
@@ -144,7 +145,7 @@ private:
     ByteBuffer scratch_;
     std::unique_ptr<Appender> writer_;
     std::vector<std::unique_ptr<TailReader>> readers_;
-    std::uint64_t sent_ = 0;  // events
+    std::uint64_t sent_ = 0;  // the number of events sent
     ByteBuffer out_;
     ByteBuffer in_ = ByteBuffer(64 * 1024);
     std::size_t in_end_ = 0;

@@ -15,7 +15,7 @@ void measure_ready(StoreBench& bench) {
     Figure acknowledged{bench.log, "B12", with_log + "the first acknowledgement, s",
                         at_most(log_mib <= 1024 ? 2.5 : 2.5 * log_mib / 1024)};
     Figure of_disk{bench.log, "B12", with_log + "the first acknowledgement, of reading it", at_most(1.5)};
-    // All of it stays in the log.
+    // These options keep all data in the log.
     const std::vector<std::string> untiered{"--tiering-window-bytes", "1GiB", "--tiering-age-max-seconds", "86400"};
     for (int round = 0; round < bench.options.rounds; ++round) {
         bench.servers.clear_store();

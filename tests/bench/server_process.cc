@@ -127,7 +127,8 @@ std::uint16_t free_port() {
     socklen_t size = sizeof address;
     checked(::bind(fd, reinterpret_cast<sockaddr*>(&address), size));
     checked(::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size));
-    // The socket stays bound, so the kernel gives the port to no other. A server with SO_REUSEADDR can still listen.
+    // The socket stays bound, so the kernel gives the port to no other process. A server with SO_REUSEADDR can still
+    // listen.
     const int on = 1;
     checked(::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on));
     return ntohs(address.sin_port);

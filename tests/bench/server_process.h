@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A server as a child process: started, watched from outside and ended. It dies with its parent.
+// Starts a server as a child process, observes it from outside, and ends it. The server dies with its parent.
 #pragma once
 
 #include <sys/types.h>
@@ -19,15 +19,16 @@ public:
     ServerProcess& operator=(const ServerProcess&) = delete;
     ~ServerProcess();
 
-    // The next line on its stdout. A server that ends without one ends the program.
+    // Returns the next line of the server's stdout. Ends the program if the server exits first.
     std::string read_line();
     // Reads stdout until the server exits. The exit code must be 0.
     std::string read_to_end();
 
-    void terminate();  // and waits for the end
+    void terminate();  // also waits for the server to exit
     void kill();
 
-    // User and system time of all its threads so far. In steps of the kernel's clock tick, 10 ms as a rule.
+    // The user and system time of all the server's threads so far. The resolution is the kernel's clock tick, usually
+    // 10 ms.
     double cpu_seconds() const;
     std::uint64_t resident_bytes() const;
     // The bytes that the process has written to disk, as counted by the kernel.
@@ -42,7 +43,7 @@ private:
     int out_ = -1;
 };
 
-// The port in " segmentstore=HOST:PORT" of a ready line.
+// Parses the port from " segmentstore=HOST:PORT" in the server's ready line.
 std::uint16_t segment_store_port(const std::string& ready_line);
 // Reserves a loopback port for a server until this process ends.
 std::uint16_t free_port();

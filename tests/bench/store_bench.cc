@@ -5,13 +5,13 @@
 // run as child processes and take turns with the same client; only acknowledged events count. Prints every round, then
 // each figure's median and spread and whether it meets its target. Scenarios (default: all):
 //
-//     rate         one writer, one segment, 100 B events under way in blocks of several sizes, and each on its own
-//     lone         one event of 100 B under way: its median latency against those of a sync and a ping-pong
-//     closed       500 writers with one event of 100 B under way each, a segment for each
-//     bulk         events of 10 KB and of 1 MB to 16 segments, while long-term storage takes them on the same disk
+//     rate         one writer, one segment, 100 B events in flight, in blocks of several sizes and unbatched
+//     lone         one event of 100 B in flight: its median latency compared with a sync and a ping-pong
+//     closed       500 writers, each with its own segment and one event of 100 B in flight
+//     bulk         events of 10 KB and of 1 MB to 16 segments, while long-term storage writes to the same disk
 //     connections  25 MB/s of 1 KB over 1, 10, 100 and 500 connections, open loop, a segment for each
-//     fan_out      1 and 100 readers at the tail of one segment, as fast as the slowest goes
-//     cost         at half the rate of blocks: CPU per event of 100 B and per MB of 1 KB, bytes written per byte taken
+//     fan_out      1 and 100 readers at the tail of one segment, at the pace of the slowest reader
+//     cost         at half the rate of blocks: CPU per event of 100 B and per MB of 1 KB, bytes written per byte sent
 //     idle         memory of a new store with 16 containers
 //     ready        from the start of the process to its ready line: new, and after kill -9 with a log to replay
 //

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the scenarios of millrace_store_bench have in common. Each is a function in a file of its own, scenario_NAME.cc;
-// store_bench.cc says what they measure.
+// Code shared by the scenarios of millrace_store_bench. Each scenario is a function in its own file, scenario_NAME.cc;
+// store_bench.cc describes what they measure.
 #pragma once
 
 #include <memory>
@@ -27,10 +27,11 @@ struct BenchOptions {
     int seconds = 3;
     int bulk_seconds = 15;
     int log_mib = 512;
-    // Long-term storage must keep up with a bulk load: beyond this the store holds its writers back.
+    // The journal's size limit. Beyond it the store throttles writers, so long-term storage must keep up with a bulk
+    // load.
     int journal_mib = 2048;
     std::string shape;  // selects the shapes of `rate` whose name contains this
-    std::string json;   // file for figures
+    std::string json;   // the file to which figures are logged
     std::vector<std::string> scenarios;
 };
 
@@ -54,7 +55,7 @@ std::string bench_segment(std::size_t number);
 using Appenders = std::vector<std::unique_ptr<Appender>>;
 // Creates appenders that each have their own segment (for Redis, their own key).
 Appenders make_appenders(Kind kind, std::uint16_t port, std::size_t count, std::size_t event_bytes);
-// The options of a store whose journal has a bound.
+// Returns the options that limit the size of a store's journal.
 std::vector<std::string> bounded_journal(const BenchOptions& options);
 // Limits the 16 segments to 8 GiB in total, so that a long run does not fill the disk.
 std::unique_ptr<SegmentRetention> keep_eight_gib(std::uint16_t port);

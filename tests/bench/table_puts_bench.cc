@@ -18,13 +18,13 @@ namespace {
 
 constexpr int kInFlight = 64;
 
-// Any thread.
+// Any thread may use this class.
 class Puts {
 public:
     explicit Puts(double seconds) : seconds_{seconds} {}
 
     const std::string& value() const { return value_; }
-    // Empty when the time is over.
+    // Returns nothing when the time is up.
     std::optional<std::string> next_key() {
         const std::lock_guard lock{mutex_};
         if (count_ == 0) began_ = std::chrono::steady_clock::now();

@@ -13,7 +13,7 @@
 namespace millrace::bench {
 namespace {
 
-// The most that a server gives at once.
+// The most that a server returns in one reply.
 constexpr std::int32_t kReadBytes = 2 * 1024 * 1024;
 
 std::size_t payload_bytes_without_data(const std::string& segment) {

@@ -13,7 +13,7 @@ namespace millrace::bench {
 
 class TailReader {
 public:
-    // Begins at the segment's head.
+    // Starts reading at the segment's head.
     TailReader(std::uint16_t port, std::string segment);
     TailReader(const TailReader&) = delete;
     TailReader& operator=(const TailReader&) = delete;
@@ -32,7 +32,7 @@ private:
     const std::string segment_;
     ByteBuffer out_;
     ByteBuffer header_;            // the reply's header so far
-    std::size_t payload_due_ = 0;  // of the reply, once its header is whole
+    std::size_t payload_due_ = 0;  // payload bytes of the current reply that have not arrived yet
     std::size_t data_bytes_ = 0;   // the segment data in that payload
     std::uint64_t bytes_ = 0;
 };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The load of transaction_bench.py: loops of begin, write and commit on one client thread, as pgbench runs its own.
-// Prints one line of JSON. The rate includes the wait until the last commits are visible.
+// The load generator of transaction_bench.py. Like pgbench, it runs loops of begin, write and commit on one client
+// thread. Prints one line of JSON. The rate includes the wait until the last commits are visible.
 #include <cstdio>
 
 #include "client/control/controller_list.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How fast the bytes of appends are decoded: frames cut out of one buffer, decoded, and assembled to
-// appends, on one thread, against memcpy of the same bytes in the same run (decoding copies no
-// payload, so it may well be faster). Also "touched": the assembled payload is copied once, as the
-// first thing that keeps it would. Prints GB/s and the ratio of each round: its median and spread.
+// Measures how fast appends are decoded. One thread splits a buffer into frames, decodes them and assembles the
+// appends. The baseline is a memcpy of the same bytes in the same run; decoding copies no payload, so it may be faster.
+// The "touched" variant also copies the assembled payload once, as its first consumer would. Prints GB/s, and the
+// median and spread of the per-round ratio.
 //
 //     millrace_wire_bench [rounds] [part of a load's name]
 #include <algorithm>
@@ -26,7 +26,7 @@ namespace {
 
 using SteadyClock = std::chrono::steady_clock;
 
-// More than the caches nearest to a core hold.
+// Larger than the CPU caches nearest to a core.
 constexpr std::size_t kTrafficBytes = std::size_t{32} << 20;
 constexpr std::size_t kEventPayload = 100;
 
@@ -43,7 +43,7 @@ WriterId some_writer() {
     return id;
 }
 
-// Blocks of as many events as fit into `block_bytes`; at least one. Sent with or without AppendBlock.
+// Builds blocks of as many events as fit into `block_bytes`, but at least one, with or without AppendBlock frames.
 Traffic make_traffic(std::string name, std::size_t block_bytes, bool with_block) {
     Traffic traffic;
     traffic.name = std::move(name);
@@ -80,7 +80,7 @@ struct Taken {
     std::uint64_t events = 0;
 };
 
-// What a session does with each frame, up to the append. `sink` gets the payload, if there is one.
+// Processes each frame as a session does, up to the append itself. Copies the payload to `sink`, if that is set.
 Taken take(const Traffic& traffic, std::byte* sink) {
     wire::AppendAssembler assembler;
     MR_CHECK(assembler.setup_append({1, some_writer(), "s/t/0.#epoch.0", ""}));

@@ -38,7 +38,7 @@ protected:
             return disk().open(file, OpenOptions{.mode = mode, .direct = direct});
         });
     }
-    // REQUIRES: it can be created.
+    // REQUIRES: the file can be created.
     std::unique_ptr<File> make(const std::string& name, const ByteBuffer& bytes = {}) {
         auto file = open(name, OpenMode::kCreateNew);
         MR_CHECK(file.ok());
@@ -48,7 +48,7 @@ protected:
     Result<void> write(File& file, std::uint64_t offset, const ByteBuffer& bytes) {
         return harness_.run([&] { return file.write_at(offset, bytes.view()); });
     }
-    // What a read of up to `size` bytes gives.
+    // Reads up to `size` bytes.
     Result<ByteBuffer> read(File& file, std::uint64_t offset, std::size_t size) {
         ByteBuffer bytes = filled(size, 0xee);
         MR_TRY(const std::size_t count, harness_.run([&] { return file.read_at(offset, bytes.mutable_view()); }));

@@ -29,8 +29,8 @@ class NetworkConformance : public ::testing::Test {
 protected:
     struct Pair {
         std::unique_ptr<Listener> listener;
-        std::unique_ptr<ByteStream> near;  // connected
-        std::unique_ptr<ByteStream> far;   // accepted
+        std::unique_ptr<ByteStream> near;  // the end that connected
+        std::unique_ptr<ByteStream> far;   // the end that was accepted
     };
 
     Deadline soon() { return Deadline::after(harness_.clock(), std::chrono::seconds{60}); }
@@ -56,7 +56,7 @@ protected:
         const std::vector<ByteView> pieces{as_bytes(text)};
         co_return co_await stream.write(pieces);
     }
-    // To the end of the stream.
+    // Reads to the end of the stream.
     static Task<Result<std::string>> read_all(ByteStream& stream) {
         std::string all;
         ByteBuffer into(64 * 1024);
@@ -129,7 +129,7 @@ TYPED_TEST_P(NetworkConformance, ManyBytesArriveWholeAndInOrder) {
 TYPED_TEST_P(NetworkConformance, AWriterWaitsForItsReader) {
     this->run([this]() -> Task<void> {
         auto pair = co_await this->connected();
-        // More than any buffer between two processes holds.
+        // Send more than any buffer between two processes can hold.
         constexpr std::size_t kPart = 1024 * 1024;
         constexpr std::size_t kParts = 24;
         std::size_t written = 0;

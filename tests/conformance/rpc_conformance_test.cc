@@ -82,8 +82,8 @@ protected:
     }
     Deadline after(std::chrono::nanoseconds duration) { return Deadline::after(harness_.clock(), duration); }
 
-    // /t.T/echo, /t.T/metadata (keys that begin with t-), /t.T/fail and /t.T/fail_unknown (with the code in the body),
-    // /t.T/fail_saying (the body), /t.T/wait (until release()), /t.T/huge.
+    // Serves these methods: /t.T/echo, /t.T/metadata (keys that begin with t-), /t.T/fail and /t.T/fail_unknown (with
+    // the code in the body), /t.T/fail_saying (the body), /t.T/wait (until release()), /t.T/huge.
     Result<Endpoint> serve(std::uint16_t port = 0) {
         return run([this, port]() -> Task<Result<Endpoint>> {
             std::map<std::string, rpc::Handler> handlers;
@@ -151,7 +151,7 @@ protected:
     Harness harness_;
     std::vector<std::unique_ptr<rpc::Server>> servers_;
     std::vector<std::unique_ptr<rpc::Channel>> channels_;
-    // On the executor.
+    // Access these members only on the executor.
     int waiting_ = 0;
     bool released_ = false;
     Signal changed_;
@@ -300,7 +300,7 @@ TYPED_TEST(RpcConformance, FindsARestartedServer) {
     this->stop_server();
     EXPECT_FALSE(this->call(to, "/t.T/echo", "2").ok());
     ASSERT_TRUE(this->serve(at.port).ok());
-    // A channel may back off before it reconnects. The loop has no other exit.
+    // A channel may back off before it reconnects. The loop ends only on success.
     Result<std::string> reply = this->call(to, "/t.T/echo", "3");
     while (!reply) {
         ASSERT_TRUE(reply.error().is(ErrorCode::kUnavailable)) << reply.error().to_string();
@@ -319,7 +319,7 @@ TYPED_TEST(RpcConformance, TimesOutWithUnknownFate) {
     ASSERT_FALSE(late.ok());
     EXPECT_TRUE(late.error().is(ErrorCode::kTimedOut)) << late.error().to_string();
     EXPECT_EQ(late.error().fate(), Fate::kUnknown);
-    // The server goes on with others, and the abandoned handler ends without harm.
+    // The server keeps serving other calls, and the abandoned handler ends harmlessly.
     EXPECT_EQ(*this->call(to, "/t.T/echo", "x"), "x");
     const auto no_time = this->call(to, "/t.T/echo", "x", -1ns);
     EXPECT_TRUE(no_time.error().is(ErrorCode::kTimedOut));

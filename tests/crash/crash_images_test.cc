@@ -20,7 +20,7 @@ protected:
     void SetUp() override { log_line::set_level(log_line::Level::kError); }
     void TearDown() override { log_line::set_level(log_line::Level::kInfo); }
 
-    // The first image of the slice that finds fault with a journal that breaks a rule.
+    // Returns the violation from the first image in the sample that detects the broken rule.
     static std::string first_violation(const log::JournalMutations& mutations) {
         const std::vector<JournalLife> lives = record_lives(mutations);
         const JournalImages images{lives, mutations};

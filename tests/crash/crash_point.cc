@@ -16,7 +16,7 @@ void apply(const DiskEvent& event, sim::SparseBytes& to) {
 
 void apply_name(const DiskEvent& event, std::map<std::string, std::size_t>& names) {
     if (!event.from.empty()) {
-        // The name may stand for another file by now.
+        // The name may refer to another file by now.
         const auto found = names.find(event.from);
         if (found != names.end() && found->second == event.file) names.erase(found);
     }

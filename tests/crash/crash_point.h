@@ -21,9 +21,9 @@ struct Piece {
 };
 
 struct CrashPoint {
-    std::vector<sim::SparseBytes> contents;    // by a file's number
+    std::vector<sim::SparseBytes> contents;    // indexed by file number
     std::map<std::string, std::size_t> names;  // the durable names
-    std::vector<std::size_t> unsynced;         // events, in order
+    std::vector<std::size_t> unsynced;         // the indexes of the unsynced events, in order
     std::vector<std::size_t> unsynced_names;
 };
 
@@ -39,7 +39,7 @@ public:
     ImageBuilder(const DiskTrace& trace, CrashPoint point) : trace_{trace}, point_{std::move(point)} {}
 
     void survive(const Piece& piece) { write(piece, {}); }
-    // Writes other bytes in the piece's place. REQUIRES: the piece belongs to a write, and `instead` has its length.
+    // Writes `instead` in place of the piece. REQUIRES: the piece belongs to a write, and `instead` has its length.
     void garble(const Piece& piece, ByteView instead) { write(piece, instead); }
     // `event` must be in unsynced_names.
     void survive_name(std::size_t event);

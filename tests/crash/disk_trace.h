@@ -21,21 +21,21 @@ struct DiskEvent {
     enum class Kind : std::uint8_t { kWrite, kZero, kResize, kSync, kName, kSyncDirectory };
     Kind kind = Kind::kWrite;
     std::size_t file = 0;      // the file's number, which survives renames
-    std::uint64_t offset = 0;  // kResize: the new size
+    std::uint64_t offset = 0;  // for kResize, the new size
     std::uint64_t length = 0;
-    ByteBuffer bytes = {};   // kWrite
-    std::string from = {};   // kName; empty: the file is made
-    std::string to = {};     // kName; empty: the file is removed
+    ByteBuffer bytes = {};   // for kWrite, the data
+    std::string from = {};   // for kName, the old name; empty if the file is created
+    std::string to = {};     // for kName, the new name; empty if the file is removed
     std::size_t covers = 0;  // a sync covers the events before this index
 };
 
 struct DiskTrace {
-    // Files that are there from the beginning have the first numbers, in the order of their names.
+    // The files in the initial image get the first numbers, in the order of their names.
     explicit DiskTrace(const sim::SimDisk::Image& image);
 
     sim::SimDisk::Image before;
     std::vector<DiskEvent> events;
-    std::map<std::string, std::size_t> names;  // as the process sees them
+    std::map<std::string, std::size_t> names;  // the names as the process sees them
     std::size_t files = 0;
 };
 
@@ -48,7 +48,7 @@ public:
     Task<Result<std::vector<std::string>>> list(std::string directory) override {
         return disk_.list(std::move(directory));
     }
-    // Durable on return, and there from the beginning in every image.
+    // Directories are durable on return, and exist from the start in every image.
     Task<Result<void>> create_directories(std::string path) override {
         return disk_.create_directories(std::move(path));
     }

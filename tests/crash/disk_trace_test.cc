@@ -11,7 +11,7 @@ namespace {
 
 ByteBuffer block_of(char value, std::size_t bytes = 4096) { return ByteBuffer(bytes, static_cast<std::byte>(value)); }
 
-// Everything that a journal does to a disk.
+// Performs every kind of disk operation that a journal uses.
 Task<Result<void>> work(Disk& disk) {
     MR_CO_TRY(auto file, co_await disk.open("/data/a.tmp", {.mode = OpenMode::kCreate}));
     MR_CO_TRY_VOID(co_await file->zero_fill(3 * 4096));

@@ -65,7 +65,7 @@ std::vector<FlipTarget> FileMap::flip_targets() const {
             const std::uint64_t end = batch.offset + batch.header.padded_bytes;
             if (used < end) places.insert({used, end - 1});
         }
-        // Where the next batch would begin, and behind it.
+        // Add the offset where the next batch would begin, and offsets after it.
         places.insert({file.end(), file.end() + 4, file.end() + kBlockBytes, file.bytes - 1});
         for (const std::uint64_t at : places) {
             if (at < file.bytes) targets.push_back({file.path, at});

@@ -23,7 +23,7 @@ struct CutTarget {
     std::string path;
     std::uint64_t bytes = 0;
 };
-// An empty `with`: the file is missing.
+// Two files to swap. If `with` is empty, the file is removed instead.
 struct SwapTarget {
     std::string path;
     std::string with;
@@ -43,7 +43,7 @@ public:
     // first damaged one on. At most the last batch and an empty one before it are unproven.
     Losses losses(const std::string& path, std::uint64_t begin, std::uint64_t end) const;
 
-    // The entry in whose body this byte lies.
+    // Returns the entry whose body contains this byte.
     std::optional<UnreadableEntry> entry_at(const std::string& path, std::uint64_t offset) const;
 
 private:
@@ -51,7 +51,7 @@ private:
         std::uint64_t offset = 0;
         log::BatchHeader header;
         std::vector<log::RecordHeader> records;
-        std::vector<std::uint32_t> bodies;  // from the batch's start
+        std::vector<std::uint32_t> bodies;  // the offsets of the bodies within the batch
     };
     struct MappedFile {
         std::string path;
@@ -62,7 +62,7 @@ private:
         }
     };
 
-    // Whether it is a batch that nothing proves durable.
+    // Whether nothing proves the batch durable.
     bool unproven(const Batch& batch) const {
         return batch.header.batch_seq > proven_ && (batch.header.flags & log::BatchHeader::kContinued) == 0;
     }

@@ -17,7 +17,7 @@ constexpr std::size_t kSubsetBlocks = 8;
 constexpr std::size_t kSectorBlocks = 16;
 constexpr std::size_t kSubsetNames = 6;
 constexpr std::uint32_t kAgainMoments = 24;
-constexpr std::uint32_t kAgainEvery = 5;  // moments of the first process
+constexpr std::uint32_t kAgainEvery = 5;  // kAgain images use every fifth crash point of the first process
 
 enum class Tear : std::uint32_t { kEndsAt, kBeginsAt, kWithout, kOnly, kCount };
 enum class Instead : std::uint32_t { kZeros, kOnes, kNoise, kNeighbour, kCount };
@@ -28,7 +28,7 @@ void survive_names(ImageBuilder& builder, const CrashPoint& point, std::uint64_t
     }
 }
 
-// With all unsynced changes, or with none.
+// Builds the image at crash point `at`, with either all unsynced changes or none.
 sim::SimDisk::Image image_at(const JournalLife& life, std::size_t at, bool all) {
     const CrashPoint& point = life.points[at];
     ImageBuilder builder{life.trace, point};
@@ -39,7 +39,7 @@ sim::SimDisk::Image image_at(const JournalLife& life, std::size_t at, bool all) 
     return builder.image();
 }
 
-// The pieces of the last unsynced write in sectors, and the ones before it in `others`.
+// Returns the last unsynced write, split into sectors. Puts the pieces of earlier changes into `others`.
 std::vector<Piece> last_write(const JournalLife& life, const CrashPoint& point, std::vector<Piece>& others) {
     std::vector<Piece> sectors;
     std::size_t last = SIZE_MAX;
@@ -55,7 +55,7 @@ ByteBuffer instead_of(const JournalLife& life, const Piece& piece, Instead what)
     const DiskEvent& event = life.trace.events[piece.event];
     ByteBuffer bytes(piece.length);
     SeededRandom noise{piece.offset};
-    // The next block of the write, or the one before.
+    // The neighbour is the next block of the write, or else the previous one.
     const std::uint64_t end = event.offset + event.length;
     const bool has_next = piece.offset + 2 * piece.length <= end;
     const std::uint64_t neighbour = has_next                                      ? piece.offset + piece.length
@@ -128,7 +128,7 @@ void make_crashed(const JournalLife& life, const ImageSpec& spec, JournalImage& 
     image.platters = builder.image();
 }
 
-// The first `a` of the unsynced changes, contents and names, in their order.
+// Caches the first `a` unsynced changes, to both contents and names, in order.
 void make_cached(const JournalLife& life, const ImageSpec& spec, JournalImage& image) {
     const CrashPoint& point = life.points[spec.point];
     image.platters = ImageBuilder{life.trace, point}.image();

@@ -21,11 +21,11 @@ enum class ImageClass : std::uint8_t {
     kSubset,  // every subset of the last blocks
     kTear,    // the last write loses its first or last sectors, one sector, or all but one
     kSector,  // a block becomes zeros, ones, noise, or a copy of its neighbour
-    kNames,   // every subset of the last names that were made, moved or removed
+    kNames,   // every subset of the last file creations, renames and removals
     kCache,   // only the process dies, so recovery sees data that is only in the page cache
     kAgain,   // recovery itself crashes, at each possible moment
     // Damage to synced files. Recovery must either name the damaged file or keep all guarantees.
-    kFlip,  // one bit
+    kFlip,  // one bit is flipped
     kCut,   // a file has the wrong length
     kSwap,  // two files have each other's contents, or one is missing
     kCount
@@ -44,7 +44,7 @@ struct ImageSpec {
 // A change that is in the page cache only.
 struct CachedChange {
     DiskEvent event;
-    std::string path;         // of the file that it changes
+    std::string path;         // the file that it changes
     sim::SparseBytes synced;  // for a new file: the contents synced before its name
 };
 
@@ -54,7 +54,7 @@ struct JournalImage {
     Bounds bounds;
     // The files that the test damaged. If there are none, any failure is the journal's fault.
     std::vector<std::string> damaged;
-    std::string damage;    // in words
+    std::string damage;    // a description of the damage
     bool missing = false;  // one of the damaged files is missing
     Losses losses;
     std::optional<UnreadableEntry> unreadable;
@@ -66,11 +66,11 @@ public:
     JournalImages(const std::vector<JournalLife>& lives, const log::JournalMutations& mutations)
         : lives_{lives}, mutations_{mutations} {}
 
-    // Every image there is.
+    // Lists all possible images.
     std::vector<ImageSpec> all() const;
     // Orders the specs so that every prefix samples all classes, lives and moments.
     static void shuffle(std::vector<ImageSpec>& specs);
-    // Returns nothing if a planted mistake kept the process that should crash from starting.
+    // Returns nothing if a planted defect prevented the start of the process that should crash.
     std::optional<JournalImage> make(const ImageSpec& spec) const;
 
 private:

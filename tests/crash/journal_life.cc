@@ -17,7 +17,7 @@ constexpr ContainerId kOther{7};
 
 class Player {
 public:
-    // `seed`: another one for each process, so that no two files have the same salt, and no two entries the same body.
+    // Each process needs a different `seed`, so that no two files share a salt and no two entries share a body.
     Player(std::uint64_t seed, sim::SimDisk::Image before, Histories past, const log::JournalMutations& mutations)
         : world_{seed},
           trace_{std::move(before)},
@@ -70,7 +70,7 @@ public:
         histories_[id].truncated(now(), first);
     }
 
-    // Long enough for a witness, and for files to be made and disposed of.
+    // Waits long enough for the journal to write a witness, and to create and remove files.
     void idle() { world_.run_for(1s); }
 
     void close() { session_->close(); }

@@ -6,7 +6,7 @@
 namespace millrace::crash {
 namespace {
 
-constexpr std::uint64_t kFileBytes = 1024 * 1024;  // the smallest
+constexpr std::uint64_t kFileBytes = 1024 * 1024;  // the smallest allowed size
 
 }  // namespace
 

@@ -48,7 +48,7 @@ public:
     // Reads all logs. Describes any violation of the bounds, or returns an empty string.
     std::string check(const Bounds& bounds, const Losses& losses = {},
                       const std::optional<UnreadableEntry>& unreadable = std::nullopt);
-    // REQUIRES: opened.
+    // REQUIRES: open() has succeeded.
     log::DurableLog& log(ContainerId id) { return *logs_.at(id); }
     FoundLog found(ContainerId id);
     void close();

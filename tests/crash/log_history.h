@@ -24,10 +24,10 @@ struct Body {
 ByteBuffer bytes_of(const Body& body);
 
 struct LogBounds {
-    std::uint64_t epoch = 0;                                // of the last acknowledged takeover
+    std::uint64_t epoch = 0;                                // the epoch of the last acknowledged takeover
     std::vector<Body> sent;                                 // entries 1, 2, ... in order
-    std::size_t promised = 0;                               // the prefix of `sent` that must survive
-    std::uint64_t first = 1;                                // acknowledged
+    std::size_t promised = 0;                               // the length of the prefix of `sent` that must survive
+    std::uint64_t first = 1;                                // the last acknowledged first index
     std::map<std::uint64_t, std::string> anchors{{1, ""}};  // the anchor for each first index that the log may have
 };
 

@@ -11,7 +11,7 @@ protected:
     // An event's first character is its key.
     using ByKey = std::map<char, std::vector<std::string>>;
 
-    // Writes in each of several epochs whose segments overlap unevenly.
+    // Writes events in each of several epochs whose segments overlap unevenly.
     ByKey write_and_scale() {
         ByKey written;
         const auto writer = client_->create_writer(stream_).value();

@@ -85,7 +85,7 @@ protected:
             EXPECT_TRUE(writer->write("key" + std::to_string(i % 20), std::to_string(i)));
         EXPECT_TRUE(writer->close());
     }
-    // From the head to the present end.
+    // Reads from the head to the current tail.
     std::set<int> read() {
         ReaderOptions options;
         options.until = client_->streams().tail(kStream).value();
@@ -170,7 +170,7 @@ TEST_F(ControllerProtocol, AnUpdateGivesTheStreamTheSegmentsThatItAsksForUnderIt
     EXPECT_EQ(read(), numbers(0, event - 1));
 }
 
-// The calls of a reader group in Java, from its creation to its end, in their order.
+// Replays the calls of a Java reader group in order, from its creation to its end.
 TEST_F(ControllerProtocol, AReaderGroupFindsEverythingThatItLooksFor) {
     write(1, 100);
     pb::ReaderGroupConfiguration config;
@@ -196,7 +196,7 @@ TEST_F(ControllerProtocol, AReaderGroupFindsEverythingThatItLooksFor) {
         EXPECT_EQ(segments.delegationtoken(), "");
         EXPECT_EQ(ask<pb::DelegationToken>("getDelegationToken", info(name)).delegationtoken(), "");
         EXPECT_NE(ask<pb::NodeUri>("getURI", segments.segmentranges(0).segmentid()).port(), 0);
-        // It is there for the segment store, too: an event goes in and comes back.
+        // The stream exists in the segment store too: an event can be written and read back.
         auto writer = client_->create_writer(name).value();
         ASSERT_TRUE(writer->write("k", "state"));
         ASSERT_TRUE(writer->close());

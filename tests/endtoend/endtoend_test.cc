@@ -47,7 +47,7 @@ protected:
         return stream;
     }
 
-    // Everything up to the end of the stream or, when it is not sealed, up to `until`.
+    // Reads to the end of the stream, or up to `until` if the stream is not sealed.
     std::vector<Event> read_all(const StreamName& stream, ReaderOptions options = {}) {
         if (!options.until) options.until = client_->streams().tail(stream).value();
         auto reader = client_->create_reader(stream, std::move(options)).value();
@@ -69,7 +69,7 @@ protected:
         return events;
     }
 
-    // Payloads are "<key> <sequence>": every sequence of every key once, rising.
+    // Payloads are "<key> <sequence>". Each key's sequence numbers must appear exactly once, in order.
     static void expect_exactly_once_in_order(const std::vector<Event>& events, int keys, int events_per_key) {
         std::map<std::string, int> last;
         for (const Event& event : events) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A Millrace in this process, for tests: metadata store, segment store and controller on one shard,
-// with a temporary directory that lives as long as the object. stop() and start() keep ports and
-// data, as a restarted server does.
+// An in-process Millrace server for tests. It runs the metadata store, segment store and controller on one shard, with
+// a temporary directory that lives as long as the object. stop() and start() keep ports and data, as a restarted server
+// does.
 // Thread rule: the test's thread.
 #pragma once
 
@@ -19,11 +19,11 @@ public:
     LocalCluster();
     ~LocalCluster();
 
-    // Test failures are reported by aborting: a test without its server means nothing.
+    // Aborts on failure, because a test cannot run without its server.
     void start();
     void stop();
 
-    // "127.0.0.1:port"; the same after a restart.
+    // Returns "127.0.0.1:port". The address stays the same after a restart.
     std::string controller() const;
 
 private:

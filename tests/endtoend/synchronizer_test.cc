@@ -21,7 +21,7 @@ protected:
 TEST_F(Synchronizers, ConcurrentUpdatesDrawDistinctNumbersAcrossCompactions) {
     const auto draw = [this] {
         Counter counter;
-        counter.value = 1000;  // loses against the stored state
+        counter.value = 1000;  // the stored state overrides this value
         const auto synchronizer = client_->create_synchronizer(stream_, counter).value();
         std::set<std::int64_t> numbers;
         for (int i = 1; i <= 30; ++i) {

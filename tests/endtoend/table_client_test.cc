@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace/table.h against a real server.
+// Tests millrace/table.h against a real server.
 #include <gtest/gtest.h>
 
 #include <future>
@@ -72,7 +72,7 @@ TEST_F(TableClient, RefusesBadBatchesAndCarriesTheLargestOnes) {
     for (int i = 0; i < 9; ++i) batch.push_back({{"k", std::to_string(i)}, largest});
     EXPECT_EQ(table_->put_all(batch).error().code(), ErrorCode::kTooLarge);
     batch.pop_back();
-    // A callback is never blocked, so together these exceed a connection's send queue.
+    // Calls from a callback never block, so together these puts exceed a connection's send queue.
     table_->get_async({"k"}, [&](const auto&) {
         EXPECT_FALSE(table_->wait());
         for (int i = 0; i < 5; ++i) table_->put_async(batch, expect_stored);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: what docs/formats says about our files is true to the byte. Method: the bytes that a page gives as examples
-// are decoded, must say what the page's text says of them, and must be what the code writes.
+// Goal: docs/formats describes our files exactly. Method: the test decodes each page's example bytes. They must mean
+// what the page says, and must match what the code writes.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -27,7 +27,8 @@ bool is_hex(const std::string& text) {
     });
 }
 
-// Lines that begin with four blanks: "    Name: hex digits", which go on in lines without a name.
+// Parses a page's examples. They are indented by four spaces, have the form "Name: hex digits", and may continue on
+// lines without a name.
 class PageExamples {
 public:
     explicit PageExamples(const std::string& page) : page_{page} {
@@ -51,7 +52,7 @@ public:
             }
         }
     }
-    // Each must be asked for: an example that nobody decodes proves nothing.
+    // Checks that the test used every example, because an example that is never decoded proves nothing.
     ~PageExamples() {
         for (const auto& [name, digits] : digits_) ADD_FAILURE() << page_ << ": nobody decodes the example " << name;
     }
@@ -188,7 +189,7 @@ TEST(ContainerPage, ExamplesAreWhatTheCodeReadsAndWrites) {
         out = {};
         container::encode_entry_header({first, continuing}, out);
         EXPECT_EQ(to_hex(out), to_hex(bytes)) << name;
-        bytes.append(as_bytes("12345"));  // what continues must be there
+        bytes.append(as_bytes("12345"));  // the continuing bytes must be present
         const auto header = container::decode_entry_header(bytes.view());
         ASSERT_TRUE(header.ok()) << header.error().to_string();
         EXPECT_EQ(header->first_of_epoch, first);

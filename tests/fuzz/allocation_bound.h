@@ -2,8 +2,7 @@
 //
 // Limits a decoder's memory use, to catch allocations based on an unchecked length. With the address sanitizer, as in
 // the fuzzers, it counts all allocations of this thread. Otherwise it counts only operator new and delete, which
-// excludes aligned I/O buffers.
-// Lifetime: around the decoding, one at a time in a thread.
+// excludes aligned I/O buffers. Lifetime: it spans the decoding; only one may exist per thread.
 #pragma once
 
 #include <cstddef>

@@ -86,7 +86,7 @@ void check_cut(const std::vector<ByteBuffer>& operations, std::size_t step) {
     std::vector<Bytes> entries;
     for (std::size_t at = 0; at < stream.size() || at == 0; at += step) {
         const std::size_t size = std::min(step, stream.size() - at);
-        // The end of the operation that this entry goes on with.
+        // Find the end of the operation that this entry continues.
         const auto begins_here = at == 0 || std::ranges::find(ends, at) != ends.end();
         const auto end = std::ranges::upper_bound(ends, at);
         container::EntryHeader header;

@@ -27,7 +27,7 @@ using namespace millrace::controller;
 namespace pb = service::pb;
 
 constexpr std::size_t kControllerMemoryBytes = 16 * 1024 * 1024;
-// As many segments as a stream may have, in the fake segment store too.
+// Enough memory for a stream with the maximum number of segments, including those in the fake segment store.
 constexpr std::size_t kRequestMemoryBytes = 64 * 1024 * 1024;
 const StreamName kStream{"s", "x"};
 

@@ -35,7 +35,7 @@ inline ByteBuffer contents_of(const std::filesystem::path& path) {
     return bytes;
 }
 
-// In an order that does not depend on the file system.
+// Lists the entry's corpus files in an order that does not depend on the file system.
 inline std::vector<std::filesystem::path> files_of(const std::string& entry) {
     std::vector<std::filesystem::path> files;
     for (const auto& file : std::filesystem::directory_iterator{kCorpus / entry}) files.push_back(file.path());

@@ -27,7 +27,7 @@ TEST(FuzzCorpus, IsWhatTheProgramMakes) { expect_seeds_are_kept(wire_seeds()); }
 
 TEST(FuzzCorpus, IsSurvivedAndSoAreItsMutations) { run_corpus(entries(), 100); }
 
-// A writer with a few appends in all their forms.
+// Builds a conversation in which a writer sends a few appends in every form.
 ByteBuffer append_conversation(Dice& dice) {
     ByteBuffer out;
     WriterId writer;

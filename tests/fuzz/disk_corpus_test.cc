@@ -18,7 +18,7 @@ const Entries& decoders() {
     return kEntries;
 }
 
-// In the simulator: some thousand times slower than a decoder alone.
+// These entries run in the simulator, which is thousands of times slower than a decoder alone.
 const Entries& whole_readers() {
     static const Entries kEntries{{"controller_records", controller_records},
                                   {"controller_requests", controller_requests},

@@ -70,10 +70,10 @@ void add_containers(std::vector<Seed>& seeds) {
         stream.append(bytes.view());
         seeds.push_back({"container_operation", name, std::move(bytes)});
     }
-    // Entries of a log, each with its length before it; the second goes on with what the first began.
+    // Log entries, each prefixed with its length. The second continues an operation from the first.
     ByteBuffer entries = from_hex("00");
     const std::size_t cut = stream.size() / 2 + 3;
-    std::size_t end = 0;  // of the operation that is cut
+    std::size_t end = 0;  // the end of the operation that is split
     for (const auto& [name, bytes] : operations()) {
         if (end < cut) end += bytes.size();
     }
@@ -159,7 +159,7 @@ ByteBuffer after_kind(std::uint8_t kind, ByteView bytes) {
 
 void add_journal_records(std::vector<Seed>& seeds) {
     using namespace log;
-    constexpr std::size_t kFileFields = 64;  // the rest is zeros, which the entry adds
+    constexpr std::size_t kFileFields = 64;  // the rest is zeros, which the fuzz entry adds
     ByteBuffer block(kBlockBytes);
     FileHeader file;
     file.file_seq = 26;
@@ -199,16 +199,17 @@ void add_journal_records(std::vector<Seed>& seeds) {
     seeds.push_back({"journal_records", "retired", after_kind(4, retired.view())});
 }
 
-// In the language of described_journal.h. A file: traits, number of batches, the batches, blocks behind them, what they
-// are full of. A batch: traits, number of records, the records: 0 entry (log, length), 2 promise (log), 3 truncation
-// (log, by how much, length of the anchor), 4 retired (file), 5 anything, 6 log states, 7 list of files.
+// These seeds use the format of described_journal.h. A file lists its traits, the number of batches, the batches, the
+// number of blocks after them, and those blocks' filling. A batch lists its traits, the number of records, and the
+// records: 0 entry (log, length), 2 promise (log), 3 truncation (log, by how much, length of the anchor), 4 retired
+// (file), 5 arbitrary, 6 log states, 7 list of files.
 void add_journal_directories(std::vector<Seed>& seeds) {
     const auto add = [&](const char* name, std::string_view hex) {
         seeds.push_back({"journal_directory", name, from_hex(hex)});
     };
-    // One file: two logs taken over, entries, the witness.
+    // One file with takeovers of two logs, some entries and a witness.
     add("one-file", "00  00 03  00 03 0200 0201 000005  00 02 000020 000103  00 00  00 00");
-    // Three files, in the first of them two logs; a truncation with an anchor, and the first file retired.
+    // Three files. The first holds two logs and is retired after a truncation with an anchor.
     add("three-files",
         "02"
         "00 03  00 02 0200 0201  00 02 000005 0001ff  00 00  00 00"
@@ -222,9 +223,9 @@ void add_journal_directories(std::vector<Seed>& seeds) {
     add("unproven-tail-without-owner", "00  00 02  00 00  00 01 000000  00 00");
     // A batch in the middle is overwritten: offset 8,300 of the first file.
     add("damage", "00  00 03  00 02 0200 000005  00 01 000020  00 00  00 00  00 6c20 00 01");
-    // The newest file says that there is a newer one, and one that was not finished.
+    // The newest file claims to have a successor, and another file was never finished.
     add("continued", "01  00 02  00 02 0200 000005  04 00  01 00   40 00 00 00");
-    // Anything: records, states and lists with numbers out of nowhere.
+    // Arbitrary records, states and lists with meaningless numbers.
     add("anything",
         "00  00 04  00 01 0200"
         "  00 01 05 01 00000000 0100000000000000 ffffffffffffffff 02 6162"

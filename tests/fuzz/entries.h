@@ -10,13 +10,13 @@
 
 namespace millrace::fuzz {
 
-// From a peer:
+// Input from a peer:
 
 // Decodes a sequence of frames and encodes them again.
 void frames(ByteView input);
 // Feeds one connection's append frames to the assembler.
 void appends(ByteView input);
-// The bytes of a segment through the event splitter, whole and in pieces.
+// Feeds a segment's bytes to the event splitter, both whole and in pieces.
 void events(ByteView input);
 
 // A request to a bookie, or its response, and the entry in it.
@@ -25,15 +25,14 @@ void bookie_messages(ByteView input);
 void ledger_header(ByteView input);
 // What Millrace's bookie stores about a ledger.
 void ledger_state(ByteView input);
-// What other programs may write into BookKeeper's nodes in ZooKeeper: metadata of a ledger, the registration of a
-// bookie, the layout.
+// The data that other programs may write to BookKeeper's znodes: ledger metadata, a bookie's registration, the layout.
 void bookkeeper_nodes(ByteView input);
 
 // A request to the controller: which call, and its message.
 void controller_requests(ByteView input);
 
-// From a disk. Mutations almost never produce a valid checksum, so each entry runs its input twice: unchanged, and with
-// checksums and lengths repaired. Accepted input is encoded and decoded again.
+// Input from a disk. Mutations almost never produce a valid checksum, so each entry runs its input twice: unchanged,
+// and with checksums and lengths repaired. Accepted input is encoded and decoded again.
 
 // Headers, batches and record bodies of journal files.
 void journal_records(ByteView input);
@@ -50,7 +49,7 @@ void object(ByteView input);
 void snapshot(ByteView input);
 // The files that identify a directory (store format, storage mark), and the names of objects and journal files.
 void marks(ByteView input);
-// Rows of the embedded metadata store, each by itself, and a store that consists of them.
+// Rows of the embedded metadata store, both individually and as a whole store.
 void metadata_rows(ByteView input);
 // A copy of a cluster's metadata, and a recovery from it.
 void metadata_copy(ByteView input);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One entry as a libFuzzer program; MR_FUZZ_ENTRY names it.
+// Wraps the fuzz entry that MR_FUZZ_ENTRY names as a libFuzzer program.
 #include <cstddef>
 #include <cstdint>
 #include <span>

@@ -2,7 +2,8 @@
 //
 // Compares the read-only JournalView with a real Journal. The journal must reject any directory that the view rejects,
 // and if both accept it they must return the same contents. A restart must then return those contents again, plus the
-// new appends. A journal that salvages, as a bookie's does, must accept at least as much, and then its own result.
+// new appends. A journal that salvages, as a bookie's does, must accept at least as much, and must then accept the
+// directory that it leaves.
 #include <cstdio>
 #include <map>
 #include <optional>
@@ -24,14 +25,14 @@ namespace {
 using namespace millrace::log;
 
 constexpr std::size_t kMiB = 1024 * 1024;
-// Buffers for reading of 1 MiB each; the rest is bookkeeping.
+// Mostly read buffers of 1 MiB each; the rest is bookkeeping.
 constexpr std::size_t kJournalMemoryBytes = 32 * kMiB;
 const std::string kJournalDirectory = "/data/journal";
 
 struct LogContents {
     std::uint64_t epoch = 0;
     std::uint64_t first = 0;
-    std::vector<std::optional<ByteBuffer>> entries;  // from `first` on; empty: damaged where it was durable
+    std::vector<std::optional<ByteBuffer>> entries;  // from `first` on; empty for a durable entry that is damaged
     ByteBuffer anchor;
     bool operator==(const LogContents&) const = default;
 };
@@ -114,7 +115,7 @@ std::vector<ContainerId> ids_of(const Contents& contents) {
     return ids;
 }
 
-// As the next owner finds it.
+// Returns the contents as the next owner finds them.
 Contents taken_over(Contents contents) {
     for (auto& [id, log] : contents) ++log.epoch;
     return contents;

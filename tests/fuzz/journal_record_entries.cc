@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The blocks and bodies of journal files, each by itself. The first byte of an input says which it is.
+// Fuzzes the individual blocks and record bodies of journal files. The input's first byte selects the kind.
 #include <algorithm>
 
 #include "common/base/binary.h"
@@ -19,7 +19,7 @@ using namespace millrace::log;
 constexpr std::size_t kFileChecksumAt = 12;
 constexpr std::size_t kBatchChecksumAt = 4;
 
-// Inputs are short, blocks are long: the rest is zeros.
+// Pads the input with zeros, because inputs are shorter than blocks.
 ByteBuffer padded(ByteView input, std::size_t bytes) {
     ByteBuffer block = own_buffer(input.first(std::min(input.size(), bytes)));
     const std::size_t given = block.size();
@@ -58,7 +58,7 @@ void check_batch(ByteView bytes, std::uint64_t salt) {
         check_refusal(header.error());
         return;
     }
-    if (header->padded_bytes > bytes.size()) return;  // recovery would have said that the file ends
+    if (header->padded_bytes > bytes.size()) return;  // recovery would report a truncated file
     const auto records = decode_records(*header, bytes);
     if (!records) {
         check_refusal(records.error());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// An object of long-term storage, read as verification reads it: header, footer, each extent, or the snapshot in it.
+// Reads an object of long-term storage as verification does: its header, footer and each extent, or its snapshot.
 #include <algorithm>
 
 #include "common/base/binary.h"
@@ -86,7 +86,7 @@ void make_object_fit(ByteBuffer& bytes) {
 
 void check_whole_object(ByteView bytes) {
     OneObject storage{bytes};
-    // The name that the object gives itself, so that it is not refused for that alone.
+    // Use the name from the object's own header, so that a name mismatch alone does not reject it.
     storage::ObjectName name;
     if (bytes.size() >= kObjectHeaderBytes) {
         if (const auto header = tiering::decode_object_header(own_buffer(bytes.first(kObjectHeaderBytes)).view())) {
@@ -105,7 +105,7 @@ void check_whole_object(ByteView bytes) {
     std::uint64_t data_end = kObjectHeaderBytes;
     for (const auto& extent : checked->footer.extents) data_end += extent.length;
     const ByteBuffer end = tiering::encode_object_end(checked->footer, data_end);
-    // Behind the trailer's checksum are zeros that readers do not look at.
+    // Readers ignore the zeros after the trailer's checksum.
     const std::size_t checked_bytes = end.size() - (kObjectTrailerBytes - kTrailerChecksumAt - 4);
     MR_CHECK(data_end + end.size() == bytes.size());
     MR_CHECK(std::ranges::equal(end.view().first(checked_bytes), bytes.subspan(data_end, checked_bytes)));

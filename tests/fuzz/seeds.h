@@ -14,7 +14,7 @@ namespace millrace::fuzz {
 
 struct Seed {
     std::string entry;  // a name from entries.h; also the folder
-    std::string name;   // the file
+    std::string name;   // the file's name
     ByteBuffer bytes;
 };
 

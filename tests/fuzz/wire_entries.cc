@@ -34,8 +34,8 @@ void check_round_trip(const wire::Message& message) {
     MR_CHECK(wire::describe(message) == wire::describe(*again));
 }
 
-// The next frame, or nothing at the end. A damaged length is taken for "all the rest", so that the
-// payload still gets its chance.
+// Returns the next frame, or nothing at the end. A damaged length is treated as the rest of the input, so that the
+// payload still reaches the decoder.
 std::optional<wire::Frame> next_frame(ByteView& input) {
     if (input.size() < wire::kFrameHeaderBytes) return std::nullopt;
     const auto header = wire::read_frame_header(input.first(wire::kFrameHeaderBytes));

@@ -31,7 +31,7 @@ ByteBuffer conversation(std::initializer_list<wire::Message> messages) {
     return out;
 }
 
-// A block of "hello" and whatever `nested` is.
+// Returns a block with the event "hello", followed by the frame of `nested`.
 Bytes block_with(const wire::Message& nested) {
     ByteBuffer block = framed_events({"hello"});
     wire::encode(nested, block);

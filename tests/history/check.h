@@ -43,7 +43,7 @@ inline constexpr std::size_t kViolationsKept = 20;
 // Returns the violations, sorted by rule and then by event.
 std::vector<Violation> check_history(const History& history);
 
-// One line each; for messages of tests.
+// Formats one line per violation, for test messages.
 std::string to_text(const std::vector<Violation>& violations);
 
 }  // namespace millrace::history

@@ -34,7 +34,7 @@ struct TransactionFate {
 struct EventCheck {
     // A reader or group that read a stream to its end.
     struct Complete {
-        std::uint32_t stream;  // a name
+        std::uint32_t stream;  // an interned name
         std::uint32_t reader = 0;
         bool is_group = false;
         std::uint32_t group = 0;
@@ -44,7 +44,7 @@ struct EventCheck {
     // What a complete reader saw of a transaction.
     struct Seen {
         std::uint64_t seen = 0;
-        std::uint64_t missing = 0;  // acknowledged ones
+        std::uint64_t missing = 0;  // counts acknowledged events only
         std::string one_seen;
         std::string one_missing;
     };
@@ -52,11 +52,11 @@ struct EventCheck {
     const History& h;
     Findings& findings;
     std::vector<Complete> completes;
-    std::map<std::uint32_t, std::vector<std::size_t>> completes_of;  // by stream
+    std::map<std::uint32_t, std::vector<std::size_t>> completes_of;  // keyed by stream
     std::map<std::uint32_t, TransactionFate> transactions;
-    std::map<std::pair<std::size_t, std::uint32_t>, Seen> seen;  // by complete, transaction
+    std::map<std::pair<std::size_t, std::uint32_t>, Seen> seen;  // keyed by (complete reader, transaction)
     std::map<std::uint32_t, std::int64_t> cuts;                  // the truncation offset, by segment
-    std::map<std::uint32_t, Time> last_cut;                      // by stream: when its last truncation was answered
+    std::map<std::uint32_t, Time> last_cut;                      // when each stream's last truncation was acknowledged
     std::vector<std::uint32_t> transaction_of_read;              // parallel to reads; empty without transactions
 
     EventCheck(const History& history, Findings& to) : h{history}, findings{to} {
@@ -153,7 +153,7 @@ struct EventCheck {
         return fate;
     }
 
-    // All records of one event.
+    // Checks all records of one event.
     void check_event(const WriteFate& write, const std::vector<std::uint32_t>& order, std::size_t begin,
                      std::size_t end, std::uint32_t flow, std::uint64_t sequence, std::vector<bool>& lower_seen) {
         bool below_cut = false;
@@ -334,7 +334,7 @@ struct EventCheck {
         }
     }
 
-    // V6 and the pieces of V7.
+    // Checks V6, and the part of V7 that keeps a transaction's events contiguous.
     void by_place() {
         std::vector<std::uint32_t> order(h.reads.size());
         std::iota(order.begin(), order.end(), 0U);
@@ -344,7 +344,7 @@ struct EventCheck {
             return std::tuple{left.segment, left.offset, a} < std::tuple{right.segment, right.offset, b};
         });
         std::map<std::uint32_t, std::uint32_t> ended_in;  // transaction -> the segment where its piece has ended
-        std::uint32_t open = 0;                           // the transaction whose piece goes on
+        std::uint32_t open = 0;                           // the transaction whose piece is still in progress
         const ReadRow* before = nullptr;
         for (const std::uint32_t index : order) {
             const ReadRow& read = h.reads[index];
@@ -380,7 +380,7 @@ struct EventCheck {
         }
     }
 
-    // V3, and the rest of V6: a reader that starts after a truncation sees no truncated event.
+    // Checks V3, and the rest of V6: a reader that starts after a truncation sees no truncated event.
     void by_reader() {
         std::unordered_map<std::uint64_t, std::uint64_t> last;  // (reader, flow) -> sequence
         last.reserve(h.flows.size());

@@ -77,7 +77,7 @@ struct GroupCheck {
     struct Holding {
         std::uint32_t reader = 0;
         bool held = false;
-        bool certain_offset = false;  // `offset` is where the last holder let go
+        bool certain_offset = false;  // `offset` is where the last holder released the segment
         std::int64_t offset = 0;
     };
 
@@ -88,7 +88,7 @@ struct GroupCheck {
         std::sort(order.begin(), order.end(), [](const Assignment* a, const Assignment* b) {
             return std::tie(a->group, a->revision, a) < std::tie(b->group, b->revision, b);
         });
-        std::map<std::pair<std::uint32_t, std::uint32_t>, Holding> holdings;  // (group, segment)
+        std::map<std::pair<std::uint32_t, std::uint32_t>, Holding> holdings;  // keyed by (group, segment)
         std::set<std::pair<std::uint32_t, std::uint32_t>> had;                // (reader, segment)
         std::set<std::uint32_t> groups;
         for (const Assignment* one : order) {

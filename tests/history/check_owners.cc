@@ -38,7 +38,7 @@ void check_acks_in_time(const std::string& resource, std::vector<const OwnerAck*
     // Visit the highest epoch first, and track the earliest acknowledgement of all higher epochs.
     std::sort(acks.begin(), acks.end(),
               [](const auto* a, const auto* b) { return std::tie(b->epoch, a) < std::tie(a->epoch, b); });
-    const OwnerAck* earliest = nullptr;  // of higher epochs
+    const OwnerAck* earliest = nullptr;  // the earliest acknowledgement of a higher epoch
     for (std::size_t begin = 0; begin < acks.size();) {
         std::size_t end = begin;
         const OwnerAck* next = earliest;
@@ -73,7 +73,7 @@ void check_acks_in_log(const std::string& resource, std::vector<const OwnerAck*>
                          "two epochs acknowledged the same place, " + std::to_string(one->position) + ": " +
                              one->owner + " and " + highest->owner);
         }
-        // Within an epoch the furthest place is what counts.
+        // Within an epoch, only the highest log position matters.
         if (highest == nullptr || one->epoch >= highest->epoch) highest = one;
     }
 }

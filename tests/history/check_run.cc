@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// V10 to V12.
+// Checks the rules about the run as a whole: limits, exits, and enough work (V10 to V12).
 #include <map>
 #include <set>
 
@@ -19,7 +19,7 @@ void check_bounds(const History& history, Findings& findings) {
 }
 
 void check_exits(const History& history, Findings& findings) {
-    std::map<std::string, std::uint64_t> ends;  // faults that ended it and are not yet accounted for
+    std::map<std::string, std::uint64_t> ends;  // by process: injected faults that no exit has matched yet
     for (const Fault& one : history.faults) {
         if (!one.process.empty()) ++ends[one.process];
     }

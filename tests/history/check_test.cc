@@ -51,7 +51,7 @@ std::set<int> rules_of(const std::vector<Violation>& violations) {
     return rules;
 }
 
-// Four events of key a, two of b; a reader that has all of them.
+// Four events with key a, two with key b, and a reader that got them all.
 std::vector<Record> simple() {
     std::vector<Record> all;
     for (std::uint64_t n = 1; n <= 4; ++n) all.push_back(write_of("a", n));
@@ -91,7 +91,7 @@ std::vector<Record> with(std::vector<Record> records, std::vector<Record> more) 
 
 TEST(History, OfASimpleRunIsClean) { EXPECT_CLEAN(simple()); }
 
-// V1
+// Rule V1: a complete read returns every acknowledged event.
 
 TEST(V1, FindsAnAcknowledgedEventThatIsMissing) {
     const auto lost = without<Read>(simple(), [](const Read& read) { return read.key == "a" && read.sequence == 3; });
@@ -100,7 +100,7 @@ TEST(V1, FindsAnAcknowledgedEventThatIsMissing) {
     EXPECT_EQ(found[0].rule, Rule::kAckedIsThere);
     EXPECT_EQ(found[0].event, "s/t w/a #3");
     EXPECT_THAT(found[0].evidence, HasSubstr("reader r"));
-    // Also when all events of a key are missing.
+    // The checker also notices when all events of a key are missing.
     EXPECT_RULES(without<Read>(simple(), [](const Read& read) { return read.key == "b"; }), 1);
 }
 
@@ -113,7 +113,7 @@ TEST(V1, TakesUnknownOutcomesThatAppearOrNot) {
         if (write.sequence == 2) write.outcome = Outcome::kUnknown;
     }));
     EXPECT_CLEAN(with(simple(), {write_of("a", 5, Outcome::kUnknown), write_of("c", 1, Outcome::kUnknown)}));
-    // Logged before it was sent, and once more when the outcome was known.
+    // The write is logged before it is sent, and again when its outcome is known.
     EXPECT_CLEAN(with(simple(), {write_of("a", 1, Outcome::kUnknown)}));
     EXPECT_RULES(with(simple(), {write_of("c", 1, Outcome::kUnknown), write_of("c", 1)}), 1);
 }
@@ -123,29 +123,29 @@ TEST(V1, TakesWhatWasTruncated) {
         without<Read>(simple(), [](const Read& read) { return read.key == "a" && read.sequence <= 2; });
     const Truncation cut{.stream = "s/t", .segment = "0", .offset = 60};
     EXPECT_CLEAN(with(headless, {cut}));
-    // A reader that still got it from before the cut.
+    // An early reader got the events before they were truncated.
     EXPECT_CLEAN(with(headless, {cut, read_of("early", "0", 20, "a", 1), read_of("early", "0", 40, "a", 2)}));
     EXPECT_CLEAN(with(headless, {Truncation{.stream = "s/t", .segment = "0"}, read_of("early", "0", 20, "a", 1)}));
 }
 
 TEST(V1, FindsWhatATruncationDoesNotExplain) {
     const Truncation cut{.stream = "s/t", .segment = "0", .offset = 60, .end = 1000};
-    // Between events that are there.
+    // The missing event lies between events that still exist.
     const auto hole = without<Read>(simple(), [](const Read& read) { return read.key == "a" && read.sequence == 3; });
     EXPECT_RULES(with(hole, {cut}), 1);
-    // Written after the cut was made.
+    // The missing event was written after the truncation.
     const auto headless =
         without<Read>(simple(), [](const Read& read) { return read.key == "a" && read.sequence == 1; });
     EXPECT_RULES(with(changed<Write>(headless, [](Write& write) { write.begin = 2000; }), {cut}), 1);
-    // Seen beyond the cut.
+    // Another reader saw the missing event beyond the truncation point.
     EXPECT_RULES(with(headless, {cut, read_of("early", "0", 61, "a", 1)}), 1, 6);
 }
 
-// V2
+// Rule V2: no event is stored or delivered twice.
 
 TEST(V2, FindsAnEventThatIsStoredTwice) {
     EXPECT_RULES(with(simple(), {read_of("r", "0", 200, "a", 4)}), 2);
-    // Seen by two readers, once each; of an unknown outcome, too.
+    // Two readers may each see an event once, even if its outcome is unknown.
     auto unknown = changed<Write>(simple(), [](Write& write) { write.outcome = Outcome::kUnknown; });
     unknown = with(unknown, {Floor{"acked", 0}});
     EXPECT_CLEAN(unknown);
@@ -157,7 +157,7 @@ TEST(V2, FindsAnEventThatAReaderGetsTwice) {
     EXPECT_CLEAN(with(simple(), {read_of("other", "0", 80, "a", 4)}));
 }
 
-// V3
+// Rule V3: a reader gets a key's events in the order of their writes.
 
 TEST(V3, FindsAnotherOrderAcrossSegments) {
     // Key a: 1, 2 in segment 0, and after a split 3, 4 in segment 2.
@@ -185,7 +185,7 @@ TEST(V3, LetsTwoWritersOfAKeyMix) {
     EXPECT_CLEAN(mixed);
 }
 
-// V4
+// Rule V4: an event whose write failed for certain never appears.
 
 TEST(V4, FindsWhatFailedForCertain) {
     const auto failed = changed<Write>(simple(), [](Write& write) {
@@ -196,7 +196,7 @@ TEST(V4, FindsWhatFailedForCertain) {
     EXPECT_RULES(with(simple(), {write_of("a", 1, Outcome::kFailed)}), 4);
 }
 
-// V5
+// Rule V5: events are read exactly as they were written.
 
 TEST(V5, FindsOtherBytes) {
     EXPECT_RULES(changed<Read>(simple(),
@@ -218,7 +218,7 @@ TEST(V5, FindsWhatNobodyWrote) {
     EXPECT_RULES(with(simple(), {other}), 5);
 }
 
-// V6
+// Rule V6: offsets are stable.
 
 TEST(V6, FindsOtherContentAtAPlace) {
     auto moved = with(simple(), {read_of("late", "0", 20, "a", 1), read_of("late", "0", 40, "a", 2)});
@@ -254,7 +254,7 @@ TEST(V6, FindsReadsOfWhatWasTruncated) {
     EXPECT_CLEAN(without<Read>(began(1000), [](const Read& read) { return read.key == "b" && read.sequence == 1; }));
 }
 
-// V7
+// Rule V7: transactions are atomic.
 
 // Transaction x: a #2 and #3 in segment 0, b #2 in segment 1.
 std::vector<Record> transactional(Outcome outcome) {
@@ -322,7 +322,7 @@ TEST(V7, FindsOneThatIsOpenTooLong) {
     EXPECT_RULES(open_for(51), 7);
 }
 
-// V8
+// Rule V8: a group gives each event to one reader.
 
 // Readers g1 and g2 share the stream, one segment each; g2 reads b.
 std::vector<Record> grouped() {
@@ -356,7 +356,7 @@ TEST(V8, TakesEventsOfACrashedReaderAgain) {
     }
     all = with(all, {ReaderCrash{"g1"}, read_of("g2", "0", 60, "a", 3), read_of("g2", "0", 80, "a", 4)});
     EXPECT_CLEAN(all);
-    // What lies before the checkpoint is not given again.
+    // Events before the checkpoint must not be delivered again.
     Record again = read_of("g3", "0", 40, "a", 2);
     EXPECT_RULES(with({Reader{"g3", "g"}}, with(all, {again})), 8);
     // g1 did get #4, so no other reader has to.
@@ -384,7 +384,7 @@ TEST(V8, FindsASegmentWithTwoReaders) {
         with(without<Assignment>(good, [](const Assignment& one) { return one.revision == 2; }), {ReaderCrash{"g2"}}));
 }
 
-// V9
+// Rule V9: a resource has one owner at a time.
 
 std::vector<Record> owned() {
     return with(simple(),
@@ -412,7 +412,7 @@ TEST(V9, FindsAnEpochThatRepeatsOrFalls) {
     EXPECT_CLEAN(with(owned(), {Ownership{"other", "n3", 2, 60}}));
 }
 
-// V10
+// Rule V10: measurements stay within their limits.
 
 TEST(V10, FindsWhatIsOutOfBounds) {
     EXPECT_CLEAN(with(simple(), {Measure{"memory_bytes", "n1", 100, 100}}));
@@ -421,7 +421,7 @@ TEST(V10, FindsWhatIsOutOfBounds) {
     EXPECT_EQ(found[0].to_string(), "V10: memory_bytes of n1: 101, at most 100 is allowed");
 }
 
-// V11
+// Rule V11: every exit of a process has an explanation.
 
 TEST(V11, FindsEndsThatNothingExplains) {
     EXPECT_CLEAN(
@@ -436,7 +436,7 @@ TEST(V11, FindsEndsThatNothingExplains) {
     EXPECT_RULES(with(simple(), {Exit{"n1", ExitKind::kFailStop, "sync failed"}}), 11);
 }
 
-// V12
+// Rule V12: the run did enough work to be meaningful.
 
 TEST(V12, FindsARunThatDidNothing) {
     EXPECT_RULES({}, 12);
@@ -449,7 +449,7 @@ TEST(V12, FindsARunThatDidNothing) {
     EXPECT_RULES(with(simple(), {Count{"scales", 2}, Floor{"scales", 3}}), 12);
 }
 
-// As a whole
+// Tests of the checker as a whole.
 
 TEST(Checker, KeepsABoundedNumberOfViolations) {
     std::vector<Record> lost;
@@ -461,7 +461,7 @@ TEST(Checker, KeepsABoundedNumberOfViolations) {
 }
 
 TEST(Checker, JudgesStreamsAndReadersApart) {
-    // The same events in another stream, which a reader there has; one event more, which is lost only there.
+    // A second stream has the same events and its own reader. One extra event is lost, but only in that stream.
     auto both = simple();
     auto other = simple();
     for (Record& record : other) {
@@ -485,7 +485,7 @@ TEST(Checker, ManagesManyEvents) {
         history.add(write);
         history.add(read_of("r", std::to_string(n % 7), static_cast<std::int64_t>(n) * 10, write.key, write.sequence));
     }
-    // One is read twice, at two places.
+    // One event is read twice, at two offsets.
     history.add(read_of("r", "0", 100'000'000, "5", 1'999));
     history.add(ReadToEnd{.reader = "r", .stream = "s/t"});
     const auto found = check_history(history);

@@ -333,7 +333,7 @@ Assignment released() {
     return assignment;
 }
 
-// Sets `record` to an empty one of that kind.
+// Resets `record` to an empty record of the given kind.
 bool begin_record(std::string_view kind, Record& record) {
     if (kind == "write")
         record = Write{};
@@ -430,7 +430,7 @@ Result<void> read_history(std::istream& in, bool may_be_cut_off, History& into) 
         ++number;
         if (line.size() > kLineMax) return bad_line(number, "more than " + std::to_string(kLineMax) + " bytes");
         if (in.eof()) {
-            // No end of line: a program that was killed left it.
+            // A last line without a newline comes from a program that was killed.
             if (may_be_cut_off) return ok();
             return bad_line(number, "is cut off");
         }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Histories as text, so that any program in any language can log one: docs/formats/history.md. Thread rule: one thread.
+// A text format for histories, so that programs in any language can log one; see docs/formats/history.md. Thread rule:
+// one thread.
 #pragma once
 
 #include <iosfwd>
@@ -10,15 +11,15 @@
 
 namespace millrace::history {
 
-// One line, without its end.
+// Formats a record as one line, without the newline.
 std::string to_line(const Record& record);
-// kCorrupt says what is wrong with it.
+// Errors: kCorrupt, which says what is wrong with the line.
 Result<Record> parse_line(std::string_view line);
 
 // Writes a history file. Without the end marker from finish(), readers treat the file as truncated.
 class HistoryWriter {
 public:
-    // `out` outlives it.
+    // `out` must outlive the writer.
     explicit HistoryWriter(std::ostream& out);
     void add(const Record& record);
     void finish();

@@ -118,7 +118,7 @@ TEST(HistoryFormat, NoticesEveryCut) {
     }
     History history;
     EXPECT_FALSE(read_text("", true, history).ok());
-    // A line that is lost.
+    // Remove one line from the file.
     std::string holed = file;
     holed.erase(holed.find("reader_crash"), std::string{"reader_crash reader=r\n"}.size());
     EXPECT_THAT(read_text(holed, false, history).error().detail(), HasSubstr("records"));

@@ -62,7 +62,7 @@ public:
         std::uint64_t hash;
         Time begin;
         Time end;
-        std::uint32_t transaction;  // (stream, name); kNone
+        std::uint32_t transaction;  // (stream, name), or kNone
         Outcome outcome;
     };
     struct ReadRow {
@@ -73,10 +73,10 @@ public:
         std::int64_t offset;
         Time time;
         std::uint32_t segment;  // (stream, name)
-        std::uint32_t reader;   // index of readers
+        std::uint32_t reader;   // an index into `readers`
     };
     struct ReaderRow {
-        std::uint32_t group = kNone;  // a name
+        std::uint32_t group = kNone;  // an interned name
         bool crashed = false;
         std::uint32_t checkpoints = 0;
     };
@@ -87,7 +87,7 @@ public:
 
     std::uint64_t events() const { return writes.size() + reads.size(); }
 
-    // For the checker.
+    // The checker reads the following members directly.
     Names names;
     Tuples flows;         // stream, writer, key
     Tuples segments;      // stream, segment

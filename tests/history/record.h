@@ -18,7 +18,7 @@ namespace millrace::history {
 using Time = std::int64_t;
 inline constexpr Time kNoTime = std::numeric_limits<Time>::min();
 
-// kUnknown: it may or may not have happened, now or ever.
+// kUnknown means that the operation may have taken effect, may do so later, or may never.
 enum class Outcome : std::uint8_t { kUnknown, kAcked, kFailed };
 
 // One event, named by (stream, writer, key, sequence): sequences rise in the order in which this writer
@@ -29,24 +29,24 @@ struct Write {
     std::string key{};
     std::uint64_t sequence = 0;
     std::uint32_t length = 0;
-    std::uint64_t hash = 0;  // of the event's bytes, by any function that all agree on
+    std::uint64_t hash = 0;  // a hash of the event's bytes; all programs must use the same function
     Outcome outcome = Outcome::kUnknown;
-    std::string transaction{};  // empty: none
-    Time begin = kNoTime;       // the event was handed to the writer
-    Time end = kNoTime;         // the outcome was known
+    std::string transaction{};  // empty outside a transaction
+    Time begin = kNoTime;       // when the event was handed to the writer
+    Time end = kNoTime;         // when the outcome became known
 };
 
 // Declares a reader before its first event. A reader that restarts after a crash needs a new name.
 struct Reader {
     std::string reader{};
-    std::string group{};  // empty: it reads alone
+    std::string group{};  // empty if the reader is not in a group
 };
 
-// In the order in which the reader got them.
+// One event that a reader received. Log these in the order in which the reader got them.
 struct Read {
     std::string reader{};
     std::string stream{};
-    std::string segment{};  // as any text that names it within the stream
+    std::string segment{};  // any text that identifies the segment within the stream
     std::int64_t offset = 0;
     std::string writer{};
     std::string key{};
@@ -58,29 +58,29 @@ struct Read {
 
 // This reader, or this group, has read the whole stream from its head, after all faults and writes had ended.
 struct ReadToEnd {
-    std::string reader{};  // one of the two is empty
+    std::string reader{};  // set either the reader or the group
     std::string group{};
     std::string stream{};
     Time begin = kNoTime;
 };
 
-// Everything before `offset` of the segment was cut off; a cut names also the segments that went entirely.
+// The segment was truncated before `offset`. A truncation also lists the segments that it deleted entirely.
 struct Truncation {
     std::string stream{};
     std::string segment{};
-    std::int64_t offset = std::numeric_limits<std::int64_t>::max();  // the whole segment
-    Time end = kNoTime;                                              // when it was answered
+    std::int64_t offset = std::numeric_limits<std::int64_t>::max();  // the default means the whole segment
+    Time end = kNoTime;                                              // when the truncation was acknowledged
 };
 
-// kAcked: committed; kFailed: aborted; kUnknown: either, or still open.
+// The outcome of a transaction. kAcked means committed, and kFailed aborted; kUnknown means either, or still open.
 struct Transaction {
     std::string stream{};
     std::string transaction{};
     Outcome outcome = Outcome::kUnknown;
-    Time commit_begin = kNoTime;  // when the commit was asked for
+    Time commit_begin = kNoTime;  // when the commit was requested
     Time opened = kNoTime;
     Time ended = kNoTime;
-    std::int64_t open_max = -1;  // how long it may be open, ns; -1: no bound
+    std::int64_t open_max = -1;  // how long it may stay open, in ns; -1 means no limit
 };
 
 // The reader has passed a checkpoint of its group.
@@ -102,7 +102,7 @@ struct Assignment {
     std::string segment{};
     std::int64_t offset = 0;
     std::uint64_t revision = 0;
-    bool acquired = true;  // else released
+    bool acquired = true;  // false if the segment was released
 };
 
 // A takeover of a resource, such as a container or a log.
@@ -118,9 +118,9 @@ struct OwnerAck {
     std::string resource{};
     std::string owner{};
     std::uint64_t epoch = 0;
-    std::int64_t position = -1;  // of what was acknowledged, in the resource's log; -1: not known
-    Time begin = kNoTime;        // the owner took the request
-    Time end = kNoTime;          // the acknowledgement left
+    std::int64_t position = -1;  // the acknowledged position in the resource's log; -1 if unknown
+    Time begin = kNoTime;        // when the owner received the request
+    Time end = kNoTime;          // when the owner sent the acknowledgement
 };
 
 // A measurement with a limit: memory, files, recovery time, leaked segments or stuck workflows.
@@ -132,7 +132,7 @@ struct Measure {
 };
 
 struct Fault {
-    std::string fault{};    // its class
+    std::string fault{};    // the kind of fault
     std::string process{};  // the process that it kills, if any
 };
 
@@ -149,14 +149,14 @@ struct FailStop {
     std::string reason{};
 };
 
-// Adds to a count of the test's own.
+// Adds to a counter that the test defines.
 struct Count {
     std::string name{};
     std::uint64_t value = 0;
 };
 
-// The run must have reached this: "acked" events, "faults", "takeovers" (owners after the first of a resource),
-// "reads", "transactions", "checkpoints", or a name of Count.
+// A minimum that the run must reach. It applies to "acked" events, "faults", "takeovers" (a resource's owners after the
+// first), "reads", "transactions", "checkpoints", or the name of a Count.
 struct Floor {
     std::string name{};
     std::uint64_t value = 0;

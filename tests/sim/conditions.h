@@ -17,7 +17,7 @@ namespace millrace::sim {
 
 class Conditions {
 public:
-    // Nothing passes from `from` to `to`.
+    // Blocks all traffic from `from` to `to`.
     void block(const std::string& from, const std::string& to) { blocked_.emplace(from, to); }
     void unblock(const std::string& from, const std::string& to) { blocked_.erase({from, to}); }
     void set_down(const std::string& host, bool down) {
@@ -26,7 +26,7 @@ public:
         else
             down_.erase(host);
     }
-    // Nothing leaves `from` for `to` before `until`; it waits in the sender's buffer.
+    // Holds the traffic from `from` to `to` in the sender's buffer until `until`.
     void clog(const std::string& from, const std::string& to, MonotonicTime until) {
         MonotonicTime& end = clogged_[{from, to}];
         end = std::max(end, until);

@@ -36,7 +36,7 @@ struct FaultInjector::State : std::enable_shared_from_this<FaultInjector::State>
     std::chrono::milliseconds lasts() {
         return std::chrono::milliseconds{random.between(1, static_cast<std::uint64_t>(plan.lasts_max.count()) + 1)};
     }
-    // Runs `work` later unless all was healed meanwhile.
+    // Runs `work` later, unless heal() is called first.
     void then(std::chrono::nanoseconds delay, UniqueFunction<void()> work) {
         world.after(delay, [self = shared_from_this(), work = std::move(work)]() mutable {
             if (self->active) work();

@@ -24,22 +24,22 @@ enum class Fault : std::uint8_t {
     kKill,            // the process restarts a while later
     kPowerCut,        // the machine restarts at once, or stays off for a while
     kPause,           //
-    kPartition,       // of two nodes, both ways, for a while
-    kOneWay,          // the same, one direction
+    kPartition,       // blocks both directions between two nodes for a while
+    kOneWay,          // like kPartition, but in one direction only
     kClog,            // one direction stalls
     kSlowWay,         // one direction has high latency
-    kDelaySpikes,     // single pieces take long
+    kDelaySpikes,     // individual pieces of data are delayed
     kCut,             // connections between two nodes break
     kSilence,         // connections die silently
-    kBadConnects,     // refused, or never answered
-    kMessages,        // dropped, repeated, reordered
+    kBadConnects,     // connects are refused or never answered
+    kMessages,        // messages are dropped, duplicated or reordered
     kDiskSlow,        // all disk calls are slow for a while
-    kDiskStall,       // for seconds, the whole disk or single calls
-    kDiskFull,        // for a while
-    kDiskErrors,      // kIo of a write, a sync or a read
+    kDiskStall,       // the whole disk or single calls stall for seconds
+    kDiskFull,        // the disk is full for a while
+    kDiskErrors,      // a write, sync or read fails with kIo
     kDiskCorruption,  // a crash corrupts unsynced data
-    kClockDrift,      // from the next boot on
-    kClockJump,       // wall time only
+    kClockDrift,      // the clock drifts, starting at the next boot
+    kClockJump,       // only the wall clock jumps
 };
 inline constexpr std::size_t kFaultCount = 19;
 

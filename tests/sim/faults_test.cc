@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Each fault that the simulator offers does what its header says, no less and no more.
+// Checks that each of the simulator's faults does exactly what its header documents.
 #include <gtest/gtest.h>
 
 #include "tests/sim/fault_plan.h"
@@ -48,7 +48,7 @@ TEST(SimDiskFaults, ACrashCorruptsOnlyWhatWasNotSynced) {
         OneFile f{seed, DiskOptions{.corrupt_one_in = 2}};
         ASSERT_TRUE(f.write(0, bytes_of(10000, 1)).ok());
         ASSERT_TRUE(f.sync().ok());
-        // In the middle of a sector that holds durable bytes too.
+        // Start the write in the middle of a sector that also holds durable bytes.
         ASSERT_TRUE(f.write(10000, bytes_of(9000, 2)).ok());
         f.node.crash();
         const ByteBuffer kept = f.node.disk().contents("/d/f");
@@ -517,7 +517,7 @@ TEST(SimFaultInjector, HealsEverythingItDid) {
             co_return ok();
         });
         EXPECT_TRUE(works.ok()) << "seed " << seed << ": " << works.error().to_string();
-        // A stall that had begun ends by itself.
+        // A stall that has already begun ends by itself.
         EXPECT_LT(world.now() - begin, 5s);
         world.run_for(10s);
         EXPECT_FALSE(down);

@@ -21,7 +21,7 @@ struct MessageBox {
 };
 using MessageBoxPtr = std::shared_ptr<MessageBox>;
 
-// One message and its copies under way.
+// One message and its copies in flight.
 struct Letter {
     MessageAddress from;
     MessageAddress to;

@@ -34,17 +34,17 @@ struct MessageOptions {
     std::chrono::microseconds latency_min{10};
     std::chrono::microseconds latency_max{500};
     std::uint32_t drop_one_in = 0;
-    // A second copy arrives up to repeat_late_max later.
+    // Duplicates a message. The copy arrives up to repeat_late_max later.
     std::uint32_t repeat_one_in = 0;
     std::chrono::milliseconds repeat_late_max{500};
-    // Held back by up to reorder_late_max, so that later ones overtake it.
+    // Delays a message by up to reorder_late_max, so that later ones overtake it.
     std::uint32_t reorder_one_in = 0;
     std::chrono::milliseconds reorder_late_max{20};
     // Limit on a socket's unread messages. Further ones are dropped.
     std::size_t queue_max = 1024;
     // Limit on messages in flight. Further ones are dropped.
     std::size_t under_way_max = 100'000;
-    // Longer ones are refused by send().
+    // send() refuses longer messages.
     std::size_t message_bytes_max = 16 * 1024 * 1024;
 };
 
@@ -67,11 +67,12 @@ struct Message {
 
 class MessageSocket {
 public:
-    virtual ~MessageSocket() = default;  // closes; no receive() may be outstanding
+    virtual ~MessageSocket() = default;  // closes the socket; no receive() may be outstanding
 
-    // Never waits and never says whether it arrived. kTooLarge, kClosed; nothing was sent then.
+    // Never waits, and never reports whether the message arrived. Errors: kTooLarge, kClosed; both mean that nothing
+    // was sent.
     virtual Result<void> send(MessageAddress to, Bytes message) = 0;
-    // The next one; one call at a time. kClosed after close() or the death of the process.
+    // Returns the next message; only one call at a time. Fails with kClosed after close() or the death of the process.
     virtual Task<Result<Message>> receive() = 0;
     virtual MessageAddress local() const = 0;
     virtual void close() = 0;
@@ -81,7 +82,7 @@ public:
 class MessageSession {
 public:
     virtual ~MessageSession() = default;
-    // Port 0: one is chosen. kInUse when a live socket of this host has the port.
+    // Port 0 picks a free port. Fails with kInUse if a live socket of this host has the port.
     virtual Result<std::unique_ptr<MessageSocket>> open(std::uint16_t port) = 0;
     virtual void die() = 0;
 };

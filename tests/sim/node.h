@@ -35,22 +35,21 @@ public:
     // The current process's runtime. Its executor stops while the node is paused.
     Runtime runtime();
     MessageSession& messages();
-    // How many processes there were, the living one included.
+    // The number of processes started so far, including the current one.
     std::size_t boots() const { return processes_.size(); }
 
     // Cuts the power: the process dies, and the disk keeps the synced data plus a random part of the rest. The next
     // process starts at once.
     void crash();
-    // kill -9: the process dies, the page cache lives on (and may still be lost to a later
-    // crash()).
+    // Simulates kill -9: the process dies, but the page cache survives. A later crash() may still lose it.
     void kill();
     // Cuts the power until power_on(). Meanwhile the machine does not even refuse connections.
     void power_off();
     void power_on();
     bool powered() const { return powered_; }
 
-    // The process stands still while time goes on, as in a stopped container or a frozen virtual machine: its
-    // timers and answers come late, all at once, after resume(). Bytes still arrive in its buffers.
+    // Freezes the process while time goes on, as in a stopped container or a frozen virtual machine. Its timers and
+    // answers all arrive at once after resume(). Bytes still arrive in its buffers.
     void pause();
     void resume();
     bool paused() const;
@@ -76,7 +75,7 @@ private:
     std::shared_ptr<MachineTime> time_ = std::make_shared<MachineTime>();
     double clock_rate_ = 1.0;
     bool powered_ = true;
-    std::vector<std::unique_ptr<Process>> processes_;  // the last one lives
+    std::vector<std::unique_ptr<Process>> processes_;  // the last one is the current process
 };
 
 }  // namespace millrace::sim

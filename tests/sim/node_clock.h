@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Time as one process sees it: its monotonic clock may run a little fast or slow, for its whole life, and never
-// jumps; its wall clock is off by whatever the machine's is, and may jump.
-// A rate of 1 is exactly the world's time. Thread rule: the world's thread.
+// The clocks of one process. Its monotonic clock may run slightly fast or slow, at a constant rate, and never jumps.
+// Its wall clock has the machine's offset, and may jump. A rate of 1 matches the world's time exactly. Thread rule: the
+// world's thread.
 #pragma once
 
 #include <memory>
@@ -14,7 +14,7 @@ namespace millrace::sim {
 // The clock state shared by all processes of one machine.
 struct MachineTime {
     std::chrono::milliseconds wall_offset{0};
-    std::chrono::milliseconds suspended{0};  // since it started
+    std::chrono::milliseconds suspended{0};  // the total time suspended since the machine started
     MonotonicTime started;                   // boot time on the world's clock
     std::string boot_id;
 };

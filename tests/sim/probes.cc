@@ -12,7 +12,7 @@ namespace millrace::sim {
 namespace {
 
 struct ProbeBook {
-    // By address: names are literals. One name may have several addresses.
+    // Keyed by the name's address, because names are literals. One name may have several addresses.
     std::unordered_map<const char*, std::uint64_t> counts;
     std::vector<std::string> error_lines;
 };
@@ -22,14 +22,14 @@ void write_probe_counts() {
     if (path == nullptr || *path == '\0') return;
     std::string text;
     for (const auto& [name, count] : probe_counts()) text += name + " " + std::to_string(count) + "\n";
-    // One write, so that programs that end at the same time do not mix their lines.
+    // Use a single write, so that programs that exit at the same time do not interleave their lines.
     const int file = ::open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
     if (file < 0) return;
     (void)!::write(file, text.data(), text.size());
     ::close(file);
 }
 
-// Lives as long as the process: the writer runs at its exit.
+// The book lives as long as the process, because it is written at exit.
 ProbeBook& book() {
     static ProbeBook* const instance = [] {
         std::atexit(write_probe_counts);

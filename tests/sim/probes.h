@@ -19,7 +19,7 @@ std::uint64_t probe_count(std::string_view name);
 // The counts of all probes that were reached.
 std::map<std::string, std::uint64_t> probe_counts();
 
-// Lines of level error since the last take, oldest first; a bounded number of them.
+// Collects a bounded number of log lines of level error. take_error_lines() returns and clears them, oldest first.
 void record_error_line(std::string_view line);
 std::vector<std::string> take_error_lines();
 

@@ -19,7 +19,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// How often a rare branch was taken in a hundred looks.
+// Counts how often a rare branch is taken in a hundred tries.
 int rare_hits(World& world) {
     int hits = 0;
     world.run([&]() -> Task<void> {
@@ -111,7 +111,7 @@ TEST(SimWorldTasks, NamesThoseThatHaveNotEnded) {
     EXPECT_EQ(world.blocked_tasks(), "no named task");
 }
 
-// Run by the tests below in processes of their own, and nowhere else.
+// Only the tests below run these, each in a child process.
 auto child_seeds() {
     return std::getenv("MILLRACE_SIM_TEST_CHILD") != nullptr ? seeds(5)
                                                              : ::testing::ValuesIn(std::vector<std::uint64_t>{});

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Tests that are run for many seeds.
+// Support for tests that run once for each of many seeds.
 //
 //     class LogCrash : public sim::SeededTest {};
 //     TEST_P(LogCrash, KeepsWhatItAcknowledged) { sim::World world{seed()}; ... }
 //     INSTANTIATE_TEST_SUITE_P(Seeds, LogCrash, sim::seeds(), sim::seed_name);
 //
-// MILLRACE_SEEDS=count runs that many, MILLRACE_FIRST_SEED=n from n on (1); MILLRACE_SEED=n replays one. A failure
-// prints the command. A log line of level error fails the test unless expect_error_lines() named it.
+// MILLRACE_SEEDS sets the number of seeds, and MILLRACE_FIRST_SEED the first seed (default 1). MILLRACE_SEED=n replays
+// one seed; a failure prints that command. A log line of level error fails the test unless expect_error_lines() named
+// it.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -57,7 +58,7 @@ inline std::string replay_command(std::uint64_t seed) {
            "." + info->name() + "'";
 }
 
-// Printed by a test that fails, and by one that aborts (a broken invariant).
+// The replay command that a test prints when it fails, or aborts on a broken invariant.
 inline std::string& replay_line() {
     static std::string line;
     return line;

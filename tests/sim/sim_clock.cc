@@ -6,7 +6,7 @@
 namespace millrace::sim {
 
 WallTime SimClock::wall_now() const {
-    // 2025-01-01T00:00:00Z at the start of virtual time.
+    // Virtual time starts at 2025-01-01T00:00:00Z.
     return WallTime{std::chrono::milliseconds{1735689600000}} +
            std::chrono::duration_cast<std::chrono::milliseconds>(now_.time_since_epoch());
 }
@@ -36,8 +36,8 @@ void SimClock::fire_next() {
     const Key key = timers_.begin()->first;
     if (key.first > now_) now_ = key.first;
     trace_.note(now_, "timer", {}, key.second);
-    // The timer stays cancellable until its work runs: cancel() promises that `fire` will not be
-    // called afterwards, also when it was posted already.
+    // The timer stays cancellable until its work runs: cancel() promises that `fire` will not be called afterwards,
+    // even if it was already posted.
     const Executor executor = timers_.begin()->second.executor;
     auto fire = std::make_shared<UniqueFunction<void()>>(std::move(timers_.begin()->second.fire));
     timers_.erase(timers_.begin());

@@ -23,7 +23,7 @@ std::string parent_of(const std::string& path) {
 std::chrono::nanoseconds SimDisk::Impl::latency(std::uint64_t bytes) {
     const auto low = static_cast<std::uint64_t>(options.latency_min.count());
     const auto high = static_cast<std::uint64_t>(options.latency_max.count());
-    std::uint64_t micros = random.between(low, high + 1) + bytes / 1024;  // 1 GiB a second
+    std::uint64_t micros = random.between(low, high + 1) + bytes / 1024;  // transfers 1 GiB per second
     if (options.slow_one_in > 0 && random.one_in(options.slow_one_in)) micros *= 100;
     if (options.slow_factor > 1) MR_PROBE("sim.disk.slow");
     micros *= std::max(options.slow_factor, 1u);
@@ -93,7 +93,7 @@ bool SimDisk::Impl::apply_in_part(SparseBytes& to, const Change& change, bool cr
         return true;
     }
     bool any = false;
-    // One in three survives wholly, one loses a run at its end, one loses pieces here and there.
+    // With equal probability, a write survives whole, loses its end, or loses scattered pieces.
     const std::uint64_t step = options.tear_bytes;
     const std::uint64_t end = change.offset + change.length;
     const std::uint64_t survives_to = fate == 0 ? end : change.offset + random.between(0, change.length + 1);

@@ -34,7 +34,7 @@
 namespace millrace::sim {
 
 struct DiskOptions {
-    // Sum of the sizes of all files.
+    // The limit on the total size of all files.
     std::uint64_t capacity_bytes = 1ull << 40;
     // The unit in which a write tears. A real disk can tear at 512 bytes when it loses power.
     std::uint32_t tear_bytes = 4096;
@@ -54,7 +54,7 @@ struct DiskFaults {
     std::uint64_t fail_write_in = 0;
     std::uint64_t fail_sync_in = 0;
     std::uint64_t fail_read_in = 0;
-    // The n-th sync from now is reported as done and does nothing.
+    // The n-th sync from now reports success but does nothing.
     std::uint64_t lie_about_sync_in = 0;
     // The n-th rename from now takes effect but returns kNotFound, as when NFS retries after a lost reply.
     std::uint64_t lose_rename_answer_in = 0;
@@ -89,7 +89,7 @@ public:
     DiskOptions& options();
     DiskFaults& faults();
 
-    // No call made from now on has an effect or an answer until `duration` has passed.
+    // Stalls all calls from now on: they have no effect and get no answer until `duration` has passed.
     void stall(std::chrono::nanoseconds duration);
     // Leaves only `leave_bytes` free. make_room() restores the capacity.
     void fill_up(std::uint64_t leave_bytes = 0);

@@ -15,7 +15,7 @@
 namespace millrace::sim {
 
 struct SimDisk::Image {
-    std::map<std::string, SparseBytes> files;  // by full path
+    std::map<std::string, SparseBytes> files;  // keyed by full path
     std::set<std::string> directories;         // includes all ancestors except "/"
 };
 

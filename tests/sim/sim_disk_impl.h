@@ -16,10 +16,10 @@ namespace millrace::sim {
 struct Change {
     enum class Kind : std::uint8_t { kWrite, kZero, kResize };
     Kind kind = Kind::kWrite;
-    std::uint64_t offset = 0;  // kResize: the new size
+    std::uint64_t offset = 0;  // for kResize, the new size
     std::uint64_t length = 0;
-    ByteBuffer bytes;          // kWrite
-    std::uint64_t number = 0;  // order of taking effect
+    ByteBuffer bytes;          // for kWrite, the data
+    std::uint64_t number = 0;  // the order in which the changes took effect
 };
 
 struct Inode {
@@ -29,10 +29,10 @@ struct Inode {
 };
 using InodePtr = std::shared_ptr<Inode>;
 
-// A name made, moved or removed, not yet known to be durable.
+// A file creation, rename or removal that is not yet known to be durable.
 struct NameChange {
-    std::string from;  // empty: a creation
-    std::string to;    // empty: a removal
+    std::string from;  // empty for a creation
+    std::string to;    // empty for a removal
     InodePtr inode;
     std::uint64_t number = 0;
 };
@@ -40,7 +40,7 @@ struct NameChange {
 struct SessionState {
     bool alive = true;
     std::set<std::string> locks;
-    // Writes that were asked for and have not taken effect yet.
+    // Writes that were requested but have not taken effect yet.
     std::list<std::pair<InodePtr, const Change*>> under_way;
 };
 
@@ -56,7 +56,7 @@ public:
     std::uint64_t used() const;
     bool is_directory(const std::string& path) const { return path == "/" || directories.contains(path); }
 
-    // REQUIRES: it is a directory.
+    // REQUIRES: the path is a directory.
     bool is_empty(const std::string& directory) const;
 
     // Returns whether this call fails, either because the countdown ends or at random.
@@ -67,7 +67,7 @@ public:
 
     // Puts a change into the cache and remembers it as unsynced.
     void take_effect(Inode& inode, Change change);
-    // Applies a change wholly.
+    // Applies the whole change.
     static void apply(SparseBytes& to, const Change& change);
     // Applies a random part of the change, possibly with flipped bits if `crashed`. Returns false if nothing survived.
     bool apply_in_part(SparseBytes& to, const Change& change, bool crashed);
@@ -88,14 +88,14 @@ public:
     std::map<std::string, InodePtr> durable_names;
     std::list<NameChange> unsynced_names;
     std::set<std::string> directories;
-    // Directories that were ever locked; the LOCK file in them shows in listings only.
+    // The directories that were ever locked. Their LOCK file appears only in listings.
     std::set<std::string> lock_files;
     std::uint64_t last_change = 0;
     MonotonicTime stalled_until{};
     std::optional<std::uint64_t> capacity_before_fill_up;
 };
 
-// Without doubled or trailing slashes and dots.
+// Removes doubled and trailing slashes, and dots.
 std::string clean_path(const std::string& path);
 std::string parent_of(const std::string& path);
 

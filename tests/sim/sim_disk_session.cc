@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a process sees of SimDisk: Disk, File and DirectoryLock.
+// Implements a process's view of SimDisk: Disk, File and DirectoryLock.
 #include <filesystem>
 
 #include "common/runtime/rare.h"

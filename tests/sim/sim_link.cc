@@ -93,7 +93,7 @@ void NetworkFabric::Impl::pump(const LinkPtr& link, int side) {
         }
         pipe.queued_bytes -= sent.bytes.size();
         pipe.window_used += sent.bytes.size();
-        // In order: never before what was sent earlier.
+        // Keep the order: a piece never arrives before one that was sent earlier.
         sent.arrives = pipe.last_arrival = std::max(pipe.last_arrival, clock.now() + latency(from, to));
         clock.schedule(sent.arrives, executor, [self = shared_from_this(), link, side, generation = pipe.generation] {
             self->deliver(link, side, generation);
@@ -125,7 +125,7 @@ void NetworkFabric::Impl::deliver(const LinkPtr& link, int side, std::uint64_t g
     }
     if (pipe.end_arrives && *pipe.end_arrives <= clock.now()) pipe.ended = true;
     pipe.readable.notify_all();
-    // Bytes for a stream that its owner has closed are answered by a reset.
+    // A closed stream answers incoming bytes with a reset.
     if (unwanted && passes(*link, reader)) {
         break_later(link, side, latency(link->hosts[reader], link->hosts[side]));
     }
@@ -189,7 +189,7 @@ void NetworkFabric::Impl::break_side(const LinkPtr& link, int side) {
     Pipe& in = link->pipes[1 - side];
     out.queued.clear();
     out.queued_bytes = 0;
-    // Some kernels hand out what had arrived, some do not.
+    // Some kernels still deliver the bytes that had arrived, and some do not.
     if (random.one_in(2)) in.received.clear();
     link->wake(side);
     if (link->broken[1 - side]) return;

@@ -20,19 +20,19 @@ namespace millrace::sim {
 // One direction of a connection.
 struct Pipe {
     struct Piece {
-        MonotonicTime arrives;  // on the wire
+        MonotonicTime arrives;  // the arrival time, while the piece is on the wire
         ByteBuffer bytes;
-        std::size_t taken = 0;  // by the reader
+        std::size_t taken = 0;  // the bytes that the reader has consumed
     };
-    std::deque<Piece> queued;  // in the sender's buffer
+    std::deque<Piece> queued;  // the pieces in the sender's buffer
     std::size_t queued_bytes = 0;
-    std::deque<Piece> flight;  // on the wire, in order of arrival
+    std::deque<Piece> flight;  // the pieces on the wire, in order of arrival
     std::deque<Piece> received;
     // Bytes on the wire, in the receiver's buffer, or read but not yet acknowledged to the sender.
     std::size_t window_used = 0;
     std::size_t owed = 0;  // the part of window_used that was read while the return path was blocked
     MonotonicTime last_arrival{};
-    bool end_asked = false;  // the writer closed: the end follows what is queued
+    bool end_asked = false;  // the writer has closed; the end of stream follows the queued bytes
     std::optional<MonotonicTime> end_arrives;
     bool ended = false;
     // Increases when bytes in flight return to the queue, which cancels their scheduled arrivals.
@@ -42,13 +42,13 @@ struct Pipe {
     Signal writable;
 };
 
-// A connection; side 0 connected, side 1 accepted.
+// A connection. Side 0 made it, and side 1 accepted it.
 struct Link {
     std::array<Pipe, 2> pipes;  // pipes[s] carries what side s writes
     std::array<std::string, 2> hosts;
     std::array<bool, 2> closed{};
     std::array<bool, 2> broken{};
-    std::array<bool, 2> gives_up{};  // a timer runs after which this side breaks if nothing passes
+    std::array<bool, 2> gives_up{};  // a timer is running that breaks this side if the path stays blocked
     bool dead = false;               // the connection has died silently
     std::uint64_t number = 0;
 
@@ -92,7 +92,7 @@ public:
 
     // Moves bytes from the sender's buffer onto the wire, as far as the window and the path allow.
     void pump(const LinkPtr& link, int side);
-    // `count` bytes of `side`'s pipe were read.
+    // Acknowledges that `count` bytes of `side`'s pipe were read.
     void acknowledge(const LinkPtr& link, int side, std::size_t count);
     // Closes one side: cleanly, or with a reset if it leaves bytes unread.
     void close(const LinkPtr& link, int side);

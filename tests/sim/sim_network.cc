@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a process sees of the fake network: Network, Listener and ByteStream.
+// Implements a process's view of the fake network: Network, Listener and ByteStream.
 #include "tests/sim/sim_network.h"
 
 #include <algorithm>
@@ -83,7 +83,7 @@ public:
                 fabric->pump(link, side);
             }
         }
-        // Gives the reader a turn even when nothing had to wait.
+        // Let the reader run, even if this write did not have to wait.
         co_await yield();
         if (link->closed[side]) co_return closed_here(*link, side);
         co_return ok();
@@ -282,8 +282,8 @@ public:
     }
 
 private:
-    // The kernel closes for the process, or the machine is gone and its peers learn of it when their own
-    // probes fail.
+    // Either the kernel closes the dead process's connection, or the machine is gone and its peers notice when their
+    // own probes fail.
     void abandon(const LinkPtr& link, int side, bool may_say_goodbye) {
         if (link->closed[side]) return;
         switch (fabric_->random.between(0, may_say_goodbye ? 4 : 3)) {

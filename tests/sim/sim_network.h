@@ -52,8 +52,8 @@ struct NetworkOptions {
 // After kKill the kernel closes the process's connections. After kPowerCut it cannot.
 enum class Death : std::uint8_t { kKill, kPowerCut };
 
-// The Network of one process. After die() its streams and listeners are closed, and the other sides
-// learn of it a little later: by an end of stream (a kill only), a reset, or a silence that ends.
+// The Network of one process. After die() its streams and listeners are closed, and its peers notice a little later:
+// through an end of stream (only after a kill), a reset, or a timeout.
 class NetworkSession : public Network {
 public:
     virtual void die(Death death) = 0;
@@ -75,7 +75,7 @@ public:
     NetworkOptions& options();
     MessageOptions& message_options();
 
-    // `clock` is the process' own: deadlines are in its time.
+    // `clock` is the process's own clock, which its deadlines refer to.
     std::unique_ptr<NetworkSession> attach(std::string host, Clock& clock);
     std::unique_ptr<MessageSession> attach_messages(std::string host);
 
@@ -83,7 +83,7 @@ public:
     void cut(const std::string& a, const std::string& b);
     // Makes every connection between the two hosts die silently.
     void silence(const std::string& a, const std::string& b);
-    // Nothing gets through until it is healed; messages under way are lost.
+    // Blocks all traffic between the hosts until it is healed. Messages in flight are lost.
     void partition(const std::string& a, const std::string& b);
     void partition_one_way(const std::string& from, const std::string& to);
     void heal(const std::string& a, const std::string& b);

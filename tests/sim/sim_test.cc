@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The simulator keeps its own promises: same seed, same events; a crash takes what it may take and
-// nothing else; streams are ordered and bounded.
+// Checks the simulator's own guarantees: the same seed gives the same events, a crash loses only what it may lose, and
+// streams are ordered and bounded.
 #include <gtest/gtest.h>
 
 #include "common/runtime/gate.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A file's contents in memory: pages that were never written are zeros and cost nothing, copies
-// share pages until one of them writes. Thread rule: one thread.
+// A file's contents in memory. Unwritten pages read as zeros and take no memory. Copies share pages until one of them
+// writes. Thread rule: one thread.
 #pragma once
 
 #include <algorithm>
@@ -25,7 +25,7 @@ public:
         size_ = size;
     }
 
-    // Extends as needed.
+    // Extends the file if necessary.
     void write(std::uint64_t offset, ByteView bytes) {
         size_ = std::max(size_, offset + bytes.size());
         while (!bytes.empty()) {

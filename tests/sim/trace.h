@@ -16,7 +16,7 @@ class Trace {
 public:
     Trace();
 
-    // `what` and `on` are names, `a` and `b` numbers that mean something to the event.
+    // `what` and `on` are names. The meaning of `a` and `b` depends on the event.
     void note(MonotonicTime when, std::string_view what, std::string_view on, std::uint64_t a = 0, std::uint64_t b = 0);
     std::uint64_t digest() const { return digest_; }
     std::uint64_t events() const { return events_; }

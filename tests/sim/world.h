@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A whole cluster in one thread: one generator, virtual time, fake disks and networks. The same
-// seed does the same thing, event for event (see digest()). Time stands still while anything is
-// ready to run, then jumps to the next timer.
+// Simulates a whole cluster in one thread, with one random generator, virtual time, and fake disks and networks. The
+// same seed always produces the same events (see digest()). Time stands still while anything is ready to run, then
+// jumps to the next timer.
 //
 //     sim::World world{seed};
 //     sim::Node& node = world.add_node("a");
 //     auto journal = world.run([runtime = node.runtime()] { return Journal::open(runtime, {...}); });
 //     node.crash();  // power cut; node.runtime() now belongs to the next boot
 //
-// A process that dies in a simulation is not unwound by force. Its disk and network go dead at that
-// instant (nothing it does afterwards has any effect outside itself, every call ends in kClosed),
-// and its objects are then closed in the ordinary way: close() must end on dead hardware too.
+// A process that dies in a simulation is not unwound by force. Instead, its disk and network go dead at that instant:
+// every call fails with kClosed, and nothing it does has any outside effect. Its objects are then closed normally, so
+// close() must also complete on dead hardware.
 // Thread rule: one thread. Lifetime: outlives every object that holds one of its Runtimes.
 #pragma once
 
@@ -41,7 +41,7 @@ public:
     ~World();
 
     std::uint64_t seed() const { return seed_; }
-    // For the test's own decisions; the fakes have forks of their own.
+    // The generator for the test's own decisions. The fakes have separate generators.
     Random& random() { return random_; }
     std::uint64_t fork_seed() { return random_.next(); }
     Executor executor() const;
@@ -52,7 +52,7 @@ public:
     // `name` is the node's host name. The reference lives as long as the world.
     Node& add_node(std::string name, DiskOptions disk = {});
 
-    // `name` is for blocked_tasks().
+    // `name` identifies the task in blocked_tasks().
     void spawn(UniqueFunction<Task<void>()> start, std::string name = {});
     // Like spawn(), but the task stops while the node is paused.
     void spawn_on(Node& node, UniqueFunction<Task<void>()> start, std::string name = {});
@@ -61,13 +61,13 @@ public:
     // Runs `work` at now + `delay`.
     void after(std::chrono::nanoseconds delay, UniqueFunction<void()> work);
 
-    // Runs until `done()` (looked at after every step), at most `limit` of virtual time. False when
-    // the limit came first, or nothing was left that could happen.
+    // Runs until `done()` returns true, checking it after every step, for at most `limit` of virtual time. Returns
+    // false if the limit is reached first, or if nothing more can happen.
     bool run_until(UniqueFunction<bool()> done, std::chrono::nanoseconds limit);
     void run_for(std::chrono::nanoseconds duration);
 
-    // Runs one coroutine to its end and returns its value. Past the limit the test process aborts
-    // with the seed: a coroutine that cannot end cannot be destroyed either.
+    // Runs one coroutine to its end and returns its value. If it exceeds the limit, the test process aborts and prints
+    // the seed, because an unfinished coroutine cannot be destroyed.
     template <class F, class Awaitable = std::invoke_result_t<F&>, class T = typename Awaitable::value_type>
     T run(F start, std::chrono::nanoseconds limit = std::chrono::hours{24}) {
         if constexpr (std::is_void_v<T>) {
@@ -100,7 +100,7 @@ public:
 private:
     void spawn_named(const Executor& executor, UniqueFunction<Task<void>()> start, std::string name);
     [[noreturn]] void stuck() const;
-    bool step();  // false when nothing is ready
+    bool step();  // returns false if nothing is ready to run
 
     struct Loop;  // the io_context, which stays out of this header
 

@@ -43,7 +43,7 @@ private:
     SimClock& clock_;
     Trace& trace_;
     bool rare_enabled_ = false;
-    std::map<std::string, std::uint64_t, std::less<>> one_in_;  // 0: off in this seed
+    std::map<std::string, std::uint64_t, std::less<>> one_in_;  // 0 if the site is disabled for this seed
 };
 
 }  // namespace millrace::sim

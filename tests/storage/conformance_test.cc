@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What every long-term storage must do: a directory, Swift and moto.
+// Tests the behaviour that every long-term storage must have, on a directory, Swift and moto.
 #include "tests/storage/servers_fixture.h"
 
 namespace millrace::storage::s3 {
@@ -38,7 +38,7 @@ TEST_P(StorageConformance, ReadsAnyRange) {
 }
 
 TEST_P(StorageConformance, StoresObjectsOfSeveralParts) {
-    // Exactly two parts, and more than a writer sends at once.
+    // The sizes are exactly two parts, and more than a writer sends at once.
     for (const std::size_t size : {2 * kTestPartBytes, 4 * kTestPartBytes + 1}) {
         const Bytes contents = random_bytes(size);
         ASSERT_OK(run(store(name_of(size), contents)));

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The S3 storage with servers that fail, wrong settings, every source of credentials, and rival servers. The proxy
-// plays the services that hand out credentials.
+// Tests the S3 storage with failing servers, wrong settings, every source of credentials, and rival servers. The proxy
+// stands in for the services that hand out credentials.
 #include <filesystem>
 #include <fstream>
 #include <future>
@@ -101,7 +101,7 @@ TEST_F(S3Faults, AbandonedUploadsAreAborted) {
     reply("PUT partNumber=2", 403, error_body("AccessDenied"));
     EXPECT_CODE(kPermissionDenied, run(store(name_of(1), large_)));
     EXPECT_TRUE(eventually([&] { return seen("DELETE", "uploadId") == 1 && open_uploads() == 0; }));
-    // A crash leaves its upload to the removal of the planned object.
+    // After a crash, removing the planned object also aborts its open upload.
     ASSERT_OK(other_client()->begin_upload(name_of(2).to_string()));
     ASSERT_EQ(open_uploads(), 1u);
     EXPECT_OK(run(storage_->remove(name_of(2))));
@@ -134,7 +134,7 @@ TEST_F(S3Faults, AShutdownEndsCallsThatHang) {
     fault("hang", "");
     auto reading = std::async(std::launch::async, [&] { return run(storage_->read(name_of(1), 0, 1)); });
     EXPECT_TRUE(eventually([&] { return seen("GET") == 1; }));
-    // The executor is free meanwhile.
+    // The executor can run other work meanwhile.
     post(asio_.executor(), [&] { storage_->give_up_after(0s); });
     EXPECT_CODE(kClosed, reading.get());
     EXPECT_CODE(kClosed, run(storage_->remove(name_of(1))));
@@ -204,7 +204,7 @@ TEST_F(S3Settings, AWrongClockIsNamedOrCorrected) {
     options_.attempts = 1;
     reply("", 403, error_body("RequestTimeTooSkewed"), {{"times", "1"}, {"header", date}});
     EXPECT_THAT(outcome(open()), HasSubstr("s ahead of the S3 server's"));
-    // The client adopts the wrong date, Swift refuses it, and the client adopts Swift's.
+    // The client adopts the wrong date, Swift refuses it, and the client adopts Swift's date.
     options_.attempts = 3;
     reply("", 403, error_body("RequestTimeTooSkewed"), {{"times", "1"}, {"header", date}});
     EXPECT_OK(open());

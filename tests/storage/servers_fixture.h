@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// For tests: a storage on the servers that tests/system/storage_servers.py has started, and control of their proxies.
-// Each case has a prefix of its own, and sees only the AWS variables that it sets.
+// A test fixture that opens a storage on the servers started by tests/system/storage_servers.py, and controls their
+// proxies. Each case has a prefix of its own, and sees only the AWS variables that it sets.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -68,7 +68,7 @@ protected:
         asio_.join();
     }
 
-    // "SWIFT", "MOTO" or "DIRECTORY".
+    // `kind` is "SWIFT", "MOTO" or "DIRECTORY".
     void use(const std::string& kind) {
         directory_ = process_variable("TEST_DIRECTORY") + "/" + prefix_;
         if (process_variable("TEST_DIRECTORY").empty()) exit_without_servers();
@@ -97,7 +97,7 @@ protected:
         return ok();
     }
 
-    // Appends in pieces that straddle the parts.
+    // Stores an object, appending pieces that straddle the boundaries of upload parts.
     Task<Result<void>> store(ObjectName name, Bytes contents, bool finish = true) {
         MR_CO_TRY(const auto writer, co_await storage_->create(name));
         for (std::size_t at = 0; at < contents.size(); at += 1'000'003) {
@@ -123,7 +123,7 @@ protected:
         fault("reply", match, std::move(details));
     }
     void clear_faults() { control("/_clear"); }
-    // How many requests since clear_faults() contain both texts.
+    // Counts the requests since clear_faults() that contain both texts.
     int seen(std::string_view one, std::string_view other = "") {
         std::istringstream lines{control("/_seen")};
         int count = 0;
@@ -140,7 +140,7 @@ protected:
         }
         return true;
     }
-    // A client of the same prefix, beside the storage.
+    // Returns a second client for the same prefix, independent of the storage.
     std::unique_ptr<Bucket> other_client() {
         return std::make_unique<Bucket>(
             Client::make(asio_.bundle().clock, {bucket_, prefix_ + "/"}, options_, 1).value());
@@ -151,7 +151,7 @@ protected:
     std::string directory_;
     std::string bucket_ = "millrace";
     std::string prefix_;
-    Fields variables_;  // change them only while no call is under way
+    Fields variables_;  // change them only while no call is in progress
     Options options_;
     std::unique_ptr<LongTermStorage> storage_;
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// kill -9 of a server whose controller is busy. Callers take streams of their own through whole lives: create, scale,
-// truncate, update, marks, a reader group, seal, delete; each asks again what was not answered, and knows which answers
-// can be. The server is killed when so many calls have been answered since it started, and started again. At the end no
-// stream, no reader group and no segment is left: the scope can be deleted, and `millrace admin segments` of the
-// directory lists none.
+// Kills a server with kill -9 while its controller is busy. Each caller takes its own streams through their whole
+// lifecycle: create, scale, truncate, update, watermarks, a reader group, seal, delete. It retries unanswered calls,
+// and knows which answers are possible. The test kills and restarts the server each time it has answered a certain
+// number of calls. At the end no stream, reader group or segment may be left: the scope can be deleted, and `millrace
+// admin segments` lists nothing for the directory.
 //
-// The environment may say how often, and with which seed: CONTROLLER_KILLS=200 CONTROLLER_SEED=2.
+// The environment can set the number of kills and the seed: CONTROLLER_KILLS=200 CONTROLLER_SEED=2.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -34,7 +34,7 @@ namespace pb = io::pravega::controller::stream::api::grpc::v1;
 using bench::ServerProcess;
 
 constexpr std::size_t kCallers = 8;
-// Answers between two kills: a few lives, or a moment.
+// The number of answers between two kills ranges from a handful to a few stream lifecycles.
 constexpr std::uint64_t kAnswersMin = 5;
 constexpr std::uint64_t kAnswersMax = 150;
 
@@ -114,7 +114,7 @@ private:
         for (std::uint64_t seen = answers_; seen < wanted; seen = answers_) answers_.wait(seen);
     }
 
-    // The answer of a server, this one or the next.
+    // Retries the call until a server answers, either the current one or its successor.
     Task<Result<std::string>> call(std::string_view method, std::string request) {
         for (;;) {
             Result<std::string> reply =
@@ -125,11 +125,12 @@ private:
                 answers_.notify_all();
                 co_return reply;
             }
-            // Killed, or about to be found so: either the next start tells, or it was another one's turn just now.
+            // The server is dead or dying. Wait for its restart, but with a timeout, in case the notification was just
+            // missed.
             co_await up_.wait_until(asio_.bundle().clock, asio_.bundle().clock.now() + std::chrono::milliseconds{50});
         }
     }
-    // One whose status must be one of `statuses`.
+    // Makes a call whose reply must have one of `statuses`.
     template <class Reply, class Request>
     Task<int> expect(std::string_view method, Request request, std::vector<int> statuses) {
         const Result<std::string> bytes = co_await call(method, request.SerializeAsString());
@@ -164,14 +165,14 @@ private:
     }
 
     Task<void> live(std::string stream, int life) {
-        // Whatever was asked before a kill may have been done: the second answer then is another one.
+        // A request sent before a kill may have taken effect, so its retry may get a different answer.
         pb::StreamConfig config;
         *config.mutable_streaminfo() = info(stream);
         config.mutable_scalingpolicy()->set_minnumsegments(1);
         co_await expect<pb::CreateStreamStatus>(
             "createStream", config, {pb::CreateStreamStatus::SUCCESS, pb::CreateStreamStatus::STREAM_EXISTS});
         const std::vector<std::int64_t> first = co_await current(info(stream));
-        // One segment at creation, two of the scale, three of the update: a life takes six numbers.
+        // Each lifecycle uses six segment numbers: one at creation, two in the scale, and three in the update.
         if (first != std::vector<std::int64_t>{6 * life})
             fail(stream + " begins with another segment than number " + std::to_string(6 * life));
 
@@ -230,7 +231,7 @@ private:
     std::unique_ptr<ServerProcess> server_;
     std::atomic<std::uint64_t> answers_{0};
 
-    // On the executor.
+    // Access these members only on the executor.
     AsioRuntime asio_;
     std::unique_ptr<rpc::Rpc> rpc_;
     std::unique_ptr<rpc::Channel> channel_;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Lets scripts use byte streams, batch reads and the state synchronizer, for example opposite the Java client.
+// Lets scripts use byte streams, batch reads and the state synchronizer, for example to check compatibility with the
+// Java client.
 #include <array>
 #include <iostream>
 #include <string>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The conformance suite of bookies on Apache's, which bookies_test.py has started. The environment says where they are:
+// Runs the bookie conformance suite on the Apache bookies that bookies_test.py has started. Environment variables:
 //     BOOKIES_ZOOKEEPER  HOST:PORT
-//     BOOKIES_CONTROL    two file descriptors, "IN,OUT": a line such as "kill_and_start BOOKIE" goes out, "ok" comes in
+//     BOOKIES_CONTROL    two file descriptors, "IN,OUT": the test sends a line like "kill_and_start BOOKIE", reads "ok"
 #include <gtest/gtest.h>
 
 #include <unistd.h>
@@ -37,7 +37,7 @@ std::string from_environment(const char* name) {
     return value;
 }
 
-// One session for all tests of the program.
+// All tests of this program share one session.
 class Ensemble {
 public:
     Ensemble() {
@@ -109,7 +109,7 @@ public:
         }
         return *bookies;
     }
-    // Of the range that Millrace uses.
+    // Returns an id from the range that Millrace uses.
     LedgerId new_ledger() override {
         return LedgerId{(1ll << 62) + static_cast<std::int64_t>(ensemble_.runtime().random.next() >> 3)};
     }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Loaded ahead of the C library (LD_PRELOAD), this makes the wall clock wrong by as many seconds as the file
-// $WALL_SHIFT says.
+// An LD_PRELOAD library that shifts the wall clock by the number of seconds in the file $WALL_SHIFT.
 #include <dlfcn.h>
 #include <time.h>
 

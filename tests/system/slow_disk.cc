@@ -32,7 +32,7 @@ bool concerns(int fd) {
     return length > 0 && std::strncmp(path, below, std::strlen(below)) == 0;
 }
 
-// One disk, one queue.
+// All writes wait in one queue, as on a single disk.
 void take_time(size_t bytes) {
     static std::mutex mutex;
     static Clock::time_point free_at;

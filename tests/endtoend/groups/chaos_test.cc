@@ -3,7 +3,7 @@
 // Goal: while streams scale, readers come, go, freeze and die, and servers crash, a group delivers every event at least
 // once and every key in order. It repeats only what a lost reader had not committed, and a checkpoint divides the
 // events exactly where the readers saw it.
-// Method: a random workload by seed, which is also tried on clients with one rule broken.
+// Method: run a random workload for many seeds. Clients with one broken rule test the workload itself.
 #include <gtest/gtest.h>
 
 #include "tests/endtoend/groups/group_world.h"
@@ -64,7 +64,7 @@ private:
         if (pick(0, 2) > 0) faults.start();
         if (pick(0, 1) > 0) cluster.reply_faults() = {.lose_one_in = 200, .late_one_in = 200, .double_one_in = 50};
         if (pick(0, 1) > 0) cluster.rpc_faults().lose_reply_one_in = 50;
-        // A container that is away holds back some seals of a scale, while readers already follow the others.
+        // An unavailable container delays some seals of a scale, while readers already follow the other segments.
         cluster.set_own_faults(pick(0, 1) > 0);
         repeat(1000, [this]() -> Task<Result<void>> {
             const auto group = co_await groups.describe(kGroup);

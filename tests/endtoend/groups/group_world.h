@@ -34,9 +34,9 @@ using EventId = std::pair<std::string, int>;
 // The time from joining until a reader leaves, dies or rejoins.
 struct Session {
     std::vector<EventId> events;
-    std::size_t flushed = 0;                         // a crash loses the events after these
-    std::size_t committed = 0;                       // these must never repeat
-    std::map<std::string, std::size_t> checkpoints;  // how many events preceded each
+    std::size_t flushed = 0;                         // the number of flushed events; a crash loses later ones
+    std::size_t committed = 0;                       // the number of committed events, which must never repeat
+    std::map<std::string, std::size_t> checkpoints;  // the number of events before each checkpoint
     bool lost = false;
 };
 
@@ -46,8 +46,8 @@ struct GroupApp : ClientProcess {
 
     std::shared_ptr<client::group::Member> member;
     Session* session = nullptr;
-    std::chrono::milliseconds work{0};  // for each event
-    bool busy = false;                  // it does not call next()
+    std::chrono::milliseconds work{0};  // the processing time per event
+    bool busy = false;                  // while set, the application does not call next()
     bool wants_commit = false;
     bool wants_to_leave = false;
     bool killed = false;
@@ -77,7 +77,7 @@ public:
     void add_stream(const StreamName& stream, const StreamConfig& config);
     // Writes one event for each of `keys` keys, and waits until they are stored.
     Task<Result<void>> write(StreamName stream, int keys);
-    // Replaces `count` neighbouring segments from the `first` on by `parts` equal ones.
+    // Replaces `count` adjacent segments, starting at index `first`, with `parts` equal ones.
     Task<Result<void>> scale(StreamName stream, std::size_t first, std::size_t count, std::size_t parts);
 
     GroupApp& start_reader(GroupReaderOptions options = {});
@@ -88,7 +88,8 @@ public:
     void start_over(std::set<EventId> already_read = {});
 
     bool everything_read() const { return flushed.size() == written.size(); }
-    // Empty if keys were in order, and only the uncommitted events of lost sessions were repeated.
+    // Returns an empty string if each key's events were in order, and only uncommitted events of lost sessions were
+    // repeated.
     std::string violation() const;
 
     sim::World world;

@@ -17,7 +17,7 @@ class EmbeddedMetadata final : public metadata::MetadataStore {
 public:
     EmbeddedMetadata(Runtime runtime, std::shared_ptr<metadata::MemoryEnsemble> machine, std::uint64_t seed);
 
-    // The process is dead: nothing takes effect any more, every call ends in kClosed.
+    // Marks the process as dead. No further write takes effect, and every call fails with kClosed.
     void die() { dead_ = true; }
 
     metadata::Nonce new_nonce() override { return inner_.new_nonce(); }
@@ -40,7 +40,7 @@ private:
     }
     // Writes take effect one after the other, in the order of their calls.
     Task<Result<void>> wait_for_turn();
-    // kClosed once the process is dead.
+    // Fails with kClosed once the process is dead.
     Result<void> alive(Fate fate) const;
 
     Runtime runtime_;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One fault at a time in a simulated cluster. Unlike the faults of a seed, these last: the cluster must get around
-// them by itself. Times are simulated.
+// Injects one fault at a time into a simulated cluster. Unlike a seed's random faults, these are permanent, so the
+// cluster must recover on its own. Times are simulated.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -36,7 +36,7 @@ protected:
         while (nodes_->store_of(segment_name(stream_, segment)).host != host) ++segment.value;
         return segment;
     }
-    // Asks this controller first.
+    // Looks up the segment's store, asking the controller on `host` first.
     std::string address_from(const std::string& host, SegmentId segment) {
         return world_.run([&]() -> Task<std::string> {
             const Endpoint address{host, SimNodes::kControllerPort};
@@ -146,7 +146,7 @@ TEST_F(Failover, ANodeWithoutBookiesGivesItsContainersUp) {
     start();
     cut_from_bookies("node2");
     EXPECT_TRUE(writes_within(25s));
-    // Rebalancing offers it containers again. Their owners must not notice.
+    // Rebalancing offers containers to node 2 again. Their current owners must not be disturbed.
     for (int round = 0; round < 60; ++round) {
         world_.run_for(5s);
         ASSERT_TRUE(writes_within(100ms));

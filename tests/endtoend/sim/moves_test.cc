@@ -23,7 +23,7 @@ using enum cluster::Change::Kind;
 
 class Moves : public NodesFixture {
 protected:
-    // Enough to lie in every container.
+    // Enough segments that every container gets one.
     static constexpr int kSegments = 32;
     static constexpr std::int64_t kEventHeaderBytes = 8;
 
@@ -70,7 +70,7 @@ protected:
         EXPECT_EQ(stored, written_bytes_);
         NodesFixture::TearDown();
     }
-    // Includes the events that still wait.
+    // Includes the events that are still waiting.
     std::int64_t longest_wait_ms() {
         world_.run_for(3s);
         return std::chrono::ceil<std::chrono::milliseconds>(longest_wait_).count();

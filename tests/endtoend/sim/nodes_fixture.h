@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A simulated cluster with a client, a stream and a writer, for tests that bring one fault or one load at a time.
+// A simulated cluster with a client, a stream and a writer, for tests that apply one fault or one load at a time.
 #pragma once
 
 #include <gtest/gtest.h>

@@ -23,7 +23,7 @@ public:
     Task<Result<std::size_t>> read_some(MutableByteView into) override {
         for (;;) {
             if (const auto late_until = std::exchange(late_until_, std::nullopt)) {
-                // An early wake-up can only be close().
+                // Only close() can end this wait early.
                 if (co_await closed_.wait_until(clock_, *late_until)) break;
             }
             if (lost_) {
@@ -42,7 +42,7 @@ public:
             arrived_.resize(before + (count ? *count : 0));
             if (!count) co_return count;
             if (*count == 0) {
-                // The end of the stream, maybe inside a frame.
+                // The stream has ended, possibly inside a frame.
                 if (arrived_.empty()) co_return count;
                 ready_ = std::exchange(arrived_, {});
             }
@@ -65,7 +65,7 @@ private:
     }
     bool strikes(std::uint32_t one_in) { return one_in > 0 && random_.one_in(one_in); }
 
-    // Decides the fate of the next whole frame. False when there is none.
+    // Decides the fate of the next whole frame. Returns false if there is none.
     bool meddle() {
         if (arrived_.size() < wire::kFrameHeaderBytes) return false;
         const std::size_t size =
@@ -103,9 +103,9 @@ private:
     Clock& clock_;
     SeededRandom random_;
     const std::shared_ptr<const ReplyFaults> faults_;
-    ByteBuffer arrived_;  // not decided yet
-    ByteBuffer ready_;    // for the reader
-    ByteBuffer again_;    // comes behind the next frame
+    ByteBuffer arrived_;  // received bytes whose fate is not decided yet
+    ByteBuffer ready_;    // bytes that the reader may take
+    ByteBuffer again_;    // a duplicate that follows the next frame
     std::optional<MonotonicTime> late_until_;
     bool lost_ = false;
     Signal closed_;

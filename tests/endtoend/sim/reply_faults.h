@@ -30,7 +30,7 @@ struct ReplyFaults {
     std::uint32_t double_one_in = 0;
     std::function<bool(ByteView frame)> lose_if{};
 
-    // All chances zero.
+    // Turns all faults off.
     void heal() { *this = ReplyFaults{}; }
 };
 
@@ -54,7 +54,7 @@ private:
     const std::shared_ptr<const ReplyFaults> faults_;
 };
 
-// The same machine, seen through another network.
+// Returns a copy of the runtime that uses another network.
 inline Runtime with_network(const Runtime& runtime, Network& network) {
     return {runtime.executor, runtime.clock,    runtime.disk,       network,
             runtime.random,   runtime.blocking, runtime.remote_disk};

@@ -99,7 +99,7 @@ TEST_F(Scaling, GoesOnWhileItsControllerDiesAndReturns) {
     nodes_->kill(first);
     write_for(25s, 4);
     EXPECT_EQ(segments(), 5u);
-    // The stand-in gets no more counts now, and must not take that for an idle stream.
+    // The substitute controller gets no more load reports now, and must not mistake that for an idle stream.
     nodes_->start(first);
     write_for(40s, 4);
     EXPECT_EQ(holder(), first);

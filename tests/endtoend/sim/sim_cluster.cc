@@ -16,7 +16,7 @@ constexpr const char* kDirectory = "/data";
 
 }  // namespace
 
-// The objects of one life of a program.
+// The objects of one run of a server program.
 struct SimCluster::Process {
     Process(Runtime runtime_in, std::uint64_t seed, std::shared_ptr<const ReplyFaults> faults)
         : network{runtime_in.network, runtime_in.clock, seed, std::move(faults)},
@@ -38,7 +38,7 @@ struct SimCluster::Machine {
     sim::Node* node = nullptr;
     bool has_store = false;
     bool has_controller = false;
-    bool down = false;                 // an injector holds it down
+    bool down = false;                 // a fault injector keeps the process down
     std::shared_ptr<Process> process;  // the running process
 };
 
@@ -155,7 +155,7 @@ Task<void> SimCluster::run(std::size_t index, std::shared_ptr<Process> process) 
     if (process->store == nullptr) co_return;
     world_.spawn([this, weak = std::weak_ptr<Process>{process}] { return move_containers(weak); },
                  "containers that move");
-    // Ends with the store, if it does not fail before.
+    // This task ends when the store fails or closes.
     spawn(process->runtime.executor,
           [this, index, weak = std::weak_ptr<Process>{process}, store = process->store.get()]() -> Task<void> {
               (void)co_await store->failed();
@@ -166,7 +166,7 @@ Task<void> SimCluster::run(std::size_t index, std::shared_ptr<Process> process) 
           });
 }
 
-// Ends with the process.
+// Runs until the process ends.
 Task<void> SimCluster::move_containers(std::weak_ptr<Process> process) {
     const auto serve = [&process](ContainerId id, bool here) {
         const auto living = process.lock();

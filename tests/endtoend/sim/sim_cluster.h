@@ -27,7 +27,7 @@ public:
         bool disks_fail = false;
     };
 
-    // Faults and ends of processes go into `history`.
+    // Records faults and process exits in `history`.
     SimCluster(sim::World& world, Options options, history::History& history);
     ~SimCluster() override;
 
@@ -35,7 +35,7 @@ public:
     bool serving() const override;
     void stop() override;
     std::vector<sim::FaultTarget> targets() override;
-    // Containers of the store close and open again while its connections go on.
+    // These faults close and reopen the store's containers while its connections stay open.
     void set_own_faults(bool on) override { moving_containers_ = on; }
     std::vector<Endpoint> controllers() const override;
     Endpoint store_of(const std::string&) const override { return store(); }
@@ -49,7 +49,7 @@ private:
     Endpoint store() const;
     void begin(std::size_t index);
     void end(std::size_t index, sim::Death death);
-    // The program cannot go on, and is started again a little later.
+    // Ends a process that cannot continue, and restarts it a little later.
     void give_up(std::size_t index, const std::shared_ptr<Process>& process, std::string reason);
     void bury(std::shared_ptr<Process> process);
     Task<void> run(std::size_t index, std::shared_ptr<Process> process);

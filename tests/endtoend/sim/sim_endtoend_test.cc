@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Goal: whatever happens to controller, segment store and network, each acknowledged event is in the stream once, in
-// its key's order, across splits and merges; nothing is left over and nothing hangs. Method: StreamWorkload by seed.
-// The workload itself is tried on clients with one rule broken.
+// Goal: whatever happens to the controller, segment store and network, each acknowledged event is in the stream once,
+// in its key's order, across splits and merges; nothing is left over and nothing hangs. Method: run StreamWorkload for
+// many seeds. Clients with one broken rule test the workload itself.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -14,7 +14,7 @@
 namespace millrace::testing {
 namespace {
 
-// Log lines are of interest when one seed is replayed.
+// Show log lines only when a single seed is replayed.
 const bool kQuiet = [] {
     if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
     return true;

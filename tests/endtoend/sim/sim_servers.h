@@ -30,10 +30,10 @@ public:
 
     virtual ~SimServers() = default;
 
-    // Starts every program. They serve a little later.
+    // Starts all server programs. They begin to serve a little later.
     virtual void start() = 0;
     virtual bool serving() const = 0;
-    // They serve, and nothing is left to repair or to move.
+    // Whether the servers are serving, with nothing left to repair or move.
     virtual bool at_rest() const { return serving(); }
     // Describes what they keep although nothing needs it, and the promises that they broke; empty: nothing. Garbage
     // takes a while to go.
@@ -41,7 +41,7 @@ public:
     // Stops them in order, and waits. REQUIRES: nothing fails any more.
     virtual void stop() = 0;
 
-    // The machines that an injector may harm.
+    // The machines into which faults may be injected.
     virtual std::vector<sim::FaultTarget> targets() = 0;
     // Turns the faults that are specific to these servers on or off.
     virtual void set_own_faults(bool on) = 0;

@@ -18,7 +18,7 @@ protected:
             EXPECT_TRUE((co_await writer_->flush(writer_->staging().begin_flush())).ok());
         });
     }
-    // Lets a second begin, and returns the time.
+    // Waits for the next second to begin, and returns the time.
     WallTime next_second() {
         world_.run_for(1s);
         return runtime_.clock.wall_now();
@@ -102,7 +102,7 @@ TEST_F(StreamTime, WatermarksFollowTheSlowestWriterThroughScalesAndRestarts) {
     restart_all();
     note(fast, 60);
     EXPECT_EQ(next_watermark(), "20..60 s/t:0.1@864,1.2@432");
-    // The slow writer falls silent. The last time of the other one counts although it has signed off.
+    // The slow writer goes silent. The fast writer's last time still counts, although that writer was removed.
     world_.run([&] { return fast.remove_writer(); });
     EXPECT_EQ(next_watermark(), "20..60 s/t:0.1@864,1.2@432");
     world_.run_for(10200ms);

@@ -49,7 +49,7 @@ Task<Result<void>> TransactionLoad::write(std::string writer, std::chrono::milli
             continue;
         }
         open.push_back(*begun);
-        // It must abort unless end() commits it.
+        // Expect the transaction to abort, unless end() commits it.
         ends_[open.back()->id()] = {stream_.to_string(), open.back()->id().to_string(), history::Outcome::kFailed};
         if (open.size() < open_max) continue;
         std::swap(open[random_.between(0, open.size())], open.back());
@@ -78,7 +78,7 @@ void TransactionLoad::fill(client::TransactionCore& transaction, const std::stri
         write.length = static_cast<std::uint32_t>(payload.size());
         write.hash = crc32c(as_bytes(payload));
         write.begin = time();
-        // A commit vouches for every event that the transaction took.
+        // Count the write as acknowledged, because a commit covers every event that the transaction accepted.
         write.outcome = history::Outcome::kAcked;
         if (transaction.events()->write(routing_position(write.key), payload, {})) history_.add(write);
     }
@@ -113,7 +113,7 @@ Task<Result<std::vector<std::string>>> TransactionLoad::audit() {
         record.outcome = status == TransactionStatus::kCommitted ? history::Outcome::kAcked : history::Outcome::kFailed;
         history_.add(record);
     }
-    // This list also has the transactions whose creation no writer heard of.
+    // This list also includes transactions whose creation was never reported to a writer.
     MR_CO_TRY(const auto completed, co_await completed_transactions(client_, stream_));
     std::vector<std::string> names;
     for (const auto& [id, committed] : completed) {

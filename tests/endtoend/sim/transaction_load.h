@@ -41,7 +41,7 @@ private:
     Clock& clock_;
     SeededRandom random_;
     std::uint64_t sequence_ = 0;
-    std::map<TransactionId, history::Transaction> ends_;  // as the writers saw them
+    std::map<TransactionId, history::Transaction> ends_;  // each transaction's outcome, as its writer saw it
 };
 
 }  // namespace millrace::testing

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Goal: under crashes, lost replies, scaling and truncation, a transaction's events appear all or not at all, once, and
-// in commit order. No segment or record is left over. Method: StreamWorkload with transactional writers, by seed.
+// in commit order. No segment or record is left over. Method: run StreamWorkload with transactional writers for many
+// seeds.
 #include <gtest/gtest.h>
 
 #include <cstdlib>

@@ -14,7 +14,7 @@ using enum TransactionStatus;
 
 class Transacting : public NodesFixture {
 protected:
-    static constexpr std::int64_t kBytes = 8 * 108;  // of a filled transaction
+    static constexpr std::int64_t kBytes = 8 * 108;  // the size of a filled transaction
 
     void start(std::int32_t segments = 2) {
         start_with({.min_segments = segments});
@@ -229,7 +229,7 @@ TEST_F(Transacting, SeekingAndRetentionCrossRolls) {
     ASSERT_TRUE(world_.run([&] { return admin_->update_configuration(stream_, config); }).ok());
     world_.run_for(4min);
     EXPECT_EQ(bytes(), 0);
-    // Retention has deleted a parent of this one.
+    // Retention has deleted a parent segment of this transaction.
     ASSERT_TRUE(commit(ids[2]));
     EXPECT_EQ(after(2s, ids[2]), kCommitted);
     EXPECT_EQ(bytes(), kBytes);
@@ -242,7 +242,7 @@ TEST_F(Transacting, CommitsCarryEventTimeThroughARoll) {
     ASSERT_TRUE(commit(old, 100));
     world_.run_for(2s);
     EXPECT_EQ(next_watermark(), "100..100 s/t:0.1@432,2.0@432");
-    // A time that goes back does not count, but its transaction commits.
+    // An event time that moves backwards is ignored, but its transaction still commits.
     ASSERT_TRUE(commit(filled(), 50));
     ASSERT_TRUE(commit(filled(), 200));
     world_.run_for(1s);

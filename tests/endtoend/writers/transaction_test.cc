@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Transactions and large events through the public headers.
+// Tests transactions and large events through the public headers.
 #include <thread>
 
 #include "common/runtime/random.h"

@@ -69,7 +69,7 @@ protected:
     Position tail() {
         return world_.run([&] { return admin_->tail(stream_); }).value();
     }
-    // Of the current segment, with 8 bytes of header for each event.
+    // The length of the current segment, including 8 header bytes per event.
     std::int64_t length() { return tail().offsets.begin()->second; }
 
     const std::shared_ptr<ReplyFaults> replies_ = std::make_shared<ReplyFaults>();
@@ -108,7 +108,7 @@ TEST_F(WriterFaults, ACommitWithoutAReplyStaysUnknownUntilItIsRepeated) {
     EXPECT_EQ(commit().error().fate(), Fate::kUnknown);
     nodes_->rpc_faults().heal();
     EXPECT_EQ(length(), 9);
-    // This attempt certainly has no effect, but the first one had.
+    // This attempt certainly has no effect, but the first attempt did.
     for (const std::uint32_t node : {1, 2, 3}) nodes_->kill(node);
     world_.run_for(5s);
     EXPECT_EQ(commit().error().fate(), Fate::kUnknown);

@@ -32,7 +32,7 @@ void Bookie::receive(const Message& request, Random& random, std::vector<Message
     Shelf& shelf = accepted_[request.ledger];
     Message answer = request;
     if (request.kind == Kind::kAdd) {
-        // A bookie knows nothing of order, gaps or znodes. Of two versions of an entry either may survive.
+        // A bookie knows nothing of order, gaps or znodes. If an entry is added twice, either version may survive.
         if ((shelf.fenced && !(own && broken(Mistake::kFencePassesAdd))) || refuses(request)) {
             answer.kind = Kind::kFenced;
             out.push_back(answer);
@@ -56,7 +56,7 @@ void Bookie::receive(const Message& request, Random& random, std::vector<Message
         out.push_back(answer);
         return;
     }
-    // An Apache bookie answers "nothing" before the fence is durable, and an entry afterwards.
+    // An Apache bookie reports a missing entry before the fence is durable, but returns an entry only afterwards.
     shelf.fenced = true;
     const bool waits = own || answer.kind == Kind::kEntry;
     if (!waits) out.push_back(answer);
@@ -65,7 +65,7 @@ void Bookie::receive(const Message& request, Random& random, std::vector<Message
 
 void Bookie::make_durable(const JournalRecord& record) {
     Shelf& shelf = durable_[record.answer.ledger];
-    // At its next start an Apache bookie ignores the fence of a ledger of which it has no entry.
+    // After a restart, an Apache bookie forgets the fence of a ledger for which it has no entries.
     if (record.fence)
         shelf.fenced = shelf.fenced || (own ? !broken(Mistake::kFenceVolatile) : shelf.last >= 0);
     else
@@ -140,7 +140,7 @@ void Bookie::return_state(int ledgers_used) {
 }
 
 void Bookie::remove(int ledger) {
-    // The process remembers the fence of a deleted ledger; the next one does not.
+    // The running process remembers a deleted ledger's fence, but a restarted one does not.
     const bool fenced = accepted_[ledger].fenced;
     accepted_[ledger] = Shelf{};
     accepted_[ledger].fenced = fenced;

@@ -13,7 +13,7 @@
 
 namespace millrace::model {
 
-// An entry's content. Values of the log are positive and never repeat.
+// An entry's content. The values that an owner appends are positive and never repeat.
 struct Copy {
     std::int16_t value = 0;  // 0: no entry
     std::int16_t lac = -1;   // "last add confirmed", as the writer knew it when it first sent the entry
@@ -23,8 +23,8 @@ constexpr int kHeader = 32100;  // entry 0 names the member that it was sent to:
 
 enum class Kind : std::uint8_t {
     kAdd,
-    kRead,   // entry -1: the last one that the bookie has
-    kAdded,  // answers from here on
+    kRead,   // entry -1 asks for the bookie's last entry
+    kAdded,  // this kind and the following ones are answers
     kFenced,
     kEntry,
     kNothing,  // no such entry, or no such ledger
@@ -40,7 +40,7 @@ struct Message {
     std::int16_t connection = 0;
     std::int16_t ledger = 0;
     std::int16_t entry = 0;
-    std::int16_t ticket = 0;  // tells apart adds of one entry
+    std::int16_t ticket = 0;  // distinguishes repeated adds of one entry
     Copy copy = {};
 
     bool is_request() const { return kind <= Kind::kRead; }
@@ -67,7 +67,7 @@ public:
     void crash(Random& random, int ledgers_used);
     // Ends the process, and empties the disk.
     void wipe(int ledgers_used);
-    // Remembers what is on disk, and brings it back after a crash.
+    // keep_state() saves the disk's contents, and return_state() restores them after a crash.
     void keep_state(int ledgers_used);
     void return_state(int ledgers_used);
     // Rolls the bookie back to its state before any fence.
@@ -77,11 +77,11 @@ public:
     int accepted(int ledger, int entry) const { return accepted_[ledger].entries[entry].value; }
     int durable(int ledger, int entry) const { return durable_[ledger].entries[entry].value; }
 
-    // A request of a BookKeeper tool and its answer in one step. The adds of tools pass a fence.
+    // Handles a BookKeeper tool's request and answers it in one step. A tool's adds bypass the fence.
     Copy tool_reads(int ledger, int entry, bool fence, std::vector<Message>& out);
     void tool_adds(int ledger, int entry, Copy copy, Random& random, std::vector<Message>& out);
 
-    // Garbage collection in two steps: the list of ledgers without a znode, and later the deletion.
+    // Garbage collection has two steps: it lists the ledgers without a znode in `doomed`, and later removes them.
     LedgerSet doomed;
     void remove(int ledger);
 

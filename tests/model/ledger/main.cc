@@ -3,8 +3,8 @@
 // A randomised model of the rules by which a ledger client keeps a log on Apache BookKeeper's bookies
 // (docs/internals/decisions/ledger.md): one log, up to six bookies and twenty owners, ZooKeeper.
 //
-// Each seed is a random walk with faults. It ends with healing: a takeover must finish, and every entry that counted
-// must be there. Each rule can be broken by name, so that the model can show that it would notice.
+// Each seed is a random walk with faults. At the end the faults stop, a takeover must finish, and every committed entry
+// must exist. Each rule can be broken by name, to prove that the model detects the violation.
 //
 //     millrace_ledger_model SEEDS [FIRST SEED] [WORD...]
 //
@@ -18,7 +18,7 @@
 //                    faults that bookies cannot cope with
 //     trace          prints events
 //     MISTAKE        breaks a rule
-//     mistakes       breaks one rule after the other, and fails when SEEDS runs do not show it
+//     mistakes       breaks each rule in turn, and fails if SEEDS runs do not detect it
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
@@ -61,7 +61,7 @@ bool understand(const char* word, World& world) {
     return false;
 }
 
-// True when no seed breaks a promise.
+// Returns true if no seed violates a guarantee.
 bool run(World& world, std::uint64_t first, long seeds) {
     world.steps = world.entries = world.takeovers = 0;
     for (long i = 0; i < seeds; i++) {

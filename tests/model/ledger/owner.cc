@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Code shared by takeover and writer: multis of unknown outcome, and connections that break.
+// Code shared by takeover and writer: ZooKeeper multis with an unknown outcome, and broken connections.
 #include "tests/model/ledger/owner.h"
 
 #include <algorithm>
@@ -124,7 +124,7 @@ void Owner::applied(World& world) {
         state_ = State::kRecovering;
     }
     if (purpose != Purpose::kSwitch) return;
-    // Entries that the next ledger holds are numbered there from now on.
+    // From now on, the entries that the next ledger holds use that ledger's entry ids.
     if (broken(Mistake::kOldAcksCount) && state_ == State::kWriting)
         for (int entry = kFirstEntry; entry < next_.next; entry++)
             next_.acks[entry] |= current_.acks[current_.entry_of(next_.index_of(entry))] & next_.members;
@@ -160,7 +160,7 @@ void Owner::refused(World& world) {
         multi.purpose = Purpose::kNone;
         return world.random.chance(world.faults.retreats) ? die() : claim(world);
     }
-    if (!reaches_zookeeper(world)) return;  // it asks again later
+    if (!reaches_zookeeper(world)) return;  // the owner retries later
     multi.purpose = Purpose::kNone;
     if (world.zookeeper.record.version != view_.version) return die();
     // A tool changed a ledger's node. Abandon the next ledger if the tool touched it before its first use.
@@ -192,7 +192,7 @@ void Owner::send(World& world, int bookie, Message request) {
     request.owner = static_cast<std::int8_t>(number_);
     request.bookie = static_cast<std::int8_t>(bookie);
     request.connection = links_[bookie].number;
-    // No second request while the first one, or its answer, is on its way.
+    // Send no second request while the first one or its answer is in flight.
     for (const Message& sent : world.network)
         if (sent.owner == request.owner && sent.bookie == request.bookie && sent.connection == request.connection &&
             sent.ledger == request.ledger && sent.entry == request.entry && sent.ticket == request.ticket)
@@ -216,7 +216,7 @@ void Owner::send_missing(World& world, WrittenLedger& ledger, int from) {
     }
 }
 
-// Connects again to members whose connection broke. Their acknowledgements count again after a check.
+// Reconnects to members whose connection broke. Their acknowledgements count again after a check.
 void Owner::reconnect(World& world) {
     const Members used = current_.members | next_.members | recovery_.members;
     for (int bookie = 0; bookie < kBookies; bookie++) {
@@ -292,7 +292,7 @@ void Owner::send_switch(World& world, int end) {
     LogRecord& record = change();
     if (record.has_current()) {
         NamedLedger& old = record.ledger[record.ledgers - 1];
-        if (end < kFirstEntry) {  // an empty ledger leaves the list
+        if (end < kFirstEntry) {  // an empty ledger is removed from the list
             multi.deletes.set(static_cast<std::size_t>(old.ledger));
             record.ledgers--;
         } else {

@@ -17,12 +17,12 @@ struct World;
 // A ledger as its writer sees it.
 struct WrittenLedger {
     int id = -1;
-    int first = 0;  // index of entry kFirstEntry
+    int first = 0;  // the log index of entry kFirstEntry
     int next = 0;   // id of the entry after the newest
     Members members = 0;
     Members trusted = 0;  // members whose acknowledgements count
     Members lost = 0;     // members that no longer have what they once confirmed
-    bool fenced = false;  // by a tool of BookKeeper
+    bool fenced = false;  // whether a BookKeeper tool has fenced the ledger
     // Reconnected members that have shown their header, and those that have shown their newest entry.
     Members header_seen = 0;
     Members newest_seen = 0;
@@ -79,13 +79,13 @@ public:
     int epoch() const { return epoch_; }
     bool trusts(int bookie) const { return (current_.trusted & member(bookie)) && !links_[bookie].cut; }
     int writes_to() const { return state_ == State::kWriting ? current_.id : -1; }
-    // Everything that was appended is confirmed.
+    // Whether all appended entries are confirmed.
     bool idle() const { return state_ == State::kWriting && counted_ + 1 == next_index_; }
 
     Multi multi;
     bool asleep = false;
-    Members unreachable = 0;  // bookies to which the network is broken
-    bool isolated = false;    // from ZooKeeper
+    Members unreachable = 0;  // bookies that this owner cannot reach
+    bool isolated = false;    // whether this owner is cut off from ZooKeeper
     int replaced_at = 0;      // when a later owner finished its takeover; 0: not yet
 
 private:
@@ -100,7 +100,7 @@ private:
         Members acks = 0;
     };
 
-    // owner.cc: multis, connections
+    // Defined in owner.cc: multis and connections.
     LogRecord& change();
     void submit(World& world, Purpose purpose);
     bool prepare(World& world);
@@ -112,7 +112,7 @@ private:
     void check_members(World& world, WrittenLedger& ledger);
     void checked(World& world, WrittenLedger& ledger, const Message& answer);
     void fenced(World& world, int ledger);
-    // The last entry that a ledger can keep: less than all when a tool has closed it.
+    // The last entry that a ledger can keep. If a tool has closed the ledger, this may exclude some entries.
     int bound(const World& world, int ledger) const;
     void send(World& world, int bookie, Message request);
     void send_missing(World& world, WrittenLedger& ledger, int from);
@@ -122,7 +122,7 @@ private:
     // Members to which there is no connection.
     Members silent() const;
 
-    // takeover.cc
+    // Defined in takeover.cc.
     void start_recovery();
     void recover(World& world);
     void ask_members(World& world);
@@ -130,7 +130,7 @@ private:
     void copy_forward(World& world);
     void recovered(World& world, const Message& answer);
 
-    // writer.cc
+    // Defined in writer.cc.
     void write(World& world);
     void append(World& world);
     void roll(World& world);

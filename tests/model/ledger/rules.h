@@ -25,11 +25,11 @@ constexpr int count(Members members) { return std::popcount(members); }
 enum class Hole : std::uint8_t {
     kNone,
     kRollback,       // a disk returns with an older state
-    kRollbackAlive,  // the same, but the owner lives, and nothing else happens until it has noticed
+    kRollbackAlive,  // like kRollback, but the owner is alive and nothing else happens until it notices
     kWrongListing,   // a bookie sees no ledgers in ZooKeeper
 };
 
-// One rule broken, so that the model can show that it notices. docs/internals/decisions/ledger.md explains each.
+// A deliberately broken rule, which the model must detect. docs/internals/decisions/ledger.md explains each one.
 enum class Mistake : std::uint8_t {
     kNone,
     kOldAcksCount,
@@ -81,7 +81,7 @@ enum class Mistake : std::uint8_t {
 enum class Bookies : std::uint8_t { kApache, kOwn, kMixed };
 
 struct Rules {
-    const char* name = "none";  // of the mistake
+    const char* name = "none";  // the mistake's name
     int write_quorum = 3;
     int ack_quorum = 2;
     Bookies bookies = Bookies::kApache;
@@ -141,7 +141,7 @@ static_assert(std::size(kMistakes) == static_cast<std::size_t>(Mistake::kMistake
 inline Rules rules;
 inline bool broken(Mistake mistake) { return rules.mistake == mistake; }
 
-// Xorshift: the same seed does the same thing on every machine.
+// A xorshift generator, so that a seed gives the same run on every machine.
 class Random {
 public:
     explicit Random(std::uint64_t seed = 1) : state_(seed * 0x9E3779B97F4A7C15ULL + 0x1234567) {

@@ -45,7 +45,7 @@ void Owner::recovered(World& world, const Message& answer) {
             recovery_.fenced |= who;
             recovery_.original |= who;
         }
-        // "Nothing" in reply to a read of the header or the last entry is no evidence.
+        // "Nothing" in reply to a read of the header or the last entry proves nothing.
         if (answer.entry > 0 && (recovery_.fenced & who)) recovery_.lacks[answer.entry] |= who;
         return;
     }
@@ -61,7 +61,7 @@ void Owner::recovered(World& world, const Message& answer) {
     if (answer.entry >= kFirstEntry) recovery_.found[answer.entry] = answer.copy;
 }
 
-// True once it is certain which entries the ledger has.
+// Returns true once the ledger's set of entries is certain.
 bool Owner::find_end(World& world) {
     Recovery& r = recovery_;
     const int quorum = std::min(rules.ack_quorum, count(r.members));
@@ -69,7 +69,7 @@ bool Owner::find_end(World& world) {
     if (broken(Mistake::kCoverageLow)) needed = std::max(1, needed - 1);
     if (r.base < 0) {
         if (count(r.witnesses()) < needed) return false;
-        // It waits a while for the others.
+        // Wait a while for the remaining members.
         if (r.witnesses() != r.members && world.random.chance(60)) return false;
         r.base = std::max(kFirstEntry - 1, broken(Mistake::kTrustLac) ? r.highest_lac : r.highest - kWindow);
         // Where a tool closed the ledger too early, more entries have to move.
@@ -83,7 +83,7 @@ bool Owner::find_end(World& world) {
     int entry = r.base + 1;
     for (; entry < kEntries; entry++) {
         if (r.found[entry].value != 0) continue;
-        // Other members that are connected get some time to answer, here as well.
+        // Here too, give the other connected members some time to answer.
         const bool asked_all = (r.fenced & ~r.lacks[entry] & ~silent()) == 0;
         if (count(r.lacks[entry] & r.witnesses()) >= needed && (asked_all || world.random.chance(20))) break;
         for (int bookie = 0; bookie < kBookies; bookie++) {
@@ -109,7 +109,8 @@ bool Owner::find_end(World& world) {
 
 void Owner::copy_forward(World& world) {
     if (recovery_.ledger >= 0 && bound(world, recovery_.ledger) < recovery_.base) {
-        // A tool has closed the old ledger meanwhile. The entries get other ids, so the next ledger is used up.
+        // A tool has closed the old ledger meanwhile. The entries get other ids, so the next ledger can no longer be
+        // used.
         recovery_.base = bound(world, recovery_.ledger);
         recovery_.end = -1;
         next_ = {};

@@ -8,7 +8,7 @@
 namespace millrace::model {
 
 void Recoverer::act(World& world) {
-    if (state_ != State::kIdle && world.random.chance(2)) state_ = State::kIdle;  // it dies
+    if (state_ != State::kIdle && world.random.chance(2)) state_ = State::kIdle;  // the tool dies
     switch (state_) {
         case State::kIdle:
             return begin(world);
@@ -54,7 +54,7 @@ void Recoverer::begin(World& world) {
     state_ = State::kAsking;
 }
 
-// The highest LAC of enough members says where to begin. "No such ledger" is an answer as well.
+// The tool starts at the highest LAC that enough members report. "No such ledger" also counts as an answer.
 void Recoverer::ask(World& world) {
     const int bookie = next_member(world, answered_);
     if (bookie < 0) return;
@@ -70,7 +70,7 @@ void Recoverer::ask(World& world) {
     if (empty_disks && count(members_) > 2) state_ = State::kIdle;
 }
 
-// An entry that any member has belongs to the ledger. The first one that enough members lack is its end.
+// An entry that any member has belongs to the ledger. The ledger ends at the first entry that enough members lack.
 void Recoverer::read(World& world) {
     const int bookie = next_member(world, answered_);
     if (bookie < 0) return;
@@ -91,7 +91,7 @@ void Recoverer::write(World& world) {
         world.bookies[bookie].tool_adds(ledger_, entry_, copy_, world.random, world.network);
         answered_ |= member(bookie);
     } else if (world.random.chance(20)) {
-        // Another bookie takes the place of one that does not answer.
+        // Replace a member that does not answer with another bookie.
         const int other = world.random.below(kBookies);
         if (!world.bookies[other].up || (members_ & member(other))) return;
         for (int i = 0; i < kBookies; i++)
@@ -136,7 +136,7 @@ void copy_ledger(World& world) {
         for (int i = 0; i < kBookies && copy.value == 0; i++)
             if ((znode.members & member(i)) && world.bookies[i].up)
                 copy = world.bookies[i].tool_reads(ledger, entry, false, world.network);
-        if (copy.value == 0) return;  // it tries again another day
+        if (copy.value == 0) return;  // the tool retries later
         copy.lac = static_cast<std::int16_t>(znode.last);
         world.bookies[to].tool_adds(ledger, entry, copy, world.random, world.network);
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// BookKeeper's own tools: the recovery of a ledger by the Java client's rules, which its shell and automatic recovery
-// use, and the copying of closed ledgers to other bookies. They know nothing of the log's record.
+// Models BookKeeper's own tools, which know nothing of the log's record. They recover a ledger by the Java client's
+// rules, as BookKeeper's shell and automatic recovery do, and they copy closed ledgers to other bookies.
 #pragma once
 
 #include <cstdint>

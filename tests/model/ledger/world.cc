@@ -114,19 +114,19 @@ void World::apply(Owner& owner) {
     if (broken(Mistake::kSwitchInTwoWrites) && multi.closes >= 0) check_record();
     if (multi.closes >= 0) {
         Znode& closed = znodes[multi.closes];
-        if (!closed.closed()) closed.last = multi.closes_at;  // what a tool closed stays as it is
+        if (!closed.closed()) closed.last = multi.closes_at;  // keep the end that a tool has set
         closed.state = Znode::State::kClosed;
         closed.version++;
     }
     check_record();
     if (multi.purpose == Purpose::kClaim) owner.replaced_at = 0;
     if (multi.purpose != Purpose::kSwitch) return;
-    // The worst moment to lose ZooKeeper: the switch has happened, and its owner cannot know.
+    // The worst moment to lose ZooKeeper: the switch has happened, but its owner cannot find that out.
     if (random.chance(faults.outages / 4)) owner.isolated = true;
     if (owner.state() == Owner::State::kRecovering)
         for (Owner& other : owners)
             if (other.epoch() < owner.epoch() && other.replaced_at == 0) other.replaced_at = now;
-    // Every member of the new ledger can be a witness.
+    // Every member of the new ledger must have its header, so that it can be a witness.
     const int used = zookeeper.record.newest().ledger;
     for (int i = 0; i < kBookies; i++)
         if ((ledgers[used].members & ~ledgers[used].damaged & member(i)) && bookies[i].durable(used, 0) != kHeader + i)
@@ -244,7 +244,7 @@ void World::crash(int bookie) {
     for (Owner& owner : owners) owner.cut(bookie);
 }
 
-// Every ledger that the record names may lose as many members as an entry has spare copies.
+// Each ledger in the record may lose only as many members as an entry has spare copies.
 bool World::tolerates_loss(int bookie) const {
     auto tolerates = [&](int id) {
         const Ledger& ledger = ledgers[id];
@@ -260,14 +260,14 @@ bool World::tolerates_loss(int bookie) const {
 void World::lose_disk(int bookie) {
     const auto present = std::count_if(bookies.begin(), bookies.end(), [](const Bookie& one) { return !one.gone; });
     if (faults.losses == 0 || bookies[bookie].gone || !tolerates_loss(bookie)) return;
-    // A bookie of Millrace's own returns under a new name, so here it stays away.
+    // A Millrace bookie would return under a new name, so the model keeps it down.
     if (bookies[bookie].own && present <= rules.ack_quorum) return;
     faults.losses--;
     note("bookie %d loses its disk", bookie);
     crash(bookie);
     damage(bookie);
     bookies[bookie].wipe(ledgers_used);
-    // Some come back under their old name, with an empty disk.
+    // Some bookies come back under their old name, with an empty disk.
     bookies[bookie].gone = present > rules.ack_quorum && (bookies[bookie].own || random.chance(50));
 }
 
@@ -276,13 +276,13 @@ void World::damage(int bookie) {
         if ((ledgers[i].members & member(bookie)) && bookies[bookie].holds(i)) ledgers[i].damaged |= member(bookie);
 }
 
-// First keeps the state of a disk, later brings it back.
+// Either saves a disk's state, or rolls the disk back to the state saved earlier.
 void World::roll_back(int bookie) {
     Bookie& b = bookies[bookie];
     if (!b.up || random.chance(25)) return b.keep_state(ledgers_used);
     if (faults.losses == 0 || !tolerates_loss(bookie)) return;
     if (rules.hole == Hole::kRollbackAlive) {
-        // Only the owner lives, everything else works, and no multi is on its way.
+        // Set the scene: only the owner stays alive, everything else works, and no multi is in flight.
         const auto owner = std::find_if(owners.begin(), owners.end(), [&](const Owner& one) {
             return one.writes_to() >= 0 && one.epoch() == zookeeper.record.epoch && !one.asleep && !one.isolated &&
                    one.multi.purpose == Purpose::kNone;
@@ -309,8 +309,8 @@ void World::roll_back(int bookie) {
     b.up = true;
 }
 
-// After a disk returned with an older state, the living owner leaves the ledger or trusts the bookie again. Often the
-// next fault follows at once.
+// After a disk rollback, the live owner either leaves the ledger or trusts the bookie again. The next fault often
+// follows immediately.
 void World::watch_repair() {
     for (const Owner& owner : owners)
         if (owner.writes_to() == rolled_back_ledger && !owner.trusts(rolled_back)) return;

@@ -14,7 +14,7 @@ namespace millrace::model {
 struct World {
     explicit World() { owners.reserve(kOwners + 2); }
 
-    // Runs one seed. Afterwards `violation` is null when every rule held.
+    // Runs one seed. Afterwards `violation` is null if every rule held.
     void run(std::uint64_t seed);
 
     // Called by owners.
@@ -46,7 +46,7 @@ struct World {
         int cuts = 0;
         int deaths = 0;
         int sleeps = 0;
-        int retreats = 0;  // a takeover gives up when another one was faster
+        int retreats = 0;  // how often a takeover gives up after losing a race
         int takeovers = 0;
         int rolls = 0;
         int outages = 0;  // ZooKeeper outages
@@ -55,7 +55,7 @@ struct World {
 
     Random random;
     Faults faults;
-    bool tools = false;  // BookKeeper's tools recover and copy ledgers behind the owner's back
+    bool tools = false;  // BookKeeper's tools recover and copy ledgers without the owner's knowledge
     // While the outcome of a switch is unknown, owners count entries that both ledgers have.
     bool counts_in_switch = false;
     ZooKeeper zookeeper;
@@ -69,14 +69,14 @@ struct World {
     int next_nonce = 1;
     int next_ticket = 1;
     int now = 1;
-    std::array<std::int16_t, kIndexes> shown{};  // by index: the value that an owner has exposed
+    std::array<std::int16_t, kIndexes> shown{};  // the value that an owner has exposed at each index
     int shown_until = -1;
     const char* violation = nullptr;
     bool traced = false;
     int rolled_back = -1;  // the bookie whose rollback a living owner must detect
     int rolled_back_ledger = -1;
 
-    // Over all runs.
+    // Totals over all runs.
     long steps = 0;
     long entries = 0;
     long takeovers = 0;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// An owner that writes: appends, rolls to the next ledger, truncates, and proves that it still owns the log.
+// The writing side of an owner. It appends, rolls to the next ledger, truncates, and proves that it still owns the log.
 #include <algorithm>
 
 #include "tests/model/ledger/owner.h"
@@ -28,7 +28,7 @@ void Owner::append(World& world) {
     if (next_index_ - counted_ > window || current_.full() || (next_.id >= 0 && copied_ && next_.full())) return;
     if (broken(Mistake::kIdReused) && next_index_ - counted_ > 1 && multi.purpose != Purpose::kSwitch &&
         world.random.chance(10)) {
-        // The newest entry "failed"; its id goes to the next value.
+        // Treat the newest entry as failed, and reuse its id for the next value.
         next_index_--;
         current_.next--;
     }

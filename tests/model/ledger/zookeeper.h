@@ -46,7 +46,7 @@ struct Znode {
     bool exists = false;
     State state = State::kOpen;
     int version = 0;
-    int last = -1;        // once closed
+    int last = -1;        // the last entry, once the ledger is closed
     Members members = 0;  // tools may replace those that the log's record names
 
     bool closed() const { return state == State::kClosed; }
@@ -59,14 +59,14 @@ struct Multi {
     enum class Outcome : std::uint8_t { kOnItsWay, kApplied, kRefused };
 
     Purpose purpose = Purpose::kNone;
-    Outcome outcome = Outcome::kOnItsWay;  // what the server did; the owner learns of it later, or never
+    Outcome outcome = Outcome::kOnItsWay;  // the server's result, which the owner learns later or never
     bool lost = false;                     // the connection broke before the answer came
     int expected = 0;                      // version of the record that it replaces
     LogRecord record;
     int creates = -1;
     int closes = -1;
     int closes_at = 0;
-    int closes_version = 0;  // of the node that it closes
+    int closes_version = 0;  // the expected version of the node that it closes
     LedgerSet deletes;
 };
 
@@ -74,13 +74,13 @@ struct ZooKeeper {
     bool up = true;
     LogRecord record;
     std::array<Znode, kLedgers> znodes{};
-    std::array<LogRecord, 8> history{};  // by version; a server that lags behind answers from here
+    std::array<LogRecord, 8> history{};  // indexed by version; a lagging server answers from here
 
     void write(const LogRecord& next) {
         history[static_cast<std::size_t>(record.version) % history.size()] = record;
         record = next;
     }
-    // A read at a server that may lag behind, but never shows a client something older than the client has seen.
+    // Reads from a server that may lag, but never returns a version older than the client has already seen.
     const LogRecord& stale(Random& random, int seen_version) const;
 };
 

@@ -11,7 +11,7 @@ namespace {
 
 constexpr const char* kDirectory = "/echo";
 constexpr const char* kPromisePath = "/echo/promise";
-constexpr std::size_t kHeaderBytes = 12;  // epoch and checksum; the promise is the same
+constexpr std::size_t kHeaderBytes = 12;  // epoch and checksum; the promise file has the same layout
 
 ByteBuffer encode_header(std::uint64_t epoch) {
     ByteBuffer out;
@@ -27,7 +27,7 @@ bool decode_header(ByteView bytes, std::uint64_t& epoch) {
     return reader.u32() == crc32c(bytes.first(std::min<std::size_t>(bytes.size(), 8))) && !reader.failed();
 }
 
-// Length, checksum of all that follows, number, body.
+// The layout is: length, checksum of the rest, number, body.
 void encode_record(const Record& record, ByteBuffer& out) {
     const std::size_t begin = out.size();
     LittleEndianWriter writer{out};

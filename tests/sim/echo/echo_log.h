@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One replica's durable state: the highest epoch it promised to follow, and its records with the epoch of the leader
-// that last gave it a whole log. Everything that a call returns as done is durable.
+// One replica's durable state: the highest epoch that it promised to follow, its records, and the epoch of the last
+// leader that sent it a whole log. A change is durable once its call succeeds.
 //
 // Files: /echo/log (a header, then records appended in place) and /echo/promise. To replace one, the log writes and
 // syncs a new file, renames it and syncs the directory. After a restart, reads may return unsynced data from the page

@@ -74,7 +74,7 @@ Task<void> EchoNode::main() {
     if (name_ == config_.leader) co_await lead();
 }
 
-// Follower.
+// The follower's side.
 
 Task<void> EchoNode::accept_streams() {
     auto listener = co_await runtime_.network.listen(Endpoint{"0.0.0.0", kReplicaPort});
@@ -146,7 +146,7 @@ Task<Result<Frame>> EchoNode::answer(Frame request) {
     co_return Error{ErrorCode::kBadRequest, "frame out of turn"};
 }
 
-// Leader.
+// The leader's side.
 
 Task<void> EchoNode::lead() {
     for (;;) {
@@ -179,7 +179,7 @@ Task<void> EchoNode::choose_log() {
             std::count_if(peers_.begin(), peers_.end(), [](auto& p) { return p.answered; }));
     };
     while (!closing_ && answers() < others) co_await closed_or_changed_.wait();
-    // Sometimes more of them answer before the choice.
+    // Sometimes wait, so that more followers answer before the leader chooses a log.
     if (MR_RARE("echo.choose_late") && !co_await pause(300ms)) co_return;
     if (closing_) co_return;
     Records best = log_->records();

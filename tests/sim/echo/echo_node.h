@@ -62,9 +62,9 @@ public:
         std::string leader;
         std::vector<std::string> followers;
         Bugs bugs;
-        // The process cannot go on. Called at most once.
+        // Called at most once, when the process cannot continue.
         std::function<void(const Error&)> failed;
-        // Everything up to `number` is committed.
+        // Called when all records up to `number` are committed.
         std::function<void(std::uint64_t number)> committed;
     };
 
@@ -82,27 +82,27 @@ public:
 private:
     struct Peer {
         std::string name;
-        bool answered = false;  // in this epoch
+        bool answered = false;  // whether the peer has answered in this epoch
         std::uint64_t log_epoch = 0;
         Records records;           // the peer's records, kept until the log is chosen
         std::uint64_t synced = 0;  // the last record that the peer synced in this epoch
-        bool counts = false;       // its log is of this epoch
+        bool counts = false;       // whether the peer's log belongs to this epoch
     };
     using StreamPtr = std::shared_ptr<ByteStream>;
 
     Task<void> main();
     void fail(const Error& error);
-    // False when the process is closing.
+    // Returns false if the process is closing.
     Task<bool> pause(std::chrono::nanoseconds duration);
-    // Closes the stream when nothing came in time.
+    // Closes the stream if no frame arrives in time.
     Task<Result<Frame>> read_in_time(StreamPtr stream, std::chrono::nanoseconds limit);
 
-    // Follower.
+    // The follower's side.
     Task<void> accept_streams();
     Task<void> serve(StreamPtr stream);
     Task<Result<Frame>> answer(Frame request);
 
-    // Leader.
+    // The leader's side.
     Task<void> lead();
     Task<void> choose_log();
     Task<void> take_writes();
@@ -125,9 +125,9 @@ private:
     Turnstile log_turn_;
     std::unique_ptr<Listener> listener_;
     std::unique_ptr<MessageSocket> socket_;
-    std::vector<StreamPtr> streams_;  // in the order they came
+    std::vector<StreamPtr> streams_;  // in order of arrival
 
-    // Leader.
+    // The leader's state.
     std::uint64_t epoch_ = 0;
     std::vector<Peer> peers_;
     bool chosen_ = false;

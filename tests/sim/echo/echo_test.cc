@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Goal: the simulator's faults are survivable, all of them are reached, and it finds mistakes.
-// Method: EchoWorkload by seed; the same with one mistake planted, which the seeds must catch.
+// Method: run EchoWorkload for many seeds; then again with one planted mistake, which the seeds must catch.
 #include <gtest/gtest.h>
 
 #include "tests/sim/echo/echo_workload.h"
@@ -144,7 +144,7 @@ TEST(EchoMutants, ALostWakeUpIsCaught) {
     EXPECT_TRUE(found.starts_with("no progress") || found.starts_with("a process does not close")) << found;
 }
 
-// The second kind would be undefined behaviour: a guard that is always on stops the process at the place itself.
+// The second kind would be undefined behaviour, but an always-on check stops the process at the faulty line.
 
 TEST(EchoMutants, ATrustedLengthIsCaught) {
     GTEST_FLAG_SET(death_test_style, "fast");
@@ -157,7 +157,7 @@ TEST(EchoMutants, AUseAfterCloseIsCaught) {
     EXPECT_DEATH(first_violation({.use_after_close = true}), "check failed: !closed");
 }
 
-// The third kind is undefined behaviour indeed, with no guard of ours in the way.
+// The third kind is real undefined behaviour, which none of our checks catches.
 #ifdef MR_ECHO_ADDRESS_SANITIZER
 
 TEST(EchoMutants, AReadBeyondTheFrameIsCaughtByTheAddressSanitizer) {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The protocol of the replicated echo: frames between leader and follower, messages between client and leader, and the
-// records in both. Big-endian; a frame is its length (u32, of the rest), its type and its fields.
+// records in both. A frame consists of the length of the rest (u32), its type and its fields, all big-endian.
 //
 //     prepare  epoch                     -> state or refused
 //     state    log epoch, records
 //     adopt    epoch, records            -> synced or refused   (replaces the follower's log)
-//     append   epoch, records            -> synced or refused   (goes on where the follower is)
+//     append   epoch, records            -> synced or refused   (continues the follower's log)
 //     synced   last number
 //     refused  promised epoch
 //     write    number, body              (client's message)
@@ -23,14 +23,14 @@
 
 namespace millrace::sim::echo {
 
-// Each is a mistake that a test plants and the seeds must catch.
+// Deliberate bugs. A test plants one, and the seeds must catch it.
 struct Bugs {
     bool trust_length = false;     // a length from the network is used unchecked
     bool lose_wake_up = false;     // suspends between checking a condition and waiting
     bool use_after_close = false;  // the log is closed before its users have ended
     // Unguarded forms of trust_length and use_after_close, for AddressSanitizer.
     bool read_beyond_frame = false;      // copies as many bytes as an untrusted length says
-    bool free_before_users_end = false;  // destroys the log under a call
+    bool free_before_users_end = false;  // destroys the log while a call is running
     bool ack_before_sync = false;        // treats written data as durable
     bool trust_unsynced_tail = false;    // treats all data found at a restart as durable
 };
@@ -54,7 +54,7 @@ inline constexpr std::size_t kFrameBytesMax = 1024 * 1024;
 
 // Omits the length field, as messages do.
 ByteBuffer encode(const Frame& frame);
-// kBadRequest. Looks at nothing beyond `bytes`, unless a bug is planted.
+// Reads nothing beyond `bytes`, unless a bug is planted. Errors: kBadRequest.
 Result<Frame> decode(Bytes bytes, const Bugs& bugs);
 
 Task<Result<void>> write_frame(ByteStream& stream, Frame frame);

@@ -266,7 +266,7 @@ std::string EchoWorkload::run() {
     finished_ = world_.now() - begin;
     over_ = true;
     socket_->close();
-    // The power fails everywhere at once, sometimes a while after.
+    // Cut the power of all nodes at once, sometimes after a delay.
     if (random_.one_in(2)) world_.run_for(random_ms(random_, 1, 1000));
     for (std::size_t i = 0; i < slots_.size(); ++i) stop(i, Death::kPowerCut);
     if (violation_.empty()) violation(read_back());

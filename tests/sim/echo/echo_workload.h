@@ -22,11 +22,11 @@ namespace millrace::sim::echo {
 
 class EchoWorkload {
 public:
-    // Without a plan one is drawn from the seed.
+    // If no plan is given, the seed determines one.
     explicit EchoWorkload(std::uint64_t seed, Bugs bugs = {}, std::optional<FaultPlan> plan = std::nullopt);
     ~EchoWorkload();
 
-    // Empty: all promises were kept.
+    // Returns the first violation, or an empty string if all guarantees held.
     std::string run();
 
     std::uint64_t digest() const { return world_.digest(); }

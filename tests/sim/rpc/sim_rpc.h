@@ -26,8 +26,8 @@ namespace millrace::sim {
 // A *_one_in value of N means a probability of 1/N; 0 means never. Changes apply at once to all of a process's calls.
 struct RpcFaults {
     std::uint32_t lose_request_one_in = 0;
-    std::uint32_t lose_reply_one_in = 0;  // the handler has run
-    // Held back by up to late_max, maybe past the deadline.
+    std::uint32_t lose_reply_one_in = 0;  // loses the reply after the handler has run
+    // Delays a request or a reply by up to late_max, possibly past the deadline.
     std::uint32_t late_request_one_in = 0;
     std::uint32_t late_reply_one_in = 0;
     std::chrono::milliseconds late_max{3000};
@@ -36,7 +36,7 @@ struct RpcFaults {
     std::uint32_t run_twice_one_in = 0;
     std::uint32_t double_reply_one_in = 0;
 
-    // All chances zero.
+    // Turns all faults off.
     void heal() { *this = RpcFaults{}; }
 };
 

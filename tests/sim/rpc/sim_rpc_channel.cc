@@ -17,7 +17,7 @@ namespace {
 // A call that was sent and has not ended.
 struct OutgoingSimCall {
     std::optional<Result<std::string>> result;
-    int denials = 0;  // kUnknown in a row
+    int denials = 0;  // the number of consecutive kUnknown answers
     Signal changed;
 };
 

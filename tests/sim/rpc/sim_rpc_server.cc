@@ -148,7 +148,7 @@ private:
         }
         if (strikes(seams_.faults->late_reply_one_in)) {
             MR_PROBE("sim.rpc.reply_late");
-            // Until it is sent, the call counts as running.
+            // The call counts as running until its reply is sent.
             running_.emplace(call, peer);
             gate_.spawn(seams_.runtime.executor, [this, peer, reply = std::move(reply)]() -> Task<void> {
                 co_await sleep_for(seams_.runtime.clock, late());
@@ -178,7 +178,7 @@ private:
     const std::map<std::string, rpc::Handler> handlers_;
     const rpc::Handler otherwise_;
     std::map<std::uint64_t, MessageAddress> running_;  // calls whose reply is still to be sent
-    std::size_t inside_ = 0;                           // running handlers
+    std::size_t inside_ = 0;                           // the number of running handlers
     std::size_t bytes_ = 0;                            // total size of their requests
     std::set<std::pair<std::uint64_t, std::uint8_t>> seen_;
     std::deque<std::pair<std::uint64_t, std::uint8_t>> seen_in_order_;

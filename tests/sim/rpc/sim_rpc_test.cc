@@ -45,7 +45,7 @@ public:
         world.run([this]() -> Task<void> { co_await server->close(Deadline::after(world.clock(), 0s)); });
         server.reset();
     }
-    // The process has died: its server is closed in the ordinary way, meanwhile.
+    // Closes the dead process's server normally, in the background.
     void bury_server() {
         ++burials;
         world.spawn([this, dead = std::shared_ptr<rpc::Server>{std::move(server)}]() -> Task<void> {
@@ -195,7 +195,7 @@ TEST(SimRpc, SilenceEndsACallAtItsDeadline) {
     EXPECT_EQ(silent.error().fate(), Fate::kUnknown);
 }
 
-// How many calls succeeded.
+// Returns the number of calls that succeeded.
 int run_calls(std::uint64_t seed) {
     CallWorld w{seed};
     Random& random = w.world.random();
@@ -219,7 +219,7 @@ int run_calls(std::uint64_t seed) {
     struct Outcome {
         std::string body;
         Result<std::string> reply;
-        int runs = 0;  // when it ended
+        int runs = 0;  // how often the handler had run when the call ended
     };
     std::vector<Outcome> outcomes;
     int open = 0;
