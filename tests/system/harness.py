@@ -110,7 +110,7 @@ class Server:
         return self.wait_until_ready()
 
     def wait_until_ready(self):
-        """Until it has printed its ready line."""
+        """Waits until the server has printed its ready line."""
         line = self.process.stdout.readline()
         match = self.READY.match(line)
         if not match:
@@ -136,7 +136,7 @@ class Server:
         return self.wait()
 
     def wait(self):
-        """Until it ends; returns the exit code."""
+        """Waits until the process ends, and returns its exit code."""
         code = self.process.wait(timeout=PATIENCE_S)
         self.process.stdout.close()
         return code
