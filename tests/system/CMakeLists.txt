@@ -84,8 +84,6 @@ target_link_libraries(millrace_real_bookies PRIVATE millrace_flags GTest::gtest 
 millrace_made_in(release millrace_real_bookies)
 millrace_system_test(bookies bookies_test.py)
 millrace_system_test(built_in_bookies built_in_bookies_test.py)
-set_property(TEST system.built_in_bookies APPEND PROPERTY ENVIRONMENT "BOOKIES_BUILD=${CMAKE_BINARY_DIR}/bookies")
-set_tests_properties(system.built_in_bookies PROPERTIES PROCESSORS 2)
 millrace_system_test(cluster cluster_test.py)
 millrace_system_test(repair repair_test.py)
 millrace_system_test(cluster_kill_loop cluster_kill_loop.py 3)

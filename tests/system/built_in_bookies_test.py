@@ -1,19 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Real nodes with their built-in bookies: the port, a failed journal, and the change to Apache's bookies and back."""
+"""Real nodes with their built-in bookies: wrong settings, a taken port, and a failed journal."""
 
-import json
-import os
 import resource
 import socket
 import unittest
 
-from harness import run, wait_for
-from nodes import LEDGER_PORT, ClusterCase, needs_apache_bookies
-
-
-def is_listening(host):
-    with socket.socket() as probe:
-        return probe.connect_ex((host, LEDGER_PORT)) == 0
+from harness import run
+from nodes import LEDGER_PORT, ClusterCase
 
 
 class BuiltInBookies(ClusterCase):
@@ -46,28 +39,6 @@ class BuiltInBookies(ClusterCase):
         nodes[2].start()
         nodes.kill(1)
         load.wait_for_every_key()
-        load.finish(nodes.controllers)
-
-    @needs_apache_bookies
-    def test_change_from_apaches_bookies_and_back_under_load(self):
-        nodes = self.cluster("--containers", "4", log="bookkeeper").start()
-        load = self.load(nodes.controllers)
-        self.assertFalse(is_listening(nodes.hosts[1]))
-        self.assertFalse(os.path.exists(os.path.join(nodes[1].directory, "journal")))
-        for log, new, old in (("built-in", "built_in", "bookkeeper"), ("bookkeeper", "bookkeeper", "built_in")):
-            for command in (("set", "log", log), ("wait-healthy",)):
-                done = nodes.run("cluster", *command)
-                self.assertEqual(done.code, 0, done)
-            counts = [
-                sum(nodes.metric(number, f"millrace_cluster_logs_on_{kind}_count") for number in nodes.nodes)
-                for kind in (new, old)
-            ]
-            self.assertEqual(counts, [4, 0], json.dumps(nodes.status()))
-            load.wait_for_every_key()
-        wait_for(lambda: nodes.metric(1, "millrace_bookie_ledgers_count") == 0, "an empty built-in bookie")
-        self.assertEqual(nodes[1].terminate(), 0)
-        nodes[1].start()
-        self.assertFalse(is_listening(nodes.hosts[1]))
         load.finish(nodes.controllers)
 
 

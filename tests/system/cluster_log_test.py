@@ -2,10 +2,17 @@
 """An operator moves a serving cluster from Apache's bookies to the built-in ones, and back."""
 
 import base64
+import os
+import socket
 import unittest
 
 from harness import wait_for
-from nodes import NUMBERS, ClusterCase, needs_apache_bookies
+from nodes import LEDGER_PORT, NUMBERS, ClusterCase, needs_apache_bookies
+
+
+def is_listening(host):
+    with socket.socket() as probe:
+        return probe.connect_ex((host, LEDGER_PORT)) == 0
 
 
 @needs_apache_bookies
@@ -26,6 +33,8 @@ class ChangeOfLogTest(ClusterCase):
         nodes = self.cluster(log="bookkeeper").start()
         ensemble = nodes.ensemble
         load = self.load(nodes.controllers)
+        self.assertFalse(is_listening(nodes.hosts[1]))
+        self.assertFalse(os.path.exists(os.path.join(nodes[1].directory, "journal")))
 
         self.change(nodes, load, "built-in", left_on="logs_on_bookkeeper")
         for bookie in ensemble.bookies.values():
@@ -45,6 +54,10 @@ class ChangeOfLogTest(ClusterCase):
         for name in ensemble.bookies:
             ensemble.wait_for_bookie(name)
         self.change(nodes, load, "bookkeeper", left_on="logs_on_built_in")
+        wait_for(lambda: nodes.metric(1, "millrace_bookie_ledgers_count") == 0, "an empty built-in bookie")
+        self.assertEqual(nodes[1].terminate(), 0)
+        nodes[1].start()
+        self.assertFalse(is_listening(nodes.hosts[1]))
         # One node can serve alone only if no log needs a built-in bookie.
         nodes[1].kill()
         nodes[2].kill()
