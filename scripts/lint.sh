@@ -12,10 +12,6 @@ typed=({cli,client,cmake,common,controller,docker,proto,scripts,segmentstore}/**
     tests/system/{cluster_script,compose}_test.py)
 # The other tests and benchmarks need no type annotations.
 untyped=(tests/**/*.py)
-# These files are not formatted yet, so ruff only looks for errors in them. Do not add to the list.
-unformatted=(tests/rooms/rooms_test.py tests/bench/{report,report_test,soak}.py
-    tests/bench/{catch_up,client,java,kills}_bench.py)
-mapfile -t untyped < <(printf '%s\n' "${untyped[@]}" | grep -vxFf <(printf '%s\n' "${unformatted[@]}"))
 shell=({scripts,docker,tests}/**/*.sh)
 # The programs in tests/released stay as they were released.
 mapfile -t cpp < <(find cli client cmake common controller proto segmentstore tests \
@@ -31,7 +27,6 @@ ruff_options=(--quiet --no-cache --config scripts/ruff.toml)
 check ruff check "${ruff_options[@]}" "${typed[@]}"
 # Tests follow their harness in imports and paths. B023 objects to every lambda that a loop passes to wait_for().
 check ruff check "${ruff_options[@]}" --ignore ANN,B023,I,PTH "${untyped[@]}"
-check ruff check "${ruff_options[@]}" --select F "${unformatted[@]}"
 check ruff format "${ruff_options[@]}" --diff "${typed[@]}" "${untyped[@]}"
 # The tests call a harness that has no annotations.
 check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir build/lint/mypy "${typed[@]}"

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""catch_up_bench.py DIRECTORY: a reader that comes late. It reads GIGABYTES of cold data of one stream while 50 MB/s are written to another.
+"""catch_up_bench.py DIRECTORY: reads GIGABYTES of cold data from one stream while another takes 50 MB/s.
 
-In each round a server (MILLRACE names the executable) starts anew on the same data, nothing of it in the page cache. Writing goes on alone for
-some seconds, and then while the C++ client reads. Compares the reader with a direct sequential read, and the writes' p99 with that before:
+Each round starts a server (MILLRACE names the executable) on the same data, with a cold page cache. The writer runs
+alone for some seconds, and then beside the C++ reader. The report compares the reader with a direct sequential read,
+and the writer's p99 with its earlier value:
 the median over the seconds of each, in an open loop. Needs three times GIGABYTES on disk.
 """
+
 import argparse
 import json
 import math
@@ -34,8 +36,22 @@ class Writer(threading.Thread):
         super().__init__(daemon=True)
         self.seconds = []
         self.process = spawn(
-            "bench", "write", server.stream("now", 4), "--events", str(WRITES_PER_SECOND * WRITE_SECONDS_MAX), "--size", str(WRITE_EVENT_BYTES),
-            "--rate", str(WRITES_PER_SECOND), "--every", "1s", "--output", "json", controller=server.controller, stdout=subprocess.PIPE)
+            "bench",
+            "write",
+            server.stream("now", 4),
+            "--events",
+            str(WRITES_PER_SECOND * WRITE_SECONDS_MAX),
+            "--size",
+            str(WRITE_EVENT_BYTES),
+            "--rate",
+            str(WRITES_PER_SECOND),
+            "--every",
+            "1s",
+            "--output",
+            "json",
+            controller=server.controller,
+            stdout=subprocess.PIPE,
+        )
         self.start()
 
     def run(self):
@@ -47,6 +63,7 @@ class Writer(threading.Thread):
             if self.process.poll() is not None:
                 raise SystemExit("the writer ended early")
             return len(self.seconds) >= count
+
         wait_for(enough, f"second {count} of the writer")
 
     def end(self):
@@ -74,13 +91,15 @@ def one_round(server, directory, arguments, figures):
         # The second in which the reader began counts as the reader's, as far as it has any whole one.
         until = len(writer.seconds)
         writer.wait_for_seconds(alone + 1)
-        before, during = writer.seconds[1:alone], writer.seconds[alone:max(until, alone + 1)]
+        before, during = writer.seconds[1:alone], writer.seconds[alone : max(until, alone + 1)]
     finally:
         writer.end()
     rate = read["bytes_per_second"] / 1e6
     figures.add("B9", "catch-up MB/s of a direct sequential read", rate / disk, at_least=0.9)
     figures.add("B9", "catch-up MB/s", rate)
-    figures.add("B9", "us of client CPU per KB read", read["client_cpu_seconds"] / (read["events"] * EVENT_BYTES / 1e3) * 1e6)
+    figures.add(
+        "B9", "us of client CPU per KB read", read["client_cpu_seconds"] / (read["events"] * EVENT_BYTES / 1e3) * 1e6
+    )
     figures.add("B9", "write p99 while reading to before", p99(during) / p99(before), at_most=1.3)
     figures.add("B9", "write p99 before, us", p99(before))
     server.terminate()
@@ -99,8 +118,16 @@ def main():
         server = BenchServer(os.path.join(directory, "data"), "--journal-total-bytes-max", "2GiB").start()
         try:
             print(f"writing {arguments.gigabytes} GB", flush=True)
-            measured("bench", "write", server.stream("old", 1), "--events", str(int(arguments.gigabytes * 1e9 / EVENT_BYTES)), "--size",
-                     str(EVENT_BYTES), controller=server.controller)
+            measured(
+                "bench",
+                "write",
+                server.stream("old", 1),
+                "--events",
+                str(int(arguments.gigabytes * 1e9 / EVENT_BYTES)),
+                "--size",
+                str(EVENT_BYTES),
+                controller=server.controller,
+            )
             server.terminate()
             for number in range(1, arguments.rounds + 1):
                 print(f"round {number}", flush=True)

@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """java_bench.py DIRECTORY: the same of the unmodified Java client as client_bench.py of ours: rate, lone and tail.
 
-Runs java/ against a standalone server (MILLRACE names the executable) with its data below DIRECTORY and against a null server that has a
-controller. Needs Java and Maven, and some 4 GB of disk.
+Runs java/ against a standalone server (MILLRACE names the executable) with its data below DIRECTORY and against a null
+server that has a controller. Needs Java and Maven, and some 4 GB of disk.
 """
+
 import argparse
 import json
 import os
@@ -38,8 +39,24 @@ class JavaBench:
     def java(self, server, what, events):
         scope, stream = server.stream("java-" + what, 1).split("/")
         done = subprocess.run(
-            ["java", "-Xmx2g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", self.classpath, "millrace.bench.Main",
-             f"tcp://{server.controller}", what, scope, stream, str(events)], capture_output=True, text=True, timeout=RUN_S, check=False)
+            [
+                "java",
+                "-Xmx2g",
+                "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
+                "-cp",
+                self.classpath,
+                "millrace.bench.Main",
+                f"tcp://{server.controller}",
+                what,
+                scope,
+                stream,
+                str(events),
+            ],
+            capture_output=True,
+            text=True,
+            timeout=RUN_S,
+            check=False,
+        )
         if done.returncode != 0:
             raise SystemExit(f"the Java client failed at {what}: {done.stderr[-4000:]}")
         return json.loads(done.stdout)
@@ -56,7 +73,12 @@ class JavaBench:
         add = self.figures.add
         add("B1", "million e/s, Java client", of_store["events_per_second"] / 1e6)
         add("B1", "million e/s of the null server, Java client", of_null["events_per_second"] / 1e6)
-        add("B1", "e/s of the null server's, Java client", of_store["events_per_second"] / of_null["events_per_second"], at_least=0.6)
+        add(
+            "B1",
+            "e/s of the null server's, Java client",
+            of_store["events_per_second"] / of_null["events_per_second"],
+            at_least=0.6,
+        )
         add("B1", "us of server CPU per event, Java client", of_store["server_us"])
         add("B1", "us of client CPU per event, Java client", of_store["client_cpu_seconds"] / events * 1e6)
 
@@ -65,7 +87,11 @@ class JavaBench:
         times = self.java(self.server, "lone", self.arguments.lone_events)["latency_us"]
         of_null = self.java(self.null, "lone", self.arguments.lone_events)["latency_us"]
         add = self.figures.add
-        add("B2", "append p50 of sync and ping-pong, Java client", times["p50"] / (bounds["fdatasync_4k_p50_us"] + bounds["ping_pong_p50_us"]))
+        add(
+            "B2",
+            "append p50 of sync and ping-pong, Java client",
+            times["p50"] / (bounds["fdatasync_4k_p50_us"] + bounds["ping_pong_p50_us"]),
+        )
         add("B2", "append p50, us, Java client", times["p50"])
         add("B2", "append p99, us, Java client", times["p99"])
         add("B2", "append p50 at the null server, us, Java client", of_null["p50"])
@@ -75,7 +101,11 @@ class JavaBench:
         times = self.java(self.server, "tail", self.arguments.lone_events)
         later = times["end_to_end_us"]["p50"] - times["latency_us"]["p50"]
         self.figures.add("B8", "end to end p50, us, Java client", times["end_to_end_us"]["p50"])
-        self.figures.add("B8", "end to end p50 less acknowledgement p50, in ping-pongs, Java client", later / bounds["ping_pong_p50_us"])
+        self.figures.add(
+            "B8",
+            "end to end p50 less acknowledgement p50, in ping-pongs, Java client",
+            later / bounds["ping_pong_p50_us"],
+        )
 
 
 def main():

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """report.py OUT_DIRECTORY [SCENARIO...]: one run of the scenarios of docs/performance.md, as tables and plots.
 
-Starts the measuring programs one after the other, each of which takes its servers in turns, and writes into OUT_DIRECTORY:
+Runs the benchmarks one after the other, and writes these files into OUT_DIRECTORY:
 
     figures.md      scenario, figure, median, spread, target, whether it is met
     figures.json    the same for programs, with the machine and the version
@@ -10,10 +10,12 @@ Starts the measuring programs one after the other, each of which takes its serve
     *.svg           plots, where gnuplot is installed
     NAME.log        what each program printed
 
-SCENARIO is a number such as B1; default all. --quick runs all in a tiny form, to try the report itself: its figures say nothing. What is
-measured needs 30 GB of disk (--quick: 8), all of it below OUT_DIRECTORY or --work, and is removed at the end. A whole run takes some forty minutes, on
-a machine that does nothing else. Run it as report.sh, which builds first, or with MILLRACE naming an executable in a build directory.
+SCENARIO is a name such as B1; the default is all of them. --quick runs tiny versions that test the report itself, and
+their figures mean nothing. The benchmarks need 30 GB of disk (8 with --quick) below OUT_DIRECTORY or --work, and remove
+their data at the end. A whole run takes about forty minutes on a quiet machine. Run it through report.sh, which builds
+first, or set MILLRACE to an executable in a build directory.
 """
+
 import argparse
 import datetime
 import json
@@ -53,13 +55,23 @@ class Part:
         return [tool for tool in self.needs if not shutil.which(tool)]
 
     def command(self, directory, samples, rounds, quick):
-        command = [STORE_BENCH, MILLRACE] if self.program == "store" else [sys.executable, "-B", os.path.join(HERE, self.program + ".py")]
+        command = (
+            [STORE_BENCH, MILLRACE]
+            if self.program == "store"
+            else [sys.executable, "-B", os.path.join(HERE, self.program + ".py")]
+        )
         command += [directory, "--json", samples, *(self.quick if quick else self.whole)]
         return command + (["--rounds", str(rounds)] if self.rounds else [])
 
 
 def store(name, scenario, whole=(), quick=()):
-    return Part(name, [scenario], "store", (*whole, name), ("--seconds", "1", "--bulk-seconds", "2", "--journal-mib", "256", *quick, name))
+    return Part(
+        name,
+        [scenario],
+        "store",
+        (*whole, name),
+        ("--seconds", "1", "--bulk-seconds", "2", "--journal-mib", "256", *quick, name),
+    )
 
 
 def client(name, scenario, quick=()):
@@ -71,7 +83,14 @@ PARTS = [
     client("rate", "B1", quick=("--events", "500000")),
     store("lone", "B2"),
     client("lone", "B2"),
-    Part("java", ["B1", "B2", "B8"], "java_bench", (), ("--events", "200000", "--lone-events", "1000"), needs=("java", "mvn")),
+    Part(
+        "java",
+        ["B1", "B2", "B8"],
+        "java_bench",
+        (),
+        ("--events", "200000", "--lone-events", "1000"),
+        needs=("java", "mvn"),
+    ),
     store("closed", "B3"),
     client("closed", "B3", quick=("--closed-events", "50000")),
     store("bulk", "B4", whole=("--bulk-seconds", "30")),
@@ -91,10 +110,14 @@ SCENARIOS = sorted({scenario for part in PARTS for scenario in part.scenarios}, 
 
 
 def parse():
-    parser = argparse.ArgumentParser(prog="report.sh", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        prog="report.sh", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("out", metavar="OUT_DIRECTORY", help="new or empty")
     parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=" ".join(SCENARIOS))
-    parser.add_argument("--rounds", type=int, help=f"at least {ROUNDS_MIN}, unless --quick; default {ROUNDS_MIN}, with --quick 1")
+    parser.add_argument(
+        "--rounds", type=int, help=f"at least {ROUNDS_MIN}, unless --quick; default {ROUNDS_MIN}, with --quick 1"
+    )
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--work", metavar="DIRECTORY", help="on the disk that is measured; default OUT_DIRECTORY")
     parser.add_argument("--check", action="store_true", help="only look whether arguments and disk are right")
@@ -121,7 +144,9 @@ def parse():
     if not arguments.check:
         for program in (MILLRACE, STORE_BENCH):
             if not os.access(program, os.X_OK):
-                parser.error(f"there is no program {os.path.normpath(program)}; build millrace and millrace_store_bench first")
+                parser.error(
+                    f"there is no program {os.path.normpath(program)}; build millrace and millrace_store_bench first"
+                )
     return arguments
 
 
@@ -134,8 +159,13 @@ def run_part(part, arguments, directory, samples):
     print(f"{part.name} ...", end="", flush=True)
     log_path = os.path.join(arguments.out, part.name + ".log")
     with open(log_path, "wb") as log:
-        done = subprocess.run(part.command(directory, samples, arguments.rounds, arguments.quick), stdout=log, stderr=subprocess.STDOUT,
-                              stdin=subprocess.DEVNULL, check=False)
+        done = subprocess.run(
+            part.command(directory, samples, arguments.rounds, arguments.quick),
+            stdout=log,
+            stderr=subprocess.STDOUT,
+            stdin=subprocess.DEVNULL,
+            check=False,
+        )
     print(f" {time.monotonic() - begin:.0f} s", flush=True)
     for name in os.listdir(directory):
         path = os.path.join(directory, name)
@@ -152,8 +182,13 @@ def machine(directory):
         models = [line.split(":", 1)[1].strip() for line in file if line.startswith("model name")]
     with open("/proc/meminfo", encoding="utf-8") as file:
         memory_kib = int(file.readline().split()[1])
-    return {"processors": os.cpu_count(), "model": models[0] if models else platform.machine(), "memory_gib": round(memory_kib / 1024**2, 1),
-            "kernel": platform.release(), "limits": limits(directory)}
+    return {
+        "processors": os.cpu_count(),
+        "model": models[0] if models else platform.machine(),
+        "memory_gib": round(memory_kib / 1024**2, 1),
+        "kernel": platform.release(),
+        "limits": limits(directory),
+    }
 
 
 def number(value):
@@ -168,13 +203,22 @@ def target_text(target):
 
 def markdown(report):
     where = report["machine"]
-    lines = [f"{report['version']}, {report['date']}: {where['processors']} processors ({where['model']}), {where['memory_gib']} GiB, "
-             f"Linux {where['kernel']}; {report['rounds']} rounds." + (" A quick run: its figures say nothing." if report["quick"] else ""), "",
-             "| scenario | figure | median | spread | target | |", "| --- | --- | --- | --- | --- | --- |"]
+    lines = [
+        f"{report['version']}, {report['date']}: {where['processors']} processors ({where['model']}), "
+        f"{where['memory_gib']} GiB, "
+        f"Linux {where['kernel']}; {report['rounds']} rounds."
+        + (" A quick run: its figures say nothing." if report["quick"] else ""),
+        "",
+        "| scenario | figure | median | spread | target | |",
+        "| --- | --- | --- | --- | --- | --- |",
+    ]
     for figure in report["figures"]:
         spread = f"{number(figure['least'])} to {number(figure['most'])}" if figure["rounds"] > 1 else ""
-        lines.append(f"| {figure['scenario']} | {figure['figure']} | {number(figure['median'])} | {spread} | {target_text(figure['target'])} | "
-                     f"{verdict(figure['met'])} |")
+        lines.append(
+            f"| {figure['scenario']} | {figure['figure']} | {number(figure['median'])} | {spread} | "
+            f"{target_text(figure['target'])} | "
+            f"{verdict(figure['met'])} |"
+        )
     lines += ["", "What the machine gives:", "", "| limit | figure |", "| --- | --- |"]
     lines += [f"| {name} | {value:,} |" for name, value in where["limits"].items()]
     if report["notes"]:
@@ -190,10 +234,20 @@ def main():
     notes = [] if shutil.which("redis-server") else ["Redis is not installed: the figures against it are left out"]
     for note in notes:
         print(note, flush=True)
-    with open(samples, "w", encoding="utf-8"), tempfile.TemporaryDirectory(dir=arguments.work, prefix="report-") as directory:
-        version = subprocess.run([MILLRACE, "version"], capture_output=True, text=True, check=True).stdout.splitlines()[0]
-        report = {"version": version, "date": datetime.date.today().isoformat(), "quick": arguments.quick, "rounds": arguments.rounds,
-                  "machine": machine(directory)}
+    with (
+        open(samples, "w", encoding="utf-8"),
+        tempfile.TemporaryDirectory(dir=arguments.work, prefix="report-") as directory,
+    ):
+        version = subprocess.run([MILLRACE, "version"], capture_output=True, text=True, check=True).stdout.splitlines()[
+            0
+        ]
+        report = {
+            "version": version,
+            "date": datetime.date.today().isoformat(),
+            "quick": arguments.quick,
+            "rounds": arguments.rounds,
+            "machine": machine(directory),
+        }
         for part in PARTS:
             if arguments.scenarios and not set(arguments.scenarios) & set(part.scenarios):
                 continue
@@ -212,7 +266,10 @@ def main():
     with open(os.path.join(arguments.out, "figures.md"), "w", encoding="utf-8") as file:
         file.write(markdown(report))
     missed = sum(1 for figure in figures if figure["met"] is False)
-    print(f"{len(figures)} figures, {sum(1 for figure in figures if figure['met'])} targets met and {missed} missed: {arguments.out}/figures.md")
+    print(
+        f"{len(figures)} figures, {sum(1 for figure in figures if figure['met'])} targets met and {missed} "
+        f"missed: {arguments.out}/figures.md"
+    )
     return 1 if any("FAILED" in note for note in notes) else 0
 
 

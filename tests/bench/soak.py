@@ -1,16 +1,19 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""soak.py OUT_DIRECTORY [--minutes 20] [-- SERVER_OPTION...]: a server under half load for long: what grows, and what gets slower?
+"""soak.py OUT_DIRECTORY [--minutes 20] [-- SERVER_OPTION...]: does a server at half load grow or slow down?
 
-A standalone server (MILLRACE names the executable) with long-term storage takes events of 1 KB with keys into a stream that keeps between
---keep-at-least and --keep-at-most bytes. First a short run finds out how fast one client is as it lasts; then it writes at half of that, or at
---rate, in an open loop, while a reader follows the tail. Once a second goes into OUT_DIRECTORY/soak.csv what the process holds, what the directory
-takes, what was acknowledged in that second and how long that took, and some of the server's metrics. Afterwards soak.svg shows it, and soak.json
-and the last lines say how much the last three quarters climbed and how the last quarter's p99.9 compares with the first's.
+A standalone server (MILLRACE names the executable) takes keyed events of 1 KB into a stream that keeps between --keep-
+at-least and --keep-at-most bytes. A short run first measures the rate that one client sustains. The client then writes
+at half of that rate, or at --rate, in an open loop, while a reader follows the tail. Each second adds a row to
+OUT_DIRECTORY/soak.csv: the process's memory, the directory's size, the acknowledged events with their latency, and some
+metrics. soak.svg plots the rows. soak.json and the last lines report the growth during the last three quarters, and
+compare the p99.9 of the last quarter with that of the first.
 
-Data lies below OUT_DIRECTORY, or --work, and is removed at the end. Needs 30 GB of disk there: what is kept, the journal, and what comes between
-two looks at the retention policy. When less than --keep-free GB are left, the soak ends early and says so.
+The data needs 30 GB of disk below OUT_DIRECTORY or --work, for the retained events, the journal, and the events that
+arrive between two truncations. The program removes it at the end. The soak ends early, and says so, when less
+than --keep-free GB are left.
 """
+
 import argparse
 import csv
 import json
@@ -33,9 +36,17 @@ SEGMENTS = 4
 GIGABYTE = 10**9
 DISK_BYTES = 30 * GIGABYTE
 # What the server says of itself, each summed over its labels.
-METRICS = ("millrace_segmentstore_cache_bytes", "millrace_segmentstore_admitted_bytes", "millrace_segmentstore_untiered_bytes",
-           "millrace_segmentstore_tiered_bytes_total", "millrace_segmentstore_appends_braked_total", "millrace_segmentstore_receive_memory_bytes",
-           "millrace_segmentstore_unsent_bytes", "millrace_log_journal_files_count", "millrace_log_journal_batches_total")
+METRICS = (
+    "millrace_segmentstore_cache_bytes",
+    "millrace_segmentstore_admitted_bytes",
+    "millrace_segmentstore_untiered_bytes",
+    "millrace_segmentstore_tiered_bytes_total",
+    "millrace_segmentstore_appends_braked_total",
+    "millrace_segmentstore_receive_memory_bytes",
+    "millrace_segmentstore_unsent_bytes",
+    "millrace_log_journal_files_count",
+    "millrace_log_journal_batches_total",
+)
 QUANTILES = ("p50", "p99", "p999", "max")
 
 
@@ -44,11 +55,36 @@ class Load:
 
     def __init__(self, server, stream, rate, seconds, log):
         self.seconds = []
-        self.reader = spawn("read", stream, "--from", "tail", "--follow", controller=server.controller, stdin=subprocess.DEVNULL,
-                            stdout=subprocess.DEVNULL, stderr=log)
-        self.writer = spawn("bench", "write", stream, "--events", str(int(rate * seconds)), "--size", str(EVENT_BYTES), "--rate", str(rate),
-                            "--every", "1s", "--output", "json", controller=server.controller, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                            stderr=log)
+        self.reader = spawn(
+            "read",
+            stream,
+            "--from",
+            "tail",
+            "--follow",
+            controller=server.controller,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=log,
+        )
+        self.writer = spawn(
+            "bench",
+            "write",
+            stream,
+            "--events",
+            str(int(rate * seconds)),
+            "--size",
+            str(EVENT_BYTES),
+            "--rate",
+            str(rate),
+            "--every",
+            "1s",
+            "--output",
+            "json",
+            controller=server.controller,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=log,
+        )
         self.thread = threading.Thread(target=self.follow, daemon=True)
         self.thread.start()
 
@@ -61,7 +97,9 @@ class Load:
         if self.reader.poll() is not None:
             return f"the reader ended with exit code {self.reader.returncode}"
         if self.writer.poll() is not None:
-            return "done" if self.writer.returncode == 0 else f"the writer ended with exit code {self.writer.returncode}"
+            return (
+                "done" if self.writer.returncode == 0 else f"the writer ended with exit code {self.writer.returncode}"
+            )
         return None
 
     def close(self):
@@ -87,9 +125,13 @@ def scraped(server):
 def observed(server):
     pid = server.process.pid
     # Journal and long-term storage, by the names that they have in the data directory.
-    return {**process.status(pid), "cpu_seconds": process.cpu_seconds(pid),
-            "storage_bytes": process.disk_bytes(os.path.join(server.directory, "storage")), "all_bytes": process.disk_bytes(server.directory),
-            **scraped(server)}
+    return {
+        **process.status(pid),
+        "cpu_seconds": process.cpu_seconds(pid),
+        "storage_bytes": process.disk_bytes(os.path.join(server.directory, "storage")),
+        "all_bytes": process.disk_bytes(server.directory),
+        **scraped(server),
+    }
 
 
 def observe(server, load, keep_free):
@@ -111,7 +153,7 @@ def observe(server, load, keep_free):
 def joined(rows, seconds):
     """The observations with the writer's seconds beside them; both began within one."""
     table = []
-    for row, second in zip(rows, seconds):
+    for row, second in zip(rows, seconds, strict=False):
         if "latency_us" not in second or "events_per_second" in second:  # the report at the end
             break
         row = dict(row)
@@ -123,11 +165,15 @@ def joined(rows, seconds):
 
 
 def calibrated(server, seconds):
-    """Events a second of one client that writes as fast as it goes, behind a first part that fills what can be filled."""
+    """Returns the events per second that one client sustains, after a warm-up that fills caches and buffers."""
     stream = server.stream("calibration", SEGMENTS)
-    short = measured("bench", "write", stream, "--events", "200000", "--size", str(EVENT_BYTES), controller=server.controller)
+    short = measured(
+        "bench", "write", stream, "--events", "200000", "--size", str(EVENT_BYTES), controller=server.controller
+    )
     events = int(short["events_per_second"] * seconds)
-    rate = measured("bench", "write", stream, "--events", str(events), "--size", str(EVENT_BYTES), controller=server.controller)["events_per_second"]
+    rate = measured(
+        "bench", "write", stream, "--events", str(events), "--size", str(EVENT_BYTES), controller=server.controller
+    )["events_per_second"]
     server.stream("calibration", 1)  # its bytes go
     return rate
 
@@ -136,7 +182,9 @@ def slope(values):
     """By least squares, per step."""
     middle = (len(values) - 1) / 2
     mean = statistics.fmean(values)
-    return sum((i - middle) * (value - mean) for i, value in enumerate(values)) / sum((i - middle) ** 2 for i in range(len(values)))
+    return sum((i - middle) * (value - mean) for i, value in enumerate(values)) / sum(
+        (i - middle) ** 2 for i in range(len(values))
+    )
 
 
 def judged(table):
@@ -146,44 +194,92 @@ def judged(table):
     climbs = {}
     for name in ("resident_bytes", "descriptors", "threads", "journal_bytes", "storage_bytes"):
         values = [row[name] for row in late]
-        climbs[name] = {"median": statistics.median(values), "least": min(values), "most": max(values), "slope_per_minute": slope(values) * 60}
+        climbs[name] = {
+            "median": statistics.median(values),
+            "least": min(values),
+            "most": max(values),
+            "slope_per_minute": slope(values) * 60,
+        }
     times = {}
     for name in ("p50_us", "p99_us", "p999_us"):
         # Seconds without events have no latency; they are counted apart.
-        first, last = (statistics.median([row[name] for row in part if row["events"]] or [0]) for part in (table[:quarter], table[-quarter:]))
-        times[name] = {"first_quarter": first, "last_quarter": last, "ratio": last / first if first else None,
-                       "worst_second": max(row[name] for row in table)}
+        first, last = (
+            statistics.median([row[name] for row in part if row["events"]] or [0])
+            for part in (table[:quarter], table[-quarter:])
+        )
+        times[name] = {
+            "first_quarter": first,
+            "last_quarter": last,
+            "ratio": last / first if first else None,
+            "worst_second": max(row[name] for row in table),
+        }
     events = [row["events"] for row in table]
-    return {"seconds": len(table), "events": sum(events), "events_per_second": statistics.fmean(events),
-            "seconds_without_events": events.count(0), "climbs": climbs, "times": times}
+    return {
+        "seconds": len(table),
+        "events": sum(events),
+        "events_per_second": statistics.fmean(events),
+        "seconds_without_events": events.count(0),
+        "climbs": climbs,
+        "times": times,
+    }
 
 
 def told(verdict):
-    print(f"{verdict['seconds']} s, {verdict['events']:,} events acknowledged, {verdict['events_per_second']:,.0f} a second; "
-          f"{verdict['seconds_without_events']} seconds without any")
+    print(
+        f"{verdict['seconds']} s, {verdict['events']:,} events acknowledged, "
+        f"{verdict['events_per_second']:,.0f} a second; "
+        f"{verdict['seconds_without_events']} seconds without any"
+    )
     for name, climb in verdict["climbs"].items():
         scale, unit = (1e6, " MB") if name.endswith("bytes") else (1, "")
         median, least, most = (f"{climb[which] / scale:,.1f}" for which in ("median", "least", "most"))
-        print(f"{name.replace('_', ' ')}: median {median}{unit} ({least} to {most}), "
-              f"climbs {climb['slope_per_minute'] / scale:+,.2f}{unit} a minute over the last three quarters")
+        print(
+            f"{name.replace('_', ' ')}: median {median}{unit} ({least} to {most}), "
+            f"climbs {climb['slope_per_minute'] / scale:+,.2f}{unit} a minute over the last three quarters"
+        )
     for name, time_ in verdict["times"].items():
         ratio = "" if time_["ratio"] is None else f", {time_['ratio']:.2f} times"
-        print(f"{name.removesuffix('_us').replace('p999', 'p99.9')}: median of its seconds {time_['first_quarter']:,.0f} us in the first quarter and "
-              f"{time_['last_quarter']:,.0f} us in the last{ratio}; worst second {time_['worst_second']:,.0f} us")
+        print(
+            f"{name.removesuffix('_us').replace('p999', 'p99.9')}: median of its seconds "
+            f"{time_['first_quarter']:,.0f} us in the first quarter and "
+            f"{time_['last_quarter']:,.0f} us in the last{ratio}; worst second {time_['worst_second']:,.0f} us"
+        )
 
 
 def plotted(table, path, title):
-    rows = [[row["second"], row["resident_bytes"] / 1e6, row["millrace_segmentstore_cache_bytes"] / 1e6, row["descriptors"], row["threads"],
-             row["journal_bytes"] / 1e9, row["storage_bytes"] / 1e9, row["events"] / 1e3, row["p50_us"] / 1e3, row["p99_us"] / 1e3,
-             row["p999_us"] / 1e3] for row in table]
-    panels = [("memory, MB", "", [("resident", 2), ("cache", 3)]), ("count", "", [("file descriptors", 4), ("threads", 5)]),
-              ("disk, GB", "", [("journal and metadata", 6), ("long-term storage", 7)]), ("thousand events a second", "", [("acknowledged", 8)]),
-              ("ms", "set logscale y\nset yrange [*:*]\n", [("p50", 9), ("p99", 10), ("p99.9", 11)])]
-    script = (plots.block("soak", rows) + f"set multiplot layout {len(panels)},1 title {plots.quoted(title)}\n"
-              "set key outside right\nset rmargin 26\nset lmargin 10\n")
+    rows = [
+        [
+            row["second"],
+            row["resident_bytes"] / 1e6,
+            row["millrace_segmentstore_cache_bytes"] / 1e6,
+            row["descriptors"],
+            row["threads"],
+            row["journal_bytes"] / 1e9,
+            row["storage_bytes"] / 1e9,
+            row["events"] / 1e3,
+            row["p50_us"] / 1e3,
+            row["p99_us"] / 1e3,
+            row["p999_us"] / 1e3,
+        ]
+        for row in table
+    ]
+    panels = [
+        ("memory, MB", "", [("resident", 2), ("cache", 3)]),
+        ("count", "", [("file descriptors", 4), ("threads", 5)]),
+        ("disk, GB", "", [("journal and metadata", 6), ("long-term storage", 7)]),
+        ("thousand events a second", "", [("acknowledged", 8)]),
+        ("ms", "set logscale y\nset yrange [*:*]\n", [("p50", 9), ("p99", 10), ("p99.9", 11)]),
+    ]
+    script = (
+        plots.block("soak", rows) + f"set multiplot layout {len(panels)},1 title {plots.quoted(title)}\n"
+        "set key outside right\nset rmargin 26\nset lmargin 10\n"
+    )
     for label, more, lines in panels:
-        drawn = ", ".join(f"$soak using 1:{column} with lines lw 1.2 lc rgb {plots.quoted(plots.COLOURS[i])} title {plots.quoted(name)}"
-                          for i, (name, column) in enumerate(lines))
+        drawn = ", ".join(
+            f"$soak using 1:{column} with lines lw 1.2 lc rgb {plots.quoted(plots.COLOURS[i])} title "
+            f"{plots.quoted(name)}"
+            for i, (name, column) in enumerate(lines)
+        )
         script += f"set yrange [0:*]\n{more}set ylabel {plots.quoted(label)}\nplot {drawn}\n"
     return plots.gnuplot(path, script + "unset multiplot\n", width=1100, height=1300)
 
@@ -199,7 +295,11 @@ def parse():
     parser.add_argument("--keep-free", type=float, default=10, metavar="GB")
     parser.add_argument("--work", metavar="DIRECTORY", help="for the data; default OUT_DIRECTORY")
     # What is behind -- is millrace standalone's.
-    own, options = (sys.argv[1:], []) if "--" not in sys.argv else (sys.argv[1:sys.argv.index("--")], sys.argv[sys.argv.index("--") + 1:])
+    own, options = (
+        (sys.argv[1:], [])
+        if "--" not in sys.argv
+        else (sys.argv[1 : sys.argv.index("--")], sys.argv[sys.argv.index("--") + 1 :])
+    )
     arguments = parser.parse_args(own)
     # Between two looks at the policy there comes more than it keeps, at the default period.
     period = [] if "--retention-period-seconds" in options else ["--retention-period-seconds", "10s"]
@@ -218,16 +318,28 @@ def parse():
 
 def main():
     arguments = parse()
-    with tempfile.TemporaryDirectory(dir=arguments.work, prefix="soak-") as directory, \
-            open(os.path.join(arguments.out, "clients.log"), "wb") as log:
-        server = BenchServer(os.path.join(directory, "data"), "--journal-total-bytes-max", "2GiB", *arguments.server_options)
+    with (
+        tempfile.TemporaryDirectory(dir=arguments.work, prefix="soak-") as directory,
+        open(os.path.join(arguments.out, "clients.log"), "wb") as log,
+    ):
+        server = BenchServer(
+            os.path.join(directory, "data"), "--journal-total-bytes-max", "2GiB", *arguments.server_options
+        )
         load = None
         try:
             server.start()
             rate = arguments.rate or calibrated(server, arguments.calibration_seconds) / 2
             print(f"{rate:,.0f} events of {EVENT_BYTES} B a second for {arguments.minutes:g} minutes", flush=True)
-            stream = server.stream("soak", SEGMENTS, "--retention", "size", "--keep-at-least", arguments.keep_at_least,
-                                   "--keep-at-most", arguments.keep_at_most)
+            stream = server.stream(
+                "soak",
+                SEGMENTS,
+                "--retention",
+                "size",
+                "--keep-at-least",
+                arguments.keep_at_least,
+                "--keep-at-most",
+                arguments.keep_at_most,
+            )
             load = Load(server, stream, rate, arguments.minutes * 60, log)
             rows, why = observe(server, load, arguments.keep_free)
         finally:
@@ -248,7 +360,10 @@ def main():
     with open(os.path.join(arguments.out, "soak.json"), "w", encoding="utf-8") as file:
         json.dump(verdict, file, indent=1)
     told(verdict)
-    title = f"{rate / 1e3:,.0f} thousand events of 1 KB a second, half load, keeping {arguments.keep_at_least} to {arguments.keep_at_most}"
+    title = (
+        f"{rate / 1e3:,.0f} thousand events of 1 KB a second, half load, keeping "
+        f"{arguments.keep_at_least} to {arguments.keep_at_most}"
+    )
     if not plotted(table, os.path.join(arguments.out, "soak.svg"), title):
         print("gnuplot is not installed: there is no plot")
     return 0 if why == "done" else 1

@@ -5,6 +5,7 @@
 The arrows between rooms come from the USES lines of the CMakeLists.txt files; what is below says who may name what
 comes from outside. Each rule is proved to be able to fail by a small tree of its own (class Rules).
 """
+
 import pathlib
 import re
 import sys
@@ -20,8 +21,10 @@ FORBIDDEN = [
     ("segmentstore/", ("controller/", "client/", "cli/", "millrace/")),
     ("controller/", ("segmentstore/", "client/", "cli/", "millrace/")),
     ("client/", ("segmentstore/", "controller/", "cli/")),
-    ("client/include/", ("common/runtime", "common/wire", "common/transport", "common/rpc", "proto/", "boost/", "grpcpp/",
-                         "google/")),
+    (
+        "client/include/",
+        ("common/runtime", "common/wire", "common/transport", "common/rpc", "proto/", "boost/", "grpcpp/", "google/"),
+    ),
 ]
 # Controllers and segment stores both read the records of a cluster.
 EXCEPTIONS = {("common/cluster/records.h", "proto/records/cluster.pb.h")}
@@ -38,25 +41,46 @@ OUTSIDE = [
     (r"<boost/beast/", ("common/telemetry/",)),
     # Buffers are values; everything else of Asio is a seam's business.
     (r"<boost/asio/(?!awaitable|any_io_executor|buffer\b)", ("common/runtime/", "tests/sim/")),
-    (r"<(sys/(?!types)|netinet/|arpa/|netdb|fcntl|unistd|poll|liburing|thread\b|pthread)",
-     ("common/runtime/asio/", "common/rpc/grpc/", "client/bridge/", "cli/",
-      # A process id; a file that several processes append to.
-      "common/keyvalue/rocksdb/directory.cc", "tests/sim/probes.cc",
-      # The host's name, and the identity of a data directory.
-      "segmentstore/storage/s3/server_claim.cc")),
+    (
+        r"<(sys/(?!types)|netinet/|arpa/|netdb|fcntl|unistd|poll|liburing|thread\b|pthread)",
+        (
+            "common/runtime/asio/",
+            "common/rpc/grpc/",
+            "client/bridge/",
+            "cli/",
+            # A process id; a file that several processes append to.
+            "common/keyvalue/rocksdb/directory.cc",
+            "tests/sim/probes.cc",
+            # The host's name, and the identity of a data directory.
+            "segmentstore/storage/s3/server_claim.cc",
+        ),
+    ),
     (r"<(fstream|filesystem|random)>", ("common/runtime/asio/", "common/keyvalue/rocksdb/", "cli/", "tests/sim/")),
 ]
 # Calls: time, threads, chance.
 CALLS = [
-    (r"(steady_clock|system_clock|high_resolution_clock)::now|\bclock_gettime\b|\bgettimeofday\b|[^_:]::time\(",
-     ("common/runtime/asio/", "cli/machine.cc",
-      # gRPC takes its deadlines as wall time.
-      "common/rpc/grpc/")),
-    (r"\bstd::j?thread\b(?!::id)|\bstd::async\b|\bpthread_create\b",
-     ("common/runtime/asio/", "common/rpc/grpc/poller", "cli/bench_limits.cc")),
+    (
+        r"(steady_clock|system_clock|high_resolution_clock)::now|\bclock_gettime\b|\bgettimeofday\b|[^_:]::time\(",
+        (
+            "common/runtime/asio/",
+            "cli/machine.cc",
+            # gRPC takes its deadlines as wall time.
+            "common/rpc/grpc/",
+        ),
+    ),
+    (
+        r"\bstd::j?thread\b(?!::id)|\bstd::async\b|\bpthread_create\b",
+        ("common/runtime/asio/", "common/rpc/grpc/poller", "cli/bench_limits.cc"),
+    ),
     (r"\bstd::(random_device|mt19937|default_random_engine)|\bs?rand\(", ("common/runtime/asio/",)),
-    (r"\b(std::getenv|secure_getenv)\b", ("cli/", "common/config/", "tests/sim/", "segmentstore/storage/s3/aws_settings.cc")),
-    (r"\bf(re)?open\(|\bstd::[io]?fstream\b", ("common/runtime/asio/", "cli/", "segmentstore/storage/s3/aws_settings.cc")),
+    (
+        r"\b(std::getenv|secure_getenv)\b",
+        ("cli/", "common/config/", "tests/sim/", "segmentstore/storage/s3/aws_settings.cc"),
+    ),
+    (
+        r"\bf(re)?open\(|\bstd::[io]?fstream\b",
+        ("common/runtime/asio/", "cli/", "segmentstore/storage/s3/aws_settings.cc"),
+    ),
 ]
 # Projects of their own, which know an installed Millrace only.
 OTHER_PROJECTS = ("client/examples/", "tests/released/")
@@ -73,8 +97,13 @@ def sources(root):
 
 def is_test(name):
     """Test programs and the measuring ones: outside of the rules for libraries and the kernel."""
-    return (name.endswith("_test.cc") or "/testing/" in name or "_fixture.h" in name or re.match(r"tests/(?!sim/)", name)
-            or name.startswith("tests/sim/seeded_test"))
+    return (
+        name.endswith("_test.cc")
+        or "/testing/" in name
+        or "_fixture.h" in name
+        or re.match(r"tests/(?!sim/)", name)
+        or name.startswith("tests/sim/seeded_test")
+    )
 
 
 def includers_are_tests(includers):
@@ -85,10 +114,10 @@ class Cmake:
     """What the CMakeLists.txt files declare: libraries by folder, and the arrows between them."""
 
     def __init__(self, root):
-        self.uses = {}      # target -> rooms it names
-        self.home = {}      # file -> targets that list it
-        self.folders = {}   # folder -> libraries made there
-        self.made = {}      # folder -> all targets made there
+        self.uses = {}  # target -> rooms it names
+        self.home = {}  # file -> targets that list it
+        self.folders = {}  # folder -> libraries made there
+        self.made = {}  # folder -> all targets made there
         for path in root.rglob("CMakeLists.txt"):
             folder = path.parent.relative_to(root).as_posix()
             if folder.startswith("build"):
@@ -163,10 +192,10 @@ def problems(root):
         if name.endswith(".h") and "#pragma once" not in lines:
             yield f"{name}: a header without #pragma once"
         if name.endswith(".cc") and name not in cmake.home and not re.match(r"(cmake|cli/main|tests/fuzz)", name):
-            if pathlib.PurePath(name).name not in "".join(
-                    p.read_text(encoding="utf-8") for p in (root / name).parents[0].glob("CMakeLists.txt")):
-                if not any(name.endswith(listed.split("/")[-1]) for listed in cmake.home):
-                    yield f"{name}: no CMakeLists.txt lists it"
+            beside = "".join(p.read_text(encoding="utf-8") for p in (root / name).parent.glob("CMakeLists.txt"))
+            is_listed_beside = pathlib.PurePath(name).name in beside
+            if not is_listed_beside and not any(name.endswith(listed.split("/")[-1]) for listed in cmake.home):
+                yield f"{name}: no CMakeLists.txt lists it"
         mine = cmake.libraries_of(name, includers.get(name, ()), including=True)
         reach = set().union(*(cmake.closure(t) for t in mine)) if mine else None
         for number, line in enumerate(lines, 1):
@@ -235,9 +264,16 @@ class Rules(unittest.TestCase):
         self.assertIn("may name rocksdb/db.h", self.found("#include <rocksdb/db.h>\n")[0])
 
     def test_the_kernel(self):
-        for line in ("#include <sys/socket.h>", "#include <fcntl.h>", "#include <thread>",
-                     "auto t = std::chrono::steady_clock::now();", "std::thread t;", "std::mt19937 g;",
-                     "#include <boost/asio/ip/tcp.hpp>", 'std::getenv("X");'):
+        for line in (
+            "#include <sys/socket.h>",
+            "#include <fcntl.h>",
+            "#include <thread>",
+            "auto t = std::chrono::steady_clock::now();",
+            "std::thread t;",
+            "std::mt19937 g;",
+            "#include <boost/asio/ip/tcp.hpp>",
+            'std::getenv("X");',
+        ):
             with self.subTest(line):
                 self.assertEqual(len(self.found(line + "\n")), 1)
 
