@@ -53,6 +53,18 @@ TEST_F(ContainerTieringTest, AWindowGoesToStorageAndTheLogIsTruncatedBehindIt) {
     EXPECT_EQ(container->setup_append(kName, writer_id(1)).last_event_number, last_event);
 }
 
+TEST_F(ContainerTieringTest, ALoneAppendWaitsNoLongerThanTheMaximumAge) {
+    add(block('a'));
+    ASSERT_TRUE(snapshots(1));
+    world.run_for(10min);
+    const std::uint64_t windows = container->counts().windows;
+    add("b");
+    world.run_for(59min);
+    EXPECT_EQ(container->counts().windows, windows);
+    world.run_for(2min);
+    EXPECT_EQ(container->counts().windows, windows + 1);
+}
+
 TEST_F(ContainerTieringTest, WhatIsAskedForComesWholeWhereverItLies) {
     const auto record = [](char letter) { return std::string(100'000, letter); };
     for (std::uint64_t windows = 1; windows <= 3; ++windows) {

@@ -61,8 +61,10 @@ void Mover::on_committed(std::optional<LogPosition> end, MonotonicTime now) {
         prove_deaths_soon();
     }
     if (!end || !windows_.add_end(*end, parts_.table.bytes(), now)) return;
+    // An idle mover sleeps for max_age at a time. That sleep must begin again with the first byte that waits.
+    const bool is_first = untiered_bytes_ == 0;
     update_untiered();
-    if (windows_.due(tier_now_, now)) wake_.notify_all();
+    if (is_first || windows_.due(tier_now_, now)) wake_.notify_all();
 }
 
 void Mover::prove_deaths_soon() {
