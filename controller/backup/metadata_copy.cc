@@ -38,14 +38,16 @@ Result<ByteView> checked_body(ByteView bytes) {
 
 Task<Result<Tree>> read_nodes_to_copy(metadata::SettledStore& store) {
     Tree nodes;
-    // The notes of deleted streams come second, so a note is never older than a record of the same stream.
-    MR_CO_TRY_VOID(co_await read_tree(store, std::string{store::kScopes}, nodes));
-    MR_CO_TRY_VOID(co_await read_tree(store, std::string{store::kRetired}, nodes));
+    // The counter of tables comes first. A recovery takes a table for deleted if the counter covers it and the copy
+    // lacks its record.
     for (const std::string_view path : {store::kRoot, store::kTables}) {
-        Result<metadata::Node> node = co_await store.get(std::string{path});
+        Result<metadata::Node> node = co_await store.get(std::string{path}, metadata::Freshness::kLatest);
         if (node) nodes[std::string{path}].value = std::move(node->value);
         if (!node && !node.error().is(ErrorCode::kNotFound)) co_return node.error();
     }
+    MR_CO_TRY_VOID(co_await read_tree(store, std::string{store::kScopes}, nodes));
+    // The notes of deleted streams come last, so a note is never older than a record of the same stream.
+    MR_CO_TRY_VOID(co_await read_tree(store, std::string{store::kRetired}, nodes));
     std::erase_if(nodes, [](const auto& node) { return node.second.value.empty(); });
     co_return nodes;
 }

@@ -349,6 +349,8 @@ private:
                                tables::check_config(*record) && record->first_number() <= kSegmentNumberMax;
             const std::int32_t first = stays ? record->first_number() : 0;
             const std::int32_t end = stays ? first + record->partitions() : 0;
+            // The record may be newer than the counter.
+            last = std::max(last, end - 1);
             std::size_t newer = 0;
             for (const SegmentId id : found) {
                 last = std::max(last, id.number());

@@ -252,6 +252,19 @@ TEST_F(ReconcileTest, TablesGetTheirPartitionsAndNumbersAreNotReused) {
     EXPECT_EQ(numbers.last_number(), 9);
 }
 
+TEST_F(ReconcileTest, ATableThatIsNewerThanTheCopiedCounterKeepsItsNumbers) {
+    Tree copy = before_stream_;
+    records::KeyValueTableRecord table;
+    table.set_first_number(3);
+    table.set_partitions(2);
+    table.set_primary_key_bytes(8);
+    copy[store::table_path(kName).node].value = store::stored(table);
+    const Recovered recovered{copy, SegmentStates{}};
+    records::TableNumbersRecord numbers;
+    ASSERT_TRUE(numbers.ParseFromString(recovered.result.nodes.at(std::string{store::kTables}).value));
+    EXPECT_EQ(numbers.last_number(), 4);
+}
+
 // Readers must finish a segment before a later one that shared keys with it, or that takes some of its keys now.
 void expect_order_of_keys(Recovered& recovered, const std::map<SegmentId, stream::Segment>& kept) {
     const auto overlap = [](KeyRange a, KeyRange b) { return a.low < b.high && b.low < a.high; };
