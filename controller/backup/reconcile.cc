@@ -392,6 +392,8 @@ private:
         const std::string path = store::table_path(name).node;
         result_.nodes.try_emplace(path + "/" + std::to_string(record.first_number()));
         result_.nodes[path].value = store::stored(std::move(record));
+        // A deletion expects the bucket that the table's creation has made.
+        result_.nodes.try_emplace(store::table_intent_path(name).bucket);
     }
 
     const Tree& copy_;

@@ -250,6 +250,7 @@ TEST_F(ReconcileTest, TablesGetTheirPartitionsAndNumbersAreNotReused) {
     EXPECT_EQ(recovered.states.at("s/t_kvtable/4.#epoch.0").table_key_bytes, 8);
     ASSERT_TRUE(numbers.ParseFromString(recovered.result.nodes.at(std::string{store::kTables}).value));
     EXPECT_EQ(numbers.last_number(), 9);
+    EXPECT_TRUE(recovered.result.nodes.contains(store::table_intent_path(kName).bucket));
 }
 
 TEST_F(ReconcileTest, ATableThatIsNewerThanTheCopiedCounterKeepsItsNumbers) {

@@ -122,6 +122,7 @@ class RecoverTest(ClusterCase):
         nodes.start()
         self.check_streams(440)
         self.assertEqual(self.cli("table", "get", "s/table", "key"), b"value\n")
+        self.cli("table", "delete", "s/table")
 
     def test_a_storage_without_metadata_is_refused(self):
         self.server().terminate()
