@@ -37,8 +37,13 @@ Task<void> State::checkpoint_loop() {
         if (!deleted_.empty()) {
             done = co_await drop_deleted();
         } else if (changelog_is_long() || dropped_bytes_ >= shared_.checkpoint_bytes || clock.now() >= aged) {
-            if (admitted_ != archive_.checkpointed()) done = co_await checkpoint();
+            const bool is_aged = clock.now() >= aged;
+            const bool has_changes = admitted_ != archive_.checkpointed();
+            if (has_changes) done = co_await checkpoint();
             archive_.remove_garbage();
+            // Tiering has the same period, so its snapshot often names this checkpoint before the files are tiered. A
+            // recovery from such a snapshot loses all keys. Another window replaces the snapshot at once.
+            if (done && has_changes && is_aged && !container_.stopped()) container_.tier_now();
             if (done) aged = clock.now() + shared_.checkpoint_age;
         } else {
             co_await checkpoint_due_.wait_until(clock, aged);
