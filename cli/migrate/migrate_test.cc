@@ -103,6 +103,13 @@ TEST(Salvage, TablesNeedATieredCheckpointOrTheirWholeChangelog) {
     result = cut({table, changelog, untiered_manifest});
     EXPECT_THAT(result.findings, has_finding("all its keys are lost"));
     EXPECT_EQ(result.image.segments.size(), 1u);
+
+    // The previous checkpoint takes the place of an untiered one, unless its manifest is deleted already.
+    changelog.attributes.emplace_back(tables::previous_manifest_attribute(), 5);
+    result = cut({table, changelog, untiered_manifest, segment_of(tables::file_segment(5), 1, 0)});
+    EXPECT_THAT(result.findings, IsEmpty());
+    EXPECT_EQ(result.image.segments.at(1).attributes.at(0).second, 5);
+    EXPECT_THAT(cut({table, changelog, untiered_manifest}).findings, has_finding("all its keys are lost"));
 }
 
 class StorageTest : public ::testing::Test {

@@ -68,12 +68,23 @@ bool drop_missing(SnapshotSegment& segment, const std::set<ObjectId>& missing, s
 bool keep_tables(std::vector<SnapshotSegment>& segments, const std::set<std::string>& incomplete) {
     const auto changelog = std::ranges::find(segments, tables::kChangelog, &SnapshotSegment::name);
     if (changelog == segments.end()) return true;
-    const auto attribute = std::ranges::find_if(
-        changelog->attributes, [](const auto& one) { return one.first == tables::manifest_attribute(); });
-    if (attribute != changelog->attributes.end()) {
-        const std::string manifest = tables::file_segment(static_cast<std::uint64_t>(attribute->second));
-        if (!incomplete.contains(manifest)) return true;
-        changelog->attributes.erase(attribute);
+    auto& attributes = changelog->attributes;
+    const auto find = [&attributes](const container::AttributeId& id) {
+        return std::ranges::find_if(attributes, [&id](const auto& one) { return one.first == id; });
+    };
+    const auto is_tiered = [&](std::int64_t number) {
+        const std::string manifest = tables::file_segment(static_cast<std::uint64_t>(number));
+        return !incomplete.contains(manifest) &&
+               std::ranges::find(segments, manifest, &SnapshotSegment::name) != segments.end();
+    };
+    if (const auto newest = find(tables::manifest_attribute()); newest != attributes.end()) {
+        if (is_tiered(newest->second)) return true;
+        const auto previous = find(tables::previous_manifest_attribute());
+        if (previous != attributes.end() && is_tiered(previous->second)) {
+            newest->second = previous->second;
+            return true;
+        }
+        attributes.erase(newest);
     }
     return changelog->start_offset == 0;
 }

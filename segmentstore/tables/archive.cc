@@ -124,6 +124,11 @@ Task<Result<std::uint64_t>> Archive::checkpoint(keyvalue::PinnedFiles& pin, Prog
     const std::uint64_t number = container_.admitted().number();
     Appender appender = open_appender(file_segment(number));
     append(appender, Bytes{encode_manifest(next)});
+    if (manifest_number_ != container::kNoAttributeValue) {
+        const container::AttributeId previous = previous_manifest_attribute();
+        (void)container_.set_attribute(kChangelog, previous, manifest_number_,
+                                       container_.attribute(kChangelog, previous).value);
+    }
     const container::AttributeOutcome switched =
         container_.set_attribute(kChangelog, manifest_attribute(), static_cast<std::int64_t>(number), manifest_number_);
     MR_CHECK(switched.status == container::Status::kOk);
@@ -153,7 +158,11 @@ Task<Result<std::uint64_t>> Archive::copy_file(keyvalue::PinnedFiles& pin, std::
 
 void Archive::remove_garbage() {
     if (!exists_in(container_)) return;
-    // If the container refuses these steps, the next call repeats them.
+    // If the container refuses these steps, the next call repeats them. The previous manifest goes first, because a
+    // recovery takes it as proof that its files and its changes are still there.
+    const std::int64_t previous = container_.attribute(kChangelog, previous_manifest_attribute()).value;
+    if (previous != container::kNoAttributeValue && previous != manifest_number_)
+        (void)container_.remove(file_segment(static_cast<std::uint64_t>(previous)));
     (void)container_.truncate(kChangelog, manifest_.progress.offset);
     std::set<std::string> needed{file_segment(static_cast<std::uint64_t>(manifest_number_))};
     for (const Manifest::File& file : manifest_.files) needed.insert(file_segment(file.number));

@@ -17,5 +17,7 @@ inline constexpr std::string_view kFilePrefix = "#internal table-file-";
 inline std::string file_segment(std::uint64_t number) { return std::string{kFilePrefix} + std::to_string(number); }
 // Of the changelog. Its value is the number of the file segment that holds the checkpoint's manifest.
 inline container::AttributeId manifest_attribute() { return {tagged_attribute("mr-table", 0).bytes}; }
+// Names the manifest before that one. Its checkpoint is whole for as long as its segment exists.
+inline container::AttributeId previous_manifest_attribute() { return {tagged_attribute("mr-table", 1).bytes}; }
 
 }  // namespace millrace::tables

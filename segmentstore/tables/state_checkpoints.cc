@@ -10,6 +10,9 @@ namespace millrace::tables {
 namespace {
 
 constexpr std::chrono::seconds kCheckpointRetry{5};
+constexpr std::chrono::seconds kTieringPatience{60};
+// A container has no signal for the progress of its tiering.
+constexpr std::chrono::milliseconds kLookAtCursor{50};
 constexpr std::uint64_t kCheckpointStretchMax = 8;
 // A generous estimate of the bytes that the local store adds to each key.
 constexpr std::int64_t kStoredKeyOverhead = 64;
@@ -37,13 +40,19 @@ Task<void> State::checkpoint_loop() {
         if (!deleted_.empty()) {
             done = co_await drop_deleted();
         } else if (changelog_is_long() || dropped_bytes_ >= shared_.checkpoint_bytes || clock.now() >= aged) {
-            const bool is_aged = clock.now() >= aged;
-            const bool has_changes = admitted_ != archive_.checkpointed();
-            if (has_changes) done = co_await checkpoint();
+            if (admitted_ != archive_.checkpointed()) {
+                done = co_await checkpoint();
+                // A recovery from long-term storage needs the previous checkpoint until this one is tiered. Freeing
+                // space matters more, so do not wait for a storage in trouble or with a full log.
+                const container::Lsn end = container_.committed();
+                const MonotonicTime limit = clock.now() + kTieringPatience;
+                while (done && !failure_ && !container_.stopped() && container_.cursor().lsn < end &&
+                       container_.tiering_trouble().empty() && !shared_.credits.log_short() && clock.now() < limit) {
+                    container_.tier_now();
+                    co_await checkpoint_due_.wait_until(clock, clock.now() + kLookAtCursor);
+                }
+            }
             archive_.remove_garbage();
-            // Tiering has the same period, so its snapshot often names this checkpoint before the files are tiered. A
-            // recovery from such a snapshot loses all keys. Another window replaces the snapshot at once.
-            if (done && has_changes && is_aged && !container_.stopped()) container_.tier_now();
             if (done) aged = clock.now() + shared_.checkpoint_age;
         } else {
             co_await checkpoint_due_.wait_until(clock, aged);

@@ -2,6 +2,7 @@
 """The copies of a cluster's metadata, and `millrace admin recover` by the commands of docs/operate/backup.md."""
 
 import glob
+import itertools
 import json
 import os
 import shutil
@@ -123,6 +124,22 @@ class RecoverTest(ClusterCase):
         self.check_streams(440)
         self.assertEqual(self.cli("table", "get", "s/table", "key"), b"value\n")
         self.cli("table", "delete", "s/table")
+
+    def test_every_snapshot_has_a_whole_table_checkpoint(self):
+        lost = self.nodes = self.cluster("--containers", "1", "--tiering-age-max-seconds", "1", count=2, name="lost")
+        lost.start()
+        self.cli("scope", "create", "s")
+        self.cli("table", "create", "s/table")
+        self.cli("table", "put", "s/table", "first", "value")
+        self.done(run("cluster", "save-metadata", "--zookeeper", lost.zookeeper, "--storage", lost.storage))
+        numbers = itertools.count()
+
+        def put_and_count_checkpoints():
+            self.cli("table", "put", "s/table", f"key{next(numbers)}", "value")
+            self.assertNotIn("keys are lost", json.dumps(self.dry_run(lost.storage)))
+            return sum(lost.metric(number, "millrace_segmentstore_table_checkpoints_total") for number in lost.nodes) >= 6
+
+        wait_for(put_and_count_checkpoints, "six checkpoints")
 
     def test_a_storage_without_metadata_is_refused(self):
         self.server().terminate()
