@@ -70,7 +70,7 @@ Task<Result<void>> ClusterNode::open_controller() {
         }
         co_await view_.wait();
     }
-    co_return Error{ErrorCode::kClosed, "the node stops"};
+    co_return aborted_.value_or(Error{ErrorCode::kClosed, "the node stops"});
 }
 
 Task<void> ClusterNode::close_controller() {

@@ -40,8 +40,11 @@ NodeBookie::NodeBookie(Runtime runtime, metadata::Sessions& sessions, cluster::V
 Task<Result<void>> NodeBookie::start() {
     const bool is_wanted = options_.log != cluster::LogKind::kBookKeeper;
     const Result<std::vector<std::string>> files = co_await runtime_.disk.list(options_.store.directory);
-    if (is_wanted || files || !files.error().is(ErrorCode::kNotFound)) MR_CO_TRY_VOID(co_await open());
-    if (is_wanted || (store_ && store_->status().ledgers > 0)) MR_CO_TRY_VOID(co_await serve());
+    Result<void> started = ok();
+    if (is_wanted || files || !files.error().is(ErrorCode::kNotFound)) started = co_await open();
+    if (started && (is_wanted || (store_ && store_->status().ledgers > 0))) started = co_await serve();
+    // A journal that has failed answers later calls only with kClosed, which hides the cause.
+    if (!started) co_return failure_.value_or(started.error());
     gate_.spawn(runtime_.executor, [this] { return keep(); });
     co_return ok();
 }
