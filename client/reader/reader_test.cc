@@ -477,6 +477,19 @@ TEST(Reader, RefusesEveryPlaceInsideAnEvent) {
     }
 }
 
+TEST(Reader, ChecksAPositionAgainWhenTheStoreAnswersWithoutBytes) {
+    ReaderWorld w{1, 1};
+    const SegmentId segment = w.cluster.current().front();
+    w.cluster.put(segment, "first");
+    const Position second{kStream, {{segment, static_cast<std::int64_t>(w.cluster.segment(segment).data.size())}}};
+    w.cluster.put(segment, "second");
+    int reads = 0;
+    w.cluster.read_limit = [&reads]() -> std::size_t { return ++reads <= 3 ? 0 : 1000; };
+    EXPECT_TRUE(w.open(from(second)).ok());
+    EXPECT_GT(reads, 3);
+    w.cluster.read_limit = nullptr;
+}
+
 TEST(Reader, RefusesPlacesInsideEventsFarBehindTheBeginToo) {
     ReaderWorld w{1, 1};
     const SegmentId segment = w.cluster.current().front();

@@ -68,6 +68,12 @@ Task<Result<Reply>> RevisionedSegment::ask(MakeRequest make) {
     Retry retry = new_retry();
     while (true) {
         auto reply = co_await attempt(make, retry);
+        const auto* const read = reply ? std::get_if<wire::SegmentRead>(&*reply) : nullptr;
+        if (read != nullptr && read->data.empty() && !read->end_of_segment) {
+            // A store answers without bytes while it shuts down or cannot reach its bookies.
+            reply = Error{ErrorCode::kUnavailable, "the segment store cannot read these bytes now"};
+            retry.failover_seen();
+        }
         if (reply && std::holds_alternative<Reply>(*reply)) co_return std::get<Reply>(std::move(*reply));
         Error error = reply ? unexpected_store_reply() : reply.error();
         MR_CO_TRY_VOID(co_await back_off(retry, std::move(error)));

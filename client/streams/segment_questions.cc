@@ -26,6 +26,11 @@ Task<Result<wire::Message>> SegmentQuestions::ask(StreamName stream, SegmentId s
             error = Error{ErrorCode::kInternal, refused->message};
         } else if (std::holds_alternative<wire::AuthTokenCheckFailed>(*reply)) {
             error = Error{ErrorCode::kUnauthenticated, "the segment store refused the token"};
+        } else if (const auto* read = std::get_if<wire::SegmentRead>(&*reply);
+                   read != nullptr && read->data.empty() && !read->end_of_segment) {
+            // A store answers without bytes while it shuts down or cannot reach its bookies.
+            error = Error{ErrorCode::kUnavailable, "the segment store cannot read these bytes now"};
+            retry.failover_seen();
         } else {
             co_return std::move(*reply);
         }
