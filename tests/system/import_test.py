@@ -80,8 +80,8 @@ class ImportTest(ClusterCase):
         run_commands(commands_of("import.md", "Go back"), places)
         self.done(run("admin", "verify", data))
         self.refused(run(*self.import_command(data, nodes)), 1, "has a cluster already")
-        nodes.kill(1)
-        nodes.kill(2)
+        nodes[1].kill()
+        nodes[2].kill()
 
         data, expected = self.unpack("changes")
         shutil.copytree(data, self.path("copy"), ignore=shutil.ignore_patterns("storage"))
