@@ -207,8 +207,15 @@ Task<Result<void>> FileStorage::remove(ObjectName name) {
         if (!removed && !removed.error().is(ErrorCode::kNotFound)) co_return removed;
     }
     // The caller forgets the object now; it must not come back after a power cut.
-    Result<void> synced = co_await runtime_.remote_disk.sync_directory(directory_of(name));
+    const std::string directory = directory_of(name);
+    Result<void> synced = co_await runtime_.remote_disk.sync_directory(directory);
     if (!synced && !synced.error().is(ErrorCode::kNotFound)) co_return synced;
+    // Every takeover starts an epoch, so the directories of past epochs must go. Removing one fails unless it is empty.
+    const auto next = directories_.upper_bound(directory);
+    const bool has_later_epoch =
+        next != directories_.end() && next->starts_with(directory.substr(0, directory.rfind('/') + 1));
+    if (has_later_epoch) directories_.erase(directory);
+    if (!directories_.contains(directory)) (void)co_await runtime_.remote_disk.remove(directory);
     co_await fill_reserve();
     co_return ok();
 }
@@ -223,8 +230,10 @@ Task<Result<std::vector<ObjectName>>> FileStorage::list(ContainerId container) {
     if (!epochs) co_return epochs.error();
     for (const std::string& epoch : *epochs) {
         if (!ObjectName::parse(number + "/" + epoch + first.substr(first.rfind('/')))) continue;  // not ours
-        MR_CO_TRY(const auto names, co_await runtime_.remote_disk.list(root_ + "/" + number + "/" + epoch));
-        for (const std::string& name : names) {
+        const auto names = co_await runtime_.remote_disk.list(root_ + "/" + number + "/" + epoch);
+        if (!names && names.error().is(ErrorCode::kNotFound)) continue;  // its last object was removed meanwhile
+        if (!names) co_return names.error();
+        for (const std::string& name : *names) {
             // Skip unfinished objects and foreign files, whose names do not parse.
             const auto object = ObjectName::parse(number + "/" + epoch + "/" + name);
             if (object) objects.push_back(*object);

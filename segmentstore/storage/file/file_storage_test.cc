@@ -328,5 +328,24 @@ TEST_F(SimulatedStorage, RemovingAnObjectThatWasNeverFinishedTakesWhatThereIsOfI
     EXPECT_THAT(node.disk().files(), ::testing::ElementsAre("/lts/STORAGE"));
 }
 
+TEST(FileStorageEpochs, TheDirectoryOfAPastEpochGoesWithItsLastObject) {
+    sim::World world{1};
+    const Runtime runtime = world.add_node("node").runtime();
+    ASSERT_TRUE(world.run([&] { return FileStorage::format(runtime, "/storage"); }).ok());
+    const auto storage = world.run([&] { return FileStorage::open(runtime, "/storage"); }).value();
+    const std::vector<ObjectName> names{
+        {kName.container, OwnerEpoch{1}, 1}, {kName.container, OwnerEpoch{1}, 2}, {kName.container, OwnerEpoch{2}, 1}};
+    for (const ObjectName name : names) {
+        ASSERT_TRUE(world.run([&] { return write_object(*storage, name, {Bytes::copy_of("x")}); }).ok());
+    }
+    std::vector<std::size_t> epochs_left;
+    for (const ObjectName name : names) {
+        ASSERT_TRUE(world.run([&] { return storage->remove(name); }).ok());
+        epochs_left.push_back(world.run([&] { return runtime.disk.list("/storage/00000003"); }).value().size());
+    }
+    // The present epoch keeps its directory, because the next object may be on its way.
+    EXPECT_EQ(epochs_left, (std::vector<std::size_t>{2, 1, 1}));
+}
+
 }  // namespace
 }  // namespace millrace::storage
