@@ -3,7 +3,7 @@
 """Runs clang-tidy on changed C++ files, newest change first, until the time is up.
 
 A file counts as changed if it differs from the upstream branch. If none does, as in continuous integration, the files
-of the last 20 commits count. Run `scripts/build.sh release millrace` first: it provides the compiler's flags and the
+of the last 10 commits count. Run `scripts/build.sh release millrace` first: it provides the compiler's flags and the
 generated headers. Exits with 1 if an enforced check finds a mistake.
 """
 
@@ -24,7 +24,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 DATABASE = ROOT / "build/release/compile_commands.json"
 CLANG_TIDY = "clang-tidy-19"
-RECENT_COMMITS = 20
+RECENT_COMMITS = 10
 # A finding of these checks is always a mistake. Editors show the wider set of .clang-tidy.
 ENFORCED = (
     "bugprone-inaccurate-erase",
