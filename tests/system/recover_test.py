@@ -137,7 +137,9 @@ class RecoverTest(ClusterCase):
         def put_and_count_checkpoints():
             self.cli("table", "put", "s/table", f"key{next(numbers)}", "value")
             self.assertNotIn("keys are lost", json.dumps(self.dry_run(lost.storage)))
-            return sum(lost.metric(number, "millrace_segmentstore_table_checkpoints_total") for number in lost.nodes) >= 6
+            return (
+                sum(lost.metric(number, "millrace_segmentstore_table_checkpoints_total") for number in lost.nodes) >= 6
+            )
 
         wait_for(put_and_count_checkpoints, "six checkpoints")
 
