@@ -17,7 +17,7 @@
 
 namespace millrace::migrate {
 
-// What an unfinished attempt has left in /cluster.
+// The note that an unfinished attempt leaves in /cluster.
 struct Attempt {
     std::string command;        // "cluster import" or "admin recover"
     std::string source;         // the id that the source's storage had, in hex

@@ -144,7 +144,7 @@ protected:
         });
         EXPECT_TRUE(added.ok()) << added.error().to_string();
     }
-    // What the bookie says about an entry: "yes", "no" or "unsure"; or why its node did not start.
+    // Returns whether the bookie has the entry ("yes", "no" or "unsure"), or why its node did not start.
     std::string says(GuardedProcess& process, std::int64_t entry) {
         if (!process.refusal.empty()) return process.refusal;
         const auto connection = process.bookie->connect();

@@ -16,7 +16,7 @@ constexpr std::chrono::seconds kCountEvery{10};
 constexpr std::chrono::seconds kCrowdingEvery{1};
 // Ending a smaller ledger early is not worth an object in long-term storage.
 constexpr std::uint64_t kCrowdingBytesMin = 64 * 1024;
-// What writers may add before all nodes have heard that a bookie is nearly full. A fifth of a small journal is less.
+// Writers may add this much before all nodes know that a bookie is nearly full. A fifth of a small journal is less.
 constexpr std::uint64_t kMarginBytes = 512ull * 1024 * 1024;
 
 bool is_nearly_full(const bookie::BookieStatus& status) {

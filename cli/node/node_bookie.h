@@ -45,7 +45,7 @@ public:
     Task<void> released();
     Task<void> close();
 
-    // What this node's logs use: all bookies of the cluster.
+    // All bookies of the cluster, for this node's logs.
     ClusterBookies& bookies() { return bookies_; }
     // Whether this node's writers must wait for space on the bookies.
     bool lacks_room() const;

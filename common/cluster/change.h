@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What an operator can change in a running cluster, and the rules for it. Pure; any thread.
+// The changes that an operator can make to a running cluster, and their rules. Pure; any thread.
 #pragma once
 
 #include <cstddef>
@@ -31,7 +31,7 @@ struct Change {
 // kInvalidArgument, kNotFound: the cluster does not allow the change.
 Result<ClusterState> apply_change(ClusterState state, const Change& change, std::size_t apache_bookies);
 
-// What the change has done, such as "node 3 is drained".
+// Describes the effect of the change, such as "node 3 is drained".
 std::string describe(const Change& change);
 
 std::string encode(const Change& change);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a node says about itself in its registration, for `millrace cluster status`. Every change costs a write to
+// A node's report on itself in its registration, for `millrace cluster status`. Every change costs a write to
 // ZooKeeper and wakes all nodes, so the fields should change rarely. Values; any thread.
 #pragma once
 

@@ -20,7 +20,7 @@ struct TreeNode {
 // By path, so a parent comes before its children.
 using Tree = std::map<std::string, TreeNode>;
 
-// What a path below /controller/scopes stands for.
+// The meaning of a path below /controller/scopes.
 struct Listed {
     enum class Kind : std::uint8_t { kOther, kScope, kStream, kReaderGroup, kTable };
     Kind kind = Kind::kOther;
