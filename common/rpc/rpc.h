@@ -80,6 +80,8 @@ struct Request {
     std::string body;    // serialized message
     Metadata metadata;   // set by the caller; the library may add keys
     std::string peer;
+    // The common name in the caller's TLS certificate, which the server has verified. Empty if the caller showed none.
+    std::string certificate_name{};
 };
 
 // Returns the serialized reply, or an error that becomes a status (status_of(), status_text()). A reply above
