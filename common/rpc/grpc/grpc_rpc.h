@@ -7,9 +7,11 @@
 #include <chrono>
 #include <cstddef>
 #include <memory>
+#include <optional>
 
 #include "common/rpc/rpc.h"
 #include "common/runtime/runtime.h"
+#include "common/tls/options.h"
 
 namespace millrace::rpc {
 
@@ -30,6 +32,9 @@ struct GrpcOptions {
     ChannelOptions channels{};
     // A server budgets memory for this many connections, in addition to kMaxRunningBytes for calls.
     std::size_t connections = 10'000;
+    // If set, servers and channels speak only TLS; give make_grpc_rpc() the plain network all the same. A call fails
+    // with kUnauthenticated if a certificate is refused, or if only one side speaks TLS.
+    std::optional<tls::Options> tls{};
 };
 
 // The Rpc's servers and channels belong to the runtime's executor. Await their close() before destroying them. They may
