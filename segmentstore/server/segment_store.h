@@ -24,9 +24,14 @@ namespace millrace::keyvalue {
 class Engine;
 }  // namespace millrace::keyvalue
 
+namespace millrace::limits {
+class Limits;
+}  // namespace millrace::limits
+
 namespace millrace::segmentstore {
 
 class ContainerDirectory;
+class TokenVerifier;
 
 struct SegmentStoreOptions {
     std::string data_directory;     // exists and is locked by the caller; the journal lies in <dir>/journal
@@ -82,6 +87,14 @@ struct SegmentStoreOptions {
     std::shared_ptr<keyvalue::Engine> table_engine = nullptr;
     // Memory for recently used rows, for all containers together.
     std::size_t table_hot_bytes = 32ull * 1024 * 1024;
+
+    // Checks the delegation token of every request; see signed_tokens.h. If null, the store serves everybody.
+    std::shared_ptr<const TokenVerifier> tokens = nullptr;
+    // Whether the peer has shown a node's certificate. If this is set, only such a peer may use a node's token. The
+    // store calls it after the first frame has arrived, so a TLS handshake has ended by then.
+    std::function<bool(const ByteStream&)> is_node = nullptr;
+    // The limits of scopes; they must outlive the store. If null, scopes have no limits.
+    limits::Limits* limits = nullptr;
 };
 
 class SegmentStore {
