@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A server's token authority and authenticator, kept up to date with their files.
+// Thread rule: the runtime's executor; tokens() and authenticator() have their own rules.
+// Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <chrono>
+#include <list>
+#include <memory>
+#include <string>
+
+#include "common/auth/authenticator.h"
+#include "common/auth/file_watcher.h"
+
+namespace millrace::auth {
+
+struct AuthOptions {
+    std::string users_file;  // empty for a server that only verifies tokens
+    std::string token_key_file;
+    std::string jwt_keys_file;  // empty if the server accepts no bearer tokens
+    std::chrono::seconds token_life = kDefaultTokenLife;
+    AuthenticatorOptions authenticator;
+};
+
+class AuthService {
+public:
+    // Reads all files. An error names the file and the line, and leaves nothing to close.
+    static Task<Result<std::unique_ptr<AuthService>>> start(Runtime runtime, AuthOptions options);
+    Task<void> close();
+
+    const TokenAuthority& tokens() const { return tokens_; }
+    Authenticator& authenticator() { return authenticator_; }
+
+    // Says which files on disk are not in force, and why; for /health. Empty if all are.
+    std::string trouble() const;
+
+private:
+    AuthService(const Runtime& runtime, const AuthOptions& options);
+
+    TokenAuthority tokens_;
+    Authenticator authenticator_;
+    std::list<FileWatcher> watchers_;
+};
+
+}  // namespace millrace::auth

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Finds out who is calling, from a password, a bearer token, a node token or a certificate. It limits, logs and counts
+// failed attempts itself (docs/operate/users.md).
+// Thread rule: authenticate() runs on any executor; everything else on the runtime's executor.
+// Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/auth/bearer.h"
+#include "common/auth/tokens.h"
+#include "common/auth/users.h"
+#include "common/runtime/runtime.h"
+
+namespace millrace::auth {
+
+struct Credentials {
+    std::string authorization;     // the header's value: "Basic ...", "Bearer ..." or "Node ..."; may be empty
+    std::string certificate_name;  // the common name of a verified client certificate; may be empty
+    std::string peer;              // address and port, as gRPC ("ipv4:1.2.3.4:5") or Endpoint::to_string() writes them
+};
+
+// Describes the caller of one call. Do not keep it for later calls, because the user may be removed.
+struct Identity {
+    bool node = false;                 // another server, which may do everything
+    std::shared_ptr<const User> user;  // null for a node
+    // When the bearer token expires. Pass it to TokenAuthority::issue() as `not_after`.
+    std::optional<WallTime> expires;
+
+    std::string_view name() const { return user ? std::string_view{user->name} : "(node)"; }
+    Permission permission_on(std::string_view resource) const {
+        if (node) return Permission::kReadUpdate;
+        return user ? auth::permission_on(user->rules, resource) : Permission::kNone;
+    }
+    bool may(Permission permission, std::string_view resource) const { return permission_on(resource) >= permission; }
+    bool administrator() const { return may(Permission::kReadUpdate, root_resource()); }
+};
+
+struct AuthenticatorOptions {
+    BearerPolicy bearer;
+    // If not empty, a node token counts only together with a certificate that has one of these common names. Leave it
+    // empty when TLS is off.
+    std::vector<std::string> node_names;
+};
+
+class Authenticator {
+public:
+    // Knows no users and no bearer keys at first. `tokens` must outlive this object.
+    Authenticator(Runtime runtime, const TokenAuthority& tokens, AuthenticatorOptions options = {});
+    ~Authenticator();
+
+    // Both take effect at once, also for calls that are waiting.
+    void set_users(Users users);
+    void set_bearer_keys(BearerKeys keys);
+
+    // The header decides if there is one; otherwise the certificate does. A password costs a slow hash only the first
+    // time. Errors, whose details are fit for the caller to read:
+    // - kUnauthenticated: the credentials are missing or wrong;
+    // - kUnavailable: too many attempts from this address have failed, too many checks are waiting, or close() has
+    //   begun. The credentials were not checked.
+    Task<Result<Identity>> authenticate(Credentials credentials);
+
+    // Fails the waiting calls, and completes when all calls have ended.
+    Task<void> close();
+
+    // Registers the metrics before the first call.
+    static void describe_metrics();
+
+private:
+    class State;
+    const std::unique_ptr<State> state_;
+};
+
+}  // namespace millrace::auth

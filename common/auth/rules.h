@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Resources, and the rules that give a user permissions on them, in Pravega's syntax (docs/formats/users.md).
+// Values and pure functions; any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/base/result.h"
+#include "common/model/permission.h"
+
+namespace millrace::auth {
+
+// These functions do not check the names. A caller must refuse a name with '/' or ':', which could imitate another
+// resource.
+std::string root_resource();                                                        // prn::/
+std::string scope_resource(std::string_view scope);                                 // prn::/scope:S
+std::string stream_resource(std::string_view scope, std::string_view stream);       // prn::/scope:S/stream:X
+std::string reader_group_resource(std::string_view scope, std::string_view group);  // prn::/scope:S/reader-group:G
+std::string table_resource(std::string_view scope, std::string_view table);         // prn::/scope:S/key-value-table:T
+
+// "NONE", "READ" or "READ_UPDATE".
+std::string_view permission_name(Permission permission);
+
+struct Rule {
+    std::string pattern;  // a resource in which '*' stands for any text, '/' included
+    Permission permission = Permission::kNone;
+
+    // Parses "<pattern>,<permission>". kInvalidArgument says what is wrong.
+    static Result<Rule> parse(std::string_view text);
+    std::string to_string() const;
+    bool operator==(const Rule&) const = default;
+};
+using Rules = std::vector<Rule>;
+
+// Returns the permission of the first rule that matches the whole resource, or kNone.
+Permission permission_on(const Rules& rules, std::string_view resource);
+
+}  // namespace millrace::auth

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The users file (docs/formats/users.md). Values and pure functions; any thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/auth/password.h"
+#include "common/auth/rules.h"
+#include "common/base/result.h"
+
+namespace millrace::auth {
+
+inline constexpr std::size_t kMaxUsersFileBytes = 16 << 20;
+inline constexpr std::size_t kMaxUsers = 100'000;
+inline constexpr std::size_t kMaxRulesPerUser = 1000;
+inline constexpr std::size_t kMaxLoginNameBytes = 255;
+
+struct User {
+    std::string name;
+    // Empty for a user who shows only bearer tokens or a certificate.
+    std::optional<PasswordHash> password;
+    Rules rules;
+
+    // The user's line of the file, without a line end.
+    std::string to_line() const;
+};
+
+// Checks that the name fits into a line of the file. kInvalidArgument says what is wrong, without the name.
+Result<void> check_login_name(std::string_view name);
+
+class Users {
+public:
+    using ByName = std::map<std::string, std::shared_ptr<const User>, std::less<>>;
+
+    // Errors: kInvalidArgument or kTooLarge. The detail names the line, and never shows a hash.
+    static Result<Users> parse(std::string_view text);
+
+    // Returns null if there is no such user.
+    std::shared_ptr<const User> find(std::string_view name) const;
+    const ByName& all() const { return users_; }
+    // The rounds of the slowest hash, or 0 if no user has a password.
+    std::uint32_t most_rounds() const { return most_rounds_; }
+    // Describes the first few entries that have no effect, such as rules in the syntax of Pravega 0.8.
+    const std::vector<std::string>& warnings() const { return warnings_; }
+
+private:
+    ByName users_;
+    std::uint32_t most_rounds_ = 0;
+    std::vector<std::string> warnings_;
+};
+
+// Both functions return the file's text with one change, and keep all other lines as they are. with_user() replaces
+// the user's line, or appends one.
+std::string with_user(std::string_view text, const User& user);
+std::string without_user(std::string_view text, std::string_view name);
+
+}  // namespace millrace::auth
