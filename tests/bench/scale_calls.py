@@ -7,7 +7,7 @@ import struct
 import time
 
 import bench_server  # noqa: F401 (puts tests/system on the path)
-from http2_test import DATA, END_HEADERS, END_STREAM, HEADERS, Http2, literal
+from raw_calls import DATA, END_HEADERS, END_STREAM, HEADERS, Http2, literal
 
 SERVICE = "/io.pravega.controller.stream.api.grpc.v1.ControllerService/"
 WINDOW_UPDATE = 8

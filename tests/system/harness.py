@@ -50,6 +50,14 @@ def reserve_port(port=0):
     return port
 
 
+def connect(address, tls=None, name=None):
+    """Returns a socket. With the SSLContext `tls`, the server's certificate must have `name`, or else the host."""
+    host, port = address.rsplit(":", 1)
+    plain = socket.create_connection((host, int(port)), timeout=PATIENCE_S)
+    plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return tls.wrap_socket(plain, server_hostname=name or host) if tls else plain
+
+
 def bytes_below(directory):
     """What lies there without reserves; files that get their name, or go, while it is looked at are left out."""
     total = 0
@@ -78,6 +86,8 @@ class Server:
         self.executable = MILLRACE
         # A command that becomes the server, such as nsenter.
         self.prefix = ()
+        # A secure.Secrets, if the server runs with them.
+        self.secrets = None
         self.process = None
 
     def store_options(self):
@@ -146,6 +156,8 @@ class Server:
             self.kill()
 
     def get(self, path):
+        if self.secrets:
+            return self.secrets.get(self.http, path, self.secrets.basic("admin"))
         with urllib.request.urlopen(f"http://{self.http}{path}", timeout=30) as reply:
             return reply.status, reply.read().decode()
 
@@ -164,6 +176,8 @@ class Node(Server):
     READY = re.compile(r"^ready controller=(\S+) segmentstore=(\S+) http=(\S+)(?: bookie=\S+)?\n$")
 
     def health(self):
+        if self.secrets:
+            return json.loads(self.get("/health")[1])
         return json.loads(self.get_page(f"http://{self.http}/health"))
 
     @staticmethod

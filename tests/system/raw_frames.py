@@ -2,10 +2,9 @@
 """The data port spoken frame by frame (docs/protocol/wire.md), with no client library between."""
 
 import select
-import socket
 import struct
 
-from harness import PATIENCE_S
+from harness import connect
 
 HELLO = -127
 PARTIAL_EVENT, PADDING, EVENT = -2, -1, 0
@@ -22,7 +21,7 @@ UPDATE_SEGMENT_ATTRIBUTE, SEGMENT_ATTRIBUTE_UPDATED = 36, 37
 TRUNCATE_SEGMENT, SEGMENT_TRUNCATED = 38, 39
 WRONG_HOST, SEGMENT_IS_SEALED, SEGMENT_ALREADY_EXISTS, NO_SUCH_SEGMENT = 50, 51, 52, 53
 INVALID_EVENT_NUMBER, SEGMENT_IS_TRUNCATED, OPERATION_UNSUPPORTED = 55, 56, 57
-ERROR_MESSAGE = 61
+AUTH_TOKEN_CHECK_FAILED, ERROR_MESSAGE = 60, 61
 CONDITIONAL_BLOCK_END = 89
 KEEP_ALIVE = 100
 
@@ -73,10 +72,10 @@ class Refused(AssertionError):
 class Connection:
     """One connection. Request methods wait for their reply, so call them only while no other request is pending."""
 
-    def __init__(self, address, hello=True):
-        host, port = address.rsplit(":", 1)
-        self.socket = socket.create_connection((host, int(port)), timeout=PATIENCE_S)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    def __init__(self, address, hello=True, tls=None, name=None, token=""):
+        self.socket = connect(address, tls, name)
+        # The delegation token of the request methods.
+        self.token = token
         self.received = bytearray()
         if hello:
             self.send(HELLO, struct.pack(">ii", 16, 5))
@@ -127,24 +126,26 @@ class Connection:
             return said
 
     def create(self, segment):
-        self.send(CREATE_SEGMENT, struct.pack(">q", 1) + utf(segment) + struct.pack(">ib", 0, 0) + utf("") + bytes(8))
+        self.send(
+            CREATE_SEGMENT, struct.pack(">q", 1) + utf(segment) + struct.pack(">ib", 0, 0) + utf(self.token) + bytes(8)
+        )
         return self.receive(SEGMENT_CREATED, SEGMENT_ALREADY_EXISTS)[0] == SEGMENT_CREATED
 
     def seal(self, segment):
-        self.send(SEAL_SEGMENT, struct.pack(">q", 1) + utf(segment) + utf(""))
+        self.send(SEAL_SEGMENT, struct.pack(">q", 1) + utf(segment) + utf(self.token))
         return self.receive(SEGMENT_SEALED, SEGMENT_IS_SEALED)[0] == SEGMENT_SEALED
 
     def delete(self, segment):
-        self.send(DELETE_SEGMENT, struct.pack(">q", 1) + utf(segment) + utf(""))
+        self.send(DELETE_SEGMENT, struct.pack(">q", 1) + utf(segment) + utf(self.token))
         return self.receive(SEGMENT_DELETED, NO_SUCH_SEGMENT)[0] == SEGMENT_DELETED
 
     def truncate(self, segment, offset):
-        self.send(TRUNCATE_SEGMENT, struct.pack(">q", 1) + utf(segment) + struct.pack(">q", offset) + utf(""))
+        self.send(TRUNCATE_SEGMENT, struct.pack(">q", 1) + utf(segment) + struct.pack(">q", offset) + utf(self.token))
         self.receive(SEGMENT_TRUNCATED)
 
     def info(self, segment):
         """(sealed, length, start); None when it is not there."""
-        self.send(GET_STREAM_SEGMENT_INFO, struct.pack(">q", 1) + utf(segment) + utf(""))
+        self.send(GET_STREAM_SEGMENT_INFO, struct.pack(">q", 1) + utf(segment) + utf(self.token))
         kind, payload = self.receive(STREAM_SEGMENT_INFO, NO_SUCH_SEGMENT)
         if kind == NO_SUCH_SEGMENT:
             return None
@@ -152,20 +153,20 @@ class Connection:
         return sealed, length, start
 
     def attribute(self, segment, attribute):
-        self.send(GET_SEGMENT_ATTRIBUTE, struct.pack(">q", 1) + utf(segment) + attribute + utf(""))
+        self.send(GET_SEGMENT_ATTRIBUTE, struct.pack(">q", 1) + utf(segment) + attribute + utf(self.token))
         return struct.unpack(">qq", self.receive(SEGMENT_ATTRIBUTE))[1]
 
     def set_attribute(self, segment, attribute, value, expected):
         """Whether it had the expected value."""
         self.send(
             UPDATE_SEGMENT_ATTRIBUTE,
-            struct.pack(">q", 1) + utf(segment) + attribute + struct.pack(">qq", value, expected) + utf(""),
+            struct.pack(">q", 1) + utf(segment) + attribute + struct.pack(">qq", value, expected) + utf(self.token),
         )
         return struct.unpack(">q?", self.receive(SEGMENT_ATTRIBUTE_UPDATED))[1]
 
     def set_up(self, segment, writer):
         """The number of the writer's last event."""
-        self.send(SETUP_APPEND, struct.pack(">q", 2) + writer + utf(segment) + utf(""))
+        self.send(SETUP_APPEND, struct.pack(">q", 2) + writer + utf(segment) + utf(self.token))
         return struct.unpack(">q", self.receive(APPEND_SETUP)[-8:])[0]
 
     def append(self, writer, number, payload):
@@ -176,7 +177,9 @@ class Connection:
             raise AssertionError(f"an acknowledgement of another event than {number}: {answer!r}")
 
     def ask_read(self, segment, offset, size=1 << 20):
-        self.send(READ_SEGMENT, utf(segment) + struct.pack(">qi", offset, size) + utf("") + struct.pack(">q", 4))
+        self.send(
+            READ_SEGMENT, utf(segment) + struct.pack(">qi", offset, size) + utf(self.token) + struct.pack(">q", 4)
+        )
 
     def read(self, segment, offset, size=1 << 20):
         """(bytes, whether the segment ends behind them). Waits at the tail."""

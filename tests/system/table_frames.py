@@ -61,7 +61,7 @@ class Table:
         return Fields(payload[len(head) :])
 
     def ask(self, kind, fields, expected):
-        self.connection.send(kind, self.head + utf("") + fields)
+        self.connection.send(kind, self.head + utf(self.connection.token) + fields)
         return self.reply(expected)
 
     def create(self, key_length=None):
@@ -70,7 +70,7 @@ class Table:
         return self
 
     def delete(self, must_be_empty=False):
-        self.connection.send(DELETE, self.head + struct.pack(">?", must_be_empty) + utf(""))
+        self.connection.send(DELETE, self.head + struct.pack(">?", must_be_empty) + utf(self.connection.token))
         self.reply(SEGMENT_DELETED)
 
     def info(self):
@@ -79,7 +79,7 @@ class Table:
 
     def update_frame(self, entries, length=-1):
         items = [table_key(key, version) + blob(blob(value)) for key, value, version in entries]
-        return frame(UPDATE, self.head + utf("") + list_of(items) + struct.pack(">q", length))
+        return frame(UPDATE, self.head + utf(self.connection.token) + list_of(items) + struct.pack(">q", length))
 
     def versions(self):
         fields = self.reply(UPDATED)
