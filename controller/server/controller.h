@@ -4,6 +4,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -37,6 +38,8 @@ struct ControllerOptions {
     std::chrono::nanoseconds transaction_lease_max = std::chrono::minutes{10};
     scaling::Options scaling{};
     std::optional<ClusterRole> cluster{};
+    // Returns the token for one request to a segment store. Empty without security.
+    std::function<std::string()> node_token{};
 };
 
 class Controller {
