@@ -194,6 +194,8 @@ std::string LedgerLog::reason_to_roll() const {
     if (!gone.empty()) return "bookie " + gone.front() + " is gone";
     if (keeper_->record().ledgers.size() + 1 >= kLedgersMax) return "";
     if (!roll_request_.empty()) return roll_request_;
+    // Bookies keep a prepared ledger, and the journal files that hold it, until another roll replaces it.
+    if (keeper_->record().prepared) return "an earlier attempt failed";
     if (context_.watch.sound(options.copies) > current_->run().members.size()) return "there are more bookies again";
     if (next_ == current_first_) return "";
     if (counted_bytes_ >= options.ledger_bytes_max) return "the ledger is large";

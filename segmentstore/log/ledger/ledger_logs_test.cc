@@ -202,6 +202,20 @@ TEST_F(LedgerLogsTest, LeavesADeadBookieAndComesBackToIt) {
     expect_all(owner, 1, number - 1);
 }
 
+TEST_F(LedgerLogsTest, ReplacesTheLedgerThatAFailedRollPrepared) {
+    LogProcess& owner = start_owner();
+    bookies_[1]->stop();
+    append_all(owner, 1, 5);
+    ASSERT_TRUE(world_.run_until([&] { return record().ledgers.back().members.size() == 2; }, 1min));
+    // The bookie returns and answers probes, but it takes no header. That removes the reason for the roll.
+    bookies_[1]->trouble().sync_time_max = 24h;
+    bookies_[1]->start();
+    ASSERT_TRUE(world_.run_until([&] { return record().prepared.has_value(); }, 2min));
+    EXPECT_TRUE(world_.run_until([&] { return !record().prepared; }, 15s));
+    append_all(owner, 6, 10);
+    expect_all(owner, 1, 10);
+}
+
 TEST_F(LedgerLogsTest, LeavesASlowBookieWithoutWaitingForIt) {
     LogProcess& owner = start_owner();
     bookies_[1]->trouble().sync_time_max = 1s;
