@@ -273,9 +273,10 @@ std::string StreamWorkload::set_up() {
     if (auto problem = wait([this] { return cluster_->serving(); }, 1min, "the cluster's first start");
         !problem.empty())
         return problem;
+    // Repeated kills can keep all nodes of a cluster down for more than a minute.
     client_ = std::make_unique<client::ClientCore>(
         runtime_, client::Home{runtime_.executor, std::this_thread::get_id()}, rpc_, cluster_->controllers(),
-        client::Timeouts{.connect = 1min, .retry = 0s}, options_.mutations);
+        client::Timeouts{.connect = options_.on_nodes ? 10min : 1min, .retry = 0s}, options_.mutations);
     admin_ = std::make_unique<client::StreamAdmin>(*client_);
     const Result<void> made = world_.run([this] { return make_stream(); });
     if (!made) return "making a stream: " + made.error().to_string();
