@@ -33,7 +33,7 @@ cluster::ContainerReport Assignments::follow(const Conditions& conditions) {
         const ContainerId container{number};
         const ContainerStatus status = store_.status(container);
         if (conditions.awaited.contains(container)) history_[number].awaited_until = clock_.now();
-        if (view_.is_current()) open_or_close(container, status, conditions.leaving);
+        if (view_.is_current()) open_or_close(container, status, conditions);
         if (status.serving) report.serving.insert(container);
         const bool needs_storage = status.serving ? conditions.lost_storage : conditions.lacks_storage;
         if (declines(container, status) || needs_storage) report.unservable.insert(container);
@@ -41,13 +41,20 @@ cluster::ContainerReport Assignments::follow(const Conditions& conditions) {
     return report;
 }
 
-void Assignments::open_or_close(ContainerId container, const ContainerStatus& status, bool leaving) {
+void Assignments::open_or_close(ContainerId container, const ContainerStatus& status, const Conditions& conditions) {
     if (!is_assigned_here(container)) {
         const bool is_needed = status.serving && !view_.state().is_in_place(container);
         if ((status.wanted || status.halted) && !is_needed) store_.serve(container, false);
         return;
     }
-    if (status.wanted || leaving) return;
+    // The map has moved the container away and back. An idle container does not notice that it has lost its log, so
+    // nobody would repair that log's copies or free its ledgers. Close the container; a later call opens it again.
+    if (status.serving && conditions.fenced.contains(container)) {
+        MR_PROBE("cluster.fenced_container_reopens");
+        if (status.wanted) store_.serve(container, false);
+        return;
+    }
+    if (status.wanted || conditions.leaving) return;
     if (status.halted) {
         Backoff& halted = history_[container.number()].halted;
         if (clock_.now() < halted.until) return;

@@ -32,6 +32,7 @@ public:
         bool lacks_storage = false;       // the store takes no further containers
         bool lost_storage = false;        // storage has been missing so long that the store gives up its containers
         std::set<ContainerId> awaited{};  // these do not open yet because their owner hands them over
+        std::set<ContainerId> fenced{};   // another process has taken over the logs of these
     };
 
     Assignments(Clock& clock, SegmentStore& store, const cluster::View& view, cluster::NodeId node);
@@ -52,7 +53,7 @@ private:
         MonotonicTime awaited_until = MonotonicTime::min();
     };
 
-    void open_or_close(ContainerId container, const ContainerStatus& status, bool leaving);
+    void open_or_close(ContainerId container, const ContainerStatus& status, const Conditions& conditions);
     bool declines(ContainerId container, const ContainerStatus& status);
 
     Clock& clock_;

@@ -39,7 +39,8 @@ cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool in_a_hurry)
                               .cluster_has_bookies = bookies_.writable().size() >= ack_quorum_,
                               .lacks_storage = storage_missing_for >= kCheckEvery,
                               .lost_storage = storage_missing_for >= kStoragePatience,
-                              .awaited = hand_overs_->awaited()});
+                              .awaited = hand_overs_->awaited(),
+                              .fenced = logs_->fenced()});
     report.released = hand_overs_->released();
     report.awaited = hand_overs_->awaited();
     report.under_replicated = logs_->under_replicated();

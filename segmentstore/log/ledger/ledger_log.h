@@ -49,6 +49,7 @@ public:
     std::string trouble() const;
     // Whether one of its ledgers has fewer healthy members than it should.
     bool lacks_copies() const;
+    bool is_fenced() const { return failure_ && failure_->is(ErrorCode::kFenced); }
     // Whether one of its ledgers has a member that `matches`.
     bool has_member(const std::function<bool(const BookieId&)>& matches) const;
     // Ends recover() with kClosed.

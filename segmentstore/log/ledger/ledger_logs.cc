@@ -64,6 +64,13 @@ public:
             *living_, [&](const auto& one) { return one.second != nullptr && one.second->has_member(matches); }));
     }
 
+    std::set<ContainerId> fenced() const override {
+        std::set<ContainerId> ids;
+        for (const auto& [id, log] : *living_)
+            if (log != nullptr && log->is_fenced()) ids.insert(id);
+        return ids;
+    }
+
     Task<Result<void>> confirm_ownership(ContainerId id) override {
         const auto log = living_->find(id);
         if (log == living_->end() || log->second == nullptr || std::ranges::count(opening_, log->second) > 0)

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "common/runtime/runtime.h"
@@ -42,6 +43,8 @@ public:
     virtual std::uint32_t under_replicated() const = 0;
     // How many of this process's logs have a ledger on a bookie that `matches`.
     virtual std::uint32_t logs_on(const std::function<bool(const BookieId&)>& matches) const = 0;
+    // The logs that another process has taken over, but whose containers here have not closed them yet.
+    virtual std::set<ContainerId> fenced() const = 0;
     // As DurableLog::confirm_ownership(). kNotFound: the log is not open here.
     virtual Task<Result<void>> confirm_ownership(ContainerId log) = 0;
 };

@@ -5,6 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "segmentstore/log/ledger/log_record_format.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 #include "tests/sim/probes.h"
 
@@ -103,6 +104,22 @@ TEST_F(Failover, AnOutageOfZooKeeperStopsNoWriterAndMovesNothing) {
     EXPECT_EQ(address_from("node1", segment), "node2");
     EXPECT_FALSE(within(1min, [&] { return assigned() != before; }));
     EXPECT_TRUE(nodes_->at_rest());
+}
+
+// As after a move that the leader has undone: another node has claimed the log, but the map names the old owner.
+TEST_F(Failover, AnIdleContainerReopensALogThatItHasLost) {
+    start();
+    const ContainerId container{0};
+    const std::string path = "/cluster/logs/0/0";
+    const metadata::Node node = world_.run([&] { return nodes_->zookeeper().get(path); }).value();
+    ledger::StoredRecord claimed = ledger::decode_record(container, node.value).value();
+    claimed.record.epoch = next(claimed.record.epoch);
+    const std::string value = ledger::encode_record(container, claimed);
+    ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, value, node.stat.version); }).ok());
+    // The log notices when it next needs its record.
+    nodes_->bookie(1).stop();
+    EXPECT_TRUE(within(1min, [&] { return nodes_->log_record(container)->epoch > claimed.record.epoch; }));
+    EXPECT_TRUE(writes_within(kFailoverTime));
 }
 
 TEST_F(Failover, GetUriWaitsForTheSuccessor) {

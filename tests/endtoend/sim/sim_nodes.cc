@@ -480,7 +480,9 @@ std::string SimNodes::audit() const {
         if (built_in(number) == nullptr) continue;
         for (const bookie::HeldLedger& held : built_in(number)->ledgers()) {
             if (named.contains(held.id) && !held.damaged) continue;
-            text += "node " + std::to_string(number) + " keeps ledger " + to_string(held.id) + "; ";
+            text += "node " + std::to_string(number) + " keeps ledger " + to_string(held.id) +
+                    (held.damaged ? ", damaged," : "") +
+                    (held.owner ? " of log " + to_string(held.owner->log) : " without a header") + "; ";
         }
     }
     return text;
