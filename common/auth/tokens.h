@@ -31,9 +31,11 @@ struct Grant {
     // The name as it appears in segment names: "orders", "_RGgroup", "_MARKorders" or "table_kvtable".
     std::string stream;
     Permission permission = Permission::kNone;
+    // This is a flag and not a special name, because names come from clients.
+    bool covers_everything = false;
 
     // For administrators: covers every segment, and the store as a whole.
-    static Grant everything(Permission permission) { return {"*", "*", permission}; }
+    static Grant everything(Permission permission) { return {"", "", permission, true}; }
 };
 
 // The contents of a token whose signature is right. The token may have expired.
@@ -62,6 +64,8 @@ public:
     // Replaces the keys with those in the text of a key file: one key per line, of at least 64 characters. The first
     // key signs, and all keys verify. After an error, which names the line, the old keys stay in force.
     Result<void> load_keys(std::string_view text);
+    // Returns an id for each key, the signing key's first. An id reveals nothing, so nodes may compare and log it.
+    std::vector<std::string> key_ids() const;
 
     // Signs a delegation token. It expires after the configured life, or at `not_after` if that is earlier.
     // Errors: kInvalidArgument if a scope or stream has a character outside [A-Za-z0-9._-]; kFailedPrecondition

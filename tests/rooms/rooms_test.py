@@ -36,8 +36,9 @@ OUTSIDE = [
     (r"<(grpc|grpcpp)/", ("common/rpc/grpc/",)),
     (r"<spdlog/", ("common/telemetry/",)),
     (r"<CLI/", ("cli/",)),
-    (r"<(curl/|openssl/|pugixml)", ("segmentstore/storage/s3/",)),
-    (r"<nlohmann/", ("cli/", "common/telemetry/", "segmentstore/storage/s3/")),
+    (r"<(curl/|pugixml)", ("segmentstore/storage/s3/",)),
+    (r"<openssl/", ("common/auth/", "common/tls/", "segmentstore/storage/s3/")),
+    (r"<nlohmann/", ("cli/", "common/auth/", "common/telemetry/", "segmentstore/storage/s3/")),
     (r"<boost/beast/", ("common/telemetry/",)),
     # Buffers are values; everything else of Asio is a seam's business.
     (r"<boost/asio/(?!awaitable|any_io_executor|buffer\b)", ("common/runtime/", "tests/sim/")),

@@ -1,0 +1,9 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# auth: users and their rules, passwords, tokens, and the authenticator that checks a caller's credentials.
+millrace_library(auth
+  SOURCES bearer.cc crypto.cc jwt.cc tokens.cc
+    file_watcher.cc password.cc rules.cc users.cc
+    attempts.cc auth_service.cc authenticator.cc password_checker.cc
+  USES telemetry model runtime base
+  LIBRARIES OpenSSL::Crypto nlohmann_json::nlohmann_json)

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/auth/auth_service.h"
+
+#include "common/telemetry/log.h"
+
+namespace millrace::auth {
+
+AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
+    : tokens_{runtime.clock, options.token_life}, authenticator_{runtime, tokens_, options.authenticator} {
+    watchers_.emplace_back(runtime, "token key file", options.token_key_file, kMaxKeyFileBytes,
+                           [this](std::string_view text) { return tokens_.load_keys(text); });
+    if (!options.users_file.empty()) {
+        watchers_.emplace_back(runtime, "users file", options.users_file, kMaxUsersFileBytes,
+                               [this, path = options.users_file](std::string_view text) -> Result<void> {
+                                   MR_TRY(Users users, Users::parse(text));
+                                   for (const std::string& warning : users.warnings())
+                                       MR_LOG_WARN("users file has a needless entry", {"path", path},
+                                                   {"reason", warning});
+                                   authenticator_.set_users(std::move(users));
+                                   return ok();
+                               });
+    }
+    if (!options.jwt_keys_file.empty()) {
+        watchers_.emplace_back(runtime, "JWT keys file", options.jwt_keys_file, kMaxKeyFileBytes,
+                               [this](std::string_view text) -> Result<void> {
+                                   MR_TRY(BearerKeys keys, BearerKeys::parse(text));
+                                   authenticator_.set_bearer_keys(std::move(keys));
+                                   return ok();
+                               });
+    }
+}
+
+Task<Result<std::unique_ptr<AuthService>>> AuthService::start(Runtime runtime, AuthOptions options) {
+    std::unique_ptr<AuthService> service{new AuthService{runtime, options}};
+    for (FileWatcher& watcher : service->watchers_) {
+        auto started = co_await watcher.start();
+        if (started) continue;
+        co_await service->close();
+        co_return std::move(started).error();
+    }
+    co_return service;
+}
+
+Task<void> AuthService::close() {
+    co_await authenticator_.close();
+    for (FileWatcher& watcher : watchers_) co_await watcher.close();
+}
+
+std::string AuthService::trouble() const {
+    std::string all;
+    for (const FileWatcher& watcher : watchers_)
+        if (!watcher.trouble().empty()) all += (all.empty() ? "" : "; ") + watcher.trouble();
+    return all;
+}
+
+}  // namespace millrace::auth

@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/auth/tokens.h"
+
+#include <algorithm>
+#include <map>
+
+#include "common/auth/crypto.h"
+#include "common/auth/jwt.h"
+#include "common/auth/rules.h"
+#include "common/auth/text.h"
+#include "common/model/segment_name.h"
+
+namespace millrace::auth {
+namespace {
+
+constexpr std::size_t kMinTokenKeyBytes = 64;  // RFC 7518 demands the size of the hash
+constexpr std::size_t kMaxTokenKeys = 16;
+constexpr std::chrono::seconds kNodeTokenLife{600};
+constexpr std::chrono::seconds kNodeTokenRenewal{60};
+
+constexpr std::string_view kDelegationAudience = "segmentstore";
+constexpr std::string_view kNodeAudience = "millrace-node";
+constexpr std::string_view kEverythingClaim = "prn::*";
+
+bool is_plain_character(char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' ||
+           c == '-';
+}
+
+bool is_plain_name(std::string_view name) {
+    // A table's name with "_kvtable" may be longer than any stream's name.
+    return !name.empty() && name.size() <= kMaxInternalNameBytes + 8 && std::ranges::all_of(name, is_plain_character);
+}
+
+// Pravega's clients decode the payload with the standard base64 alphabet, and search it for "exp". Percent-encoding
+// keeps out quotes, and also the bytes that would be encoded as '-' or '_'.
+std::string percent_encoded(std::string_view name) {
+    std::string text;
+    for (const char c : name) {
+        if (is_plain_character(c) || c == '@')
+            text += c;
+        else
+            text += "%" + encode_hex({&c, 1});
+    }
+    return text;
+}
+
+std::string percent_decoded(std::string_view text) {
+    std::string name;
+    for (std::size_t i = 0; i < text.size(); ++i) {
+        const auto byte = text[i] == '%' ? decode_hex(text.substr(i + 1, 2)) : std::nullopt;
+        name += byte ? *byte : std::string{text[i]};
+        if (byte) i += 2;
+    }
+    return name;
+}
+
+std::string whole_seconds(WallTime time) {
+    return std::to_string(std::chrono::floor<std::chrono::seconds>(time).time_since_epoch().count());
+}
+
+// No name or value in `claims` needs escaping.
+std::string signed_token(const std::string& key, const std::map<std::string, std::string>& claims, WallTime issued,
+                         WallTime expires) {
+    std::string payload = "{\"exp\":" + whole_seconds(expires) + ",\"iat\":" + whole_seconds(issued);
+    for (const auto& [name, value] : claims) payload += ",\"" + name + "\":\"" + value + "\"";
+    const std::string text = encode_base64url(R"({"alg":"HS512"})") + "." + encode_base64url(payload + "}");
+    return text + "." + encode_base64url(hmac_sha512(key, text));
+}
+
+std::optional<Grant> grant_of_claim(std::string_view name, std::string_view value) {
+    Permission permission = Permission::kRead;
+    if (value == permission_name(Permission::kReadUpdate))
+        permission = Permission::kReadUpdate;
+    else if (value != permission_name(Permission::kRead))
+        return std::nullopt;
+    if (name == kEverythingClaim) return Grant::everything(permission);
+
+    constexpr std::string_view kScope = "prn::/scope:";
+    constexpr std::string_view kStream = "stream:";
+    if (!name.starts_with(kScope)) return std::nullopt;
+    name.remove_prefix(kScope.size());
+    const std::string_view scope = take_until(name, '/');
+    if (!name.starts_with(kStream)) return std::nullopt;
+    name.remove_prefix(kStream.size());
+    if (!is_plain_name(scope) || !is_plain_name(name)) return std::nullopt;
+    return Grant{std::string{scope}, std::string{name}, permission};
+}
+
+}  // namespace
+
+bool VerifiedToken::may(Permission permission, std::string_view segment) const {
+    const std::string_view scope = take_until(segment, '/');
+    const std::string_view stream = take_until(segment, '/');
+    const bool of_a_stream = !segment.empty() && segment.find('/') == std::string_view::npos;
+    return std::ranges::any_of(grants, [&](const Grant& grant) {
+        return grant.permission >= permission &&
+               (grant.covers_everything || (of_a_stream && grant.scope == scope && grant.stream == stream));
+    });
+}
+
+std::string generate_token_key() { return encode_hex(secure_random_bytes(64)) + "\n"; }
+
+TokenAuthority::TokenAuthority(const Clock& clock, std::chrono::seconds life)
+    : clock_{clock}, life_{life}, keys_{std::make_shared<const Keys>()} {}
+
+std::shared_ptr<const TokenAuthority::Keys> TokenAuthority::keys() const {
+    const MutexLock lock{mutex_};
+    return keys_;
+}
+
+Result<void> TokenAuthority::load_keys(std::string_view text) {
+    Keys loaded;
+    for (ContentLines lines{text}; lines.next();) {
+        const std::string_view key = lines.content();
+        if (!std::ranges::all_of(key, [](char c) { return c > ' ' && c <= '~'; }))
+            return malformed(lines.place() + ": a key must consist of ASCII characters, without blanks");
+        if (key.size() < kMinTokenKeyBytes)
+            return malformed(lines.place() +
+                             ": a key must have at least 64 characters; 'openssl rand -hex 64' makes one");
+        if (loaded.size() == kMaxTokenKeys) return malformed(lines.place() + ": the file has more than 16 keys");
+        loaded.emplace_back(key);
+    }
+    if (loaded.empty()) return malformed("the file has no key; 'openssl rand -hex 64' makes one");
+    const MutexLock lock{mutex_};
+    keys_ = std::make_shared<const Keys>(std::move(loaded));
+    node_token_.clear();
+    return ok();
+}
+
+std::vector<std::string> TokenAuthority::key_ids() const {
+    const auto current = keys();
+    std::vector<std::string> ids;
+    for (const std::string& key : *current) ids.push_back(encode_hex(hmac_sha512(key, "key id").substr(0, 8)));
+    return ids;
+}
+
+Result<std::string> TokenAuthority::issue(std::string_view user, const std::vector<Grant>& grants,
+                                          std::optional<WallTime> not_after) const {
+    std::map<std::string, Permission> granted;
+    for (const Grant& grant : grants) {
+        if (!grant.covers_everything && !(is_plain_name(grant.scope) && is_plain_name(grant.stream)))
+            return malformed("the name of a scope or stream must consist of letters, digits, '.', '-' and '_'");
+        Permission& permission = granted[grant.covers_everything ? std::string{kEverythingClaim}
+                                                                 : stream_resource(grant.scope, grant.stream)];
+        permission = std::max(permission, grant.permission);
+    }
+    std::map<std::string, std::string> claims{
+        {"sub", "segmentstoreresource"}, {"aud", std::string{kDelegationAudience}}, {"user", percent_encoded(user)}};
+    for (const auto& [resource, permission] : granted) claims[resource] = permission_name(permission);
+
+    const auto current = keys();
+    if (current->empty()) return Error{ErrorCode::kFailedPrecondition, "the server has no key to sign tokens with"};
+    const WallTime now = clock_.wall_now();
+    const WallTime expires = std::min<WallTime>(now + life_, not_after.value_or(WallTime::max()));
+    return signed_token(current->front(), claims, now, expires);
+}
+
+std::string TokenAuthority::node_token() const {
+    const WallTime now = clock_.wall_now();
+    const MutexLock lock{mutex_};
+    if (keys_->empty()) return {};
+    // The distance counts in both directions, because the clock may have been set back.
+    if (node_token_.empty() || std::chrono::abs(now - node_token_issued_) >= kNodeTokenRenewal) {
+        node_token_issued_ = std::chrono::floor<std::chrono::seconds>(now);
+        node_token_ =
+            signed_token(keys_->front(), {{"sub", "node"}, {"aud", std::string{kNodeAudience}}, {"*", "READ_UPDATE"}},
+                         now, now + kNodeTokenLife);
+    }
+    return node_token_;
+}
+
+Result<VerifiedToken> TokenAuthority::verify(std::string_view token) const {
+    MR_TRY(const JwtParts parts, split_jwt(token));
+    // The signature comes first, so that the JSON parser never sees a stranger's bytes.
+    const auto current = keys();
+    const bool genuine = std::ranges::any_of(*current, [&parts](const std::string& key) {
+        return equal_in_constant_time(hmac_sha512(key, parts.signed_text), parts.signature);
+    });
+    if (!genuine) return unauthenticated("the token's signature matches no key of this server");
+
+    const auto header = decode_json_object(parts.header);
+    const auto claims = decode_json_object(parts.payload);
+    if (!header || !claims || text_member(*header, "alg") != "HS512")
+        return unauthenticated("the token is not a JWT with the algorithm HS512");
+    const auto issued = time_member(*claims, "iat");
+    const auto expires = time_member(*claims, "exp");
+    if (!issued || !expires) return unauthenticated("the token lacks the claim 'iat' or 'exp'");
+
+    VerifiedToken verified;
+    verified.issued = *issued;
+    verified.expires = *expires;
+    const std::string_view audience = text_member(*claims, "aud");
+    if (audience == kNodeAudience && text_member(*claims, "*") == "READ_UPDATE") {
+        verified.node = true;
+        verified.grants.push_back(Grant::everything(Permission::kReadUpdate));
+        return verified;
+    }
+    if (audience != kDelegationAudience) return unauthenticated("the token is not meant for a segment store");
+    verified.user = percent_decoded(text_member(*claims, "user"));
+    for (auto claim = claims->begin(); claim != claims->end(); ++claim) {
+        if (!claim->is_string()) continue;
+        if (auto grant = grant_of_claim(claim.key(), claim->get_ref<const std::string&>()))
+            verified.grants.push_back(std::move(*grant));
+    }
+    return verified;
+}
+
+}  // namespace millrace::auth

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/auth/users.h"
+
+#include <algorithm>
+
+#include "common/auth/text.h"
+
+namespace millrace::auth {
+namespace {
+
+constexpr std::size_t kMaxWarnings = 10;
+
+void add_warning(std::vector<std::string>& warnings, std::string text) {
+    if (warnings.size() < kMaxWarnings) warnings.push_back(std::move(text));
+}
+
+Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warnings) {
+    std::string_view rest = line.content();
+    if (rest.find(':') == std::string_view::npos) return malformed("a line must have the form NAME:HASH:RULES");
+    User user;
+    user.name = take_until(rest, ':');
+    MR_TRY_VOID(check_login_name(user.name));
+    if (const std::string_view hash = trimmed(take_until(rest, ':')); !hash.empty()) {
+        MR_TRY(user.password, PasswordHash::parse(hash));
+    }
+    for (std::size_t number = 1; !rest.empty(); ++number) {
+        const std::string_view text = trimmed(take_until(rest, ';'));
+        if (text.empty()) continue;
+        // Pravega 0.13 passes over these two kinds of entries, so files in use may have them.
+        if (!text.starts_with("prn") || text.find(',') == std::string_view::npos) {
+            if (warnings.size() < kMaxWarnings)
+                warnings.push_back(line.place() + ": rule " + std::to_string(number) +
+                                   " has no effect, because it lacks the form 'prn::RESOURCE,PERMISSION'");
+            continue;
+        }
+        auto rule = Rule::parse(text);
+        if (!rule) return std::move(rule).error().while_doing("rule " + std::to_string(number));
+        if (user.rules.size() == kMaxRulesPerUser)
+            return Error{ErrorCode::kTooLarge, "a user must not have more than 1,000 rules"};
+        user.rules.push_back(std::move(*rule));
+    }
+    return user;
+}
+
+// Puts `line` in place of the user's first line, and drops the user's other lines. Returns nothing if there are none.
+std::optional<std::string> with_line_replaced(std::string_view text, std::string_view name, std::string_view line) {
+    std::optional<std::string> edited;
+    std::size_t copied = 0;
+    for (ContentLines lines{text}; lines.next();) {
+        std::string_view content = lines.content();
+        if (take_until(content, ':') != name) continue;
+        const auto begin = static_cast<std::size_t>(lines.whole().data() - text.data());
+        if (edited)
+            edited->append(text.substr(copied, begin - copied));
+        else
+            edited = std::string{text.substr(0, begin)}.append(line);
+        copied = begin + lines.whole().size();
+    }
+    if (edited) edited->append(text.substr(copied));
+    return edited;
+}
+
+}  // namespace
+
+std::string User::to_line() const {
+    std::string line = name + ":" + (password ? password->to_string() : "") + ":";
+    for (const Rule& rule : rules) line += rule.to_string() + ";";
+    return line;
+}
+
+Result<void> check_login_name(std::string_view name) {
+    if (name.empty() || name.size() > kMaxLoginNameBytes) return malformed("a user's name must have 1 to 255 bytes");
+    if (std::ranges::any_of(name, [](char c) { return static_cast<unsigned char>(c) < ' ' || c == 0x7F || c == ':'; }))
+        return malformed("a user's name must not contain ':' or a control character");
+    if (name.front() == '#' || trimmed(name) != name || without_byte_order_mark(name) != name)
+        return malformed("a user's name must not begin with '#', a blank or a byte order mark, or end with a blank");
+    return ok();
+}
+
+Result<Users> Users::parse(std::string_view text) {
+    if (text.size() > kMaxUsersFileBytes) return Error{ErrorCode::kTooLarge, "the file is larger than 16 MiB"};
+    if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF"))
+        return malformed("the file is in UTF-16; save it as UTF-8");
+    Users parsed;
+    for (ContentLines lines{text}; lines.next();) {
+        auto user = parse_user(lines, parsed.warnings_);
+        if (!user) return std::move(user).error().while_doing(lines.place());
+        std::shared_ptr<const User>& entry = parsed.users_[user->name];
+        if (entry) add_warning(parsed.warnings_, lines.place() + " replaces an earlier line of the same user");
+        entry = std::make_shared<const User>(std::move(*user));
+        if (parsed.users_.size() > kMaxUsers)
+            return Error{ErrorCode::kTooLarge, lines.place() + ": the file has more than 100,000 users"};
+    }
+    for (const auto& [name, user] : parsed.users_)
+        if (user->password) parsed.most_rounds_ = std::max(parsed.most_rounds_, user->password->rounds);
+    return parsed;
+}
+
+std::shared_ptr<const User> Users::find(std::string_view name) const {
+    const auto found = users_.find(name);
+    return found == users_.end() ? nullptr : found->second;
+}
+
+std::string with_user(std::string_view text, const User& user) {
+    const char* line_end = text.find("\r\n") == std::string_view::npos ? "\n" : "\r\n";
+    const std::string line = user.to_line() + line_end;
+    if (auto edited = with_line_replaced(text, user.name, line)) return std::move(*edited);
+    const bool ends_a_line = without_byte_order_mark(text).empty() || text.ends_with('\n');
+    return std::string{text} + (ends_a_line ? "" : line_end) + line;
+}
+
+std::string without_user(std::string_view text, std::string_view name) {
+    return with_line_replaced(text, name, "").value_or(std::string{text});
+}
+
+}  // namespace millrace::auth
