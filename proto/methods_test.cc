@@ -48,65 +48,76 @@ TEST(ControllerMethods, TravelUnderTheirFullNames) {
 // Each call's permission, rule and token must fit its resource and its reply.
 TEST(ControllerMethods, AreConsistent) {
     for (const ControllerMethod& row : kControllerMethods) {
-        EXPECT_EQ(row.permission == Permission::kNone, row.resource == Resource::kNone) << row.name;
-        if (row.rule == Rule::kListsReadable) EXPECT_EQ(row.permission, Permission::kRead) << row.name;
-        if (row.token == Token::kByOperation) EXPECT_NE(row.rule, Rule::kAlways) << row.name;
+        EXPECT_EQ(row.permission == Permission::kNone, row.resource < Resource::kRoot) << row.name;
+        EXPECT_EQ(row.resource == Resource::kNone, row.name == "getControllerServerList") << row.name;
+        EXPECT_EQ(row.rule == Rule::kListsReadable,
+                  row.request.ends_with("ScopesRequest") || row.reply.ends_with("InScopeResponse"))
+            << row.name;
+        EXPECT_EQ(row.token == Token::kByOperation, row.rule == Rule::kByOperation) << row.name;
+        if (row.token == Token::kReadUpdate) EXPECT_EQ(row.permission, Permission::kReadUpdate) << row.name;
         const auto* reply = pb::StreamInfo::descriptor()->file()->FindMessageTypeByName(std::string{row.reply});
         ASSERT_NE(reply, nullptr) << row.name;
         EXPECT_EQ(row.token != Token::kNone, reply->FindFieldByName("delegationToken") != nullptr) << row.name;
     }
 }
 
-std::string needs(const ControllerMethod& row) {
-    std::string text;
-    switch (row.permission) {
+std::string words(Permission permission) {
+    switch (permission) {
         case Permission::kNone:
-            text = "nothing";
-            break;
+            return "";
         case Permission::kRead:
-            text = "read";
-            break;
+            return "read ";
         case Permission::kReadUpdate:
-            text = "update";
-            break;
+            return "update ";
     }
-    switch (row.resource) {
-        case Resource::kNone:
-            break;
-        case Resource::kRoot:
-            text += " root";
-            break;
-        case Resource::kScope:
-            text += " scope";
-            break;
-        case Resource::kStream:
-            text += " stream";
-            break;
-        case Resource::kKeyValueTable:
-            text += " table";
-            break;
-    }
-    switch (row.rule) {
-        case Rule::kAlways:
-            break;
-        case Rule::kReadWithoutToken:
-            text += ", read without token";
-            break;
-        case Rule::kReadForInternalStreams:
-            text += ", read for internal streams";
-            break;
-        case Rule::kReadForReaderGroups:
-            text += ", read by default";
-            break;
-        case Rule::kByOperation:
-            text += ", by operation";
-            break;
-        case Rule::kListsReadable:
-            text += ", lists the readable";
-            break;
-    }
-    return text;
+    return "";
 }
+
+std::string words(Resource resource) {
+    switch (resource) {
+        case Resource::kNone:
+            return "nothing";
+        case Resource::kLogin:
+            return "login";
+        case Resource::kNode:
+            return "node";
+        case Resource::kRoot:
+            return "root";
+        case Resource::kScope:
+            return "scope";
+        case Resource::kStream:
+            return "stream";
+        case Resource::kKeyValueTable:
+            return "table";
+        case Resource::kReaderGroup:
+            return "group";
+    }
+    return "";
+}
+
+std::string words(Rule rule) {
+    switch (rule) {
+        case Rule::kAlways:
+            return "";
+        case Rule::kByOperation:
+            return ", by operation";
+        case Rule::kListsReadable:
+            return ", lists the readable";
+        case Rule::kCreatesStream:
+            return ", internal streams differ";
+        case Rule::kCreatesGroup:
+            return ", with new streams";
+        case Rule::kChangesGroup:
+            return ", with old and new streams";
+        case Rule::kAsSubscriber:
+            return ", with the group";
+        case Rule::kWholeScope:
+            return ", with the whole scope";
+    }
+    return "";
+}
+
+std::string needs(const ControllerMethod& row) { return words(row.permission) + words(row.resource) + words(row.rule); }
 
 std::string token(Token kind) {
     switch (kind) {
@@ -136,6 +147,15 @@ TEST(ControllerMethods, AreOnThePageAsTheyAreInTheTable) {
         EXPECT_EQ(said.needs, needs(row)) << row.name;
         EXPECT_EQ(said.token, token(row.token)) << row.name;
     }
+}
+
+TEST(OwnMethods, AreOnThePageAsTheyAreInTheTable) {
+    std::string table = "| Path | Needs |\n|---|---|\n";
+    for (const ControllerMethod& row : kOwnMethods) {
+        table += "| " + row.path() + " | " + needs(row) + " |\n";
+        EXPECT_EQ(find_method(row.path()), &row);
+    }
+    EXPECT_NE(testing::read_source("docs/protocol/controller.md").find(table + "\n"), std::string::npos) << table;
 }
 
 }  // namespace

@@ -8,8 +8,8 @@
 namespace millrace::controller {
 
 struct StoreLinks::Link {
-    Link(Runtime runtime, const cluster::Member& store)
-        : node{store.id}, calls{runtime, store.data_inside}, probes{runtime, store.data_inside} {}
+    Link(Runtime runtime, const cluster::Member& store, const segments::TokenSource& token)
+        : node{store.id}, calls{runtime, store.data_inside, token}, probes{runtime, store.data_inside, token} {}
 
     const cluster::NodeId node;
     segments::WireSegments calls;
@@ -21,8 +21,8 @@ struct StoreLinks::Link {
     Signal probed;
 };
 
-StoreLinks::StoreLinks(Runtime runtime, cluster::View& view, metadata::SessionId session)
-    : runtime_{runtime}, view_{view}, session_{session} {
+StoreLinks::StoreLinks(Runtime runtime, cluster::View& view, metadata::SessionId session, segments::TokenSource token)
+    : runtime_{runtime}, view_{view}, token_{std::move(token)}, session_{session} {
     gate_.spawn(runtime_.executor, [this] { return close_stale_links(); });
 }
 
@@ -126,7 +126,7 @@ std::shared_ptr<StoreLinks::Link> StoreLinks::link_to(cluster::NodeId node) {
     const cluster::Member* const store = view_.state().member(node);
     if (store == nullptr || !store->data) return nullptr;
     std::shared_ptr<Link>& link = links_[store->stat.created];
-    if (!link) link = std::make_shared<Link>(runtime_, *store);
+    if (!link) link = std::make_shared<Link>(runtime_, *store, token_);
     return link;
 }
 

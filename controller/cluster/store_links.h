@@ -21,7 +21,7 @@ public:
     // A healthy store answers a probe within this time.
     static constexpr std::chrono::seconds kProbeTime{1};
 
-    StoreLinks(Runtime runtime, cluster::View& view, metadata::SessionId session);
+    StoreLinks(Runtime runtime, cluster::View& view, metadata::SessionId session, segments::TokenSource token);
 
     Task<Result<void>> create(std::string segment, segments::CreateOptions options, Deadline deadline) override;
     Task<Result<void>> seal(std::string segment, Deadline deadline) override;
@@ -51,6 +51,7 @@ private:
 
     const Runtime runtime_;
     cluster::View& view_;
+    const segments::TokenSource token_;
     const metadata::SessionId session_;                          // of the controller
     std::map<metadata::ChangeId, std::shared_ptr<Link>> links_;  // by the store's registration
     Gate gate_;

@@ -46,7 +46,8 @@ struct WireSegments::Link {
     std::map<wire::RequestId, std::shared_ptr<Reply>> waiting;
 };
 
-WireSegments::WireSegments(Runtime runtime, Endpoint store) : runtime_{runtime}, store_{std::move(store)} {}
+WireSegments::WireSegments(Runtime runtime, Endpoint store, TokenSource token)
+    : runtime_{runtime}, store_{std::move(store)}, token_{std::move(token)} {}
 WireSegments::~WireSegments() = default;
 
 Task<Result<void>> WireSegments::create(std::string segment, CreateOptions options, Deadline deadline) {
@@ -114,6 +115,9 @@ Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline de
     std::visit(
         [&](auto& request) {
             if constexpr (requires { request.request_id; }) id = request.request_id = ++last_request_id_;
+            if constexpr (requires { request.delegation_token; }) {
+                if (token_) request.delegation_token = token_();
+            }
         },
         message);
     auto reply = std::make_shared<Reply>();

@@ -5,6 +5,7 @@
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -19,9 +20,13 @@
 
 namespace millrace::controller::segments {
 
+// Returns the token for one request. It is asked each time, so a connection outlives any token.
+using TokenSource = std::function<std::string()>;
+
 class WireSegments final : public Segments {
 public:
-    WireSegments(Runtime runtime, Endpoint store);
+    // Without a source, requests carry no token.
+    WireSegments(Runtime runtime, Endpoint store, TokenSource token = {});
     ~WireSegments() override;
 
     Task<Result<void>> create(std::string segment, CreateOptions options, Deadline deadline) override;
@@ -48,6 +53,7 @@ private:
 
     Runtime runtime_;
     const Endpoint store_;
+    const TokenSource token_;
     std::shared_ptr<Link> link_;
     bool connecting_ = false;
     Signal connected_;

@@ -15,6 +15,7 @@
 #include "controller/tables/table_service.h"
 #include "controller/time/watermarks.h"
 #include "controller/transactions/calls.h"
+#include "proto/controller/methods.h"
 
 namespace millrace::controller {
 
@@ -29,12 +30,13 @@ struct Stores {
 
 Stores reach_stores(Runtime runtime, const ControllerOptions& options, metadata::SessionId session) {
     if (options.cluster) {
-        auto links = std::make_unique<StoreLinks>(runtime, *options.cluster->view, session);
+        auto links = std::make_unique<StoreLinks>(runtime, *options.cluster->view, session, options.node_token);
         auto topology = std::make_unique<ClusterTopology>(runtime.clock, *options.cluster->view, *links);
         return {std::move(links), std::move(topology)};
     }
     const Endpoint& inside = options.segment_store_internal;
-    return {std::make_unique<segments::WireSegments>(runtime, inside.host.empty() ? options.segment_store : inside),
+    return {std::make_unique<segments::WireSegments>(runtime, inside.host.empty() ? options.segment_store : inside,
+                                                     options.node_token),
             std::make_unique<service::SingleServer>(options.advertise, options.segment_store, options.containers)};
 }
 
@@ -74,15 +76,19 @@ public:
         handlers.merge(service::handlers(tables_));
         const auto lease_max = std::chrono::floor<std::chrono::milliseconds>(options_.transaction_lease_max);
         handlers.merge(transactions::handlers(transactions_, lease_max));
-        handlers.emplace(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
-        handlers.emplace(kAgeClockMethod, [this](rpc::Request) { return answer_with(retention_.age_clock()); });
-        handlers.emplace(cluster::kChangeMethod, [this](rpc::Request call) {
+        const auto add = [&handlers](proto::Listed call, rpc::Handler handler) {
+            handlers.emplace(call.row.path(), std::move(handler));
+        };
+        add(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
+        add(kAgeClockMethod, [this](rpc::Request) { return answer_with(retention_.age_clock()); });
+        add(cluster::kChangeMethod, [this](rpc::Request call) {
             return change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, std::move(call.body));
         });
-        handlers.emplace(cluster::kReportLoadMethod,
-                         [this](rpc::Request call) { return take_report(std::move(call.body)); });
-        handlers.emplace(cluster::kHeatmapMethod,
-                         [this, &rpc](rpc::Request call) { return heatmap(rpc, std::move(call.body)); });
+        add(cluster::kReportLoadMethod, [this](rpc::Request call) { return take_report(std::move(call.body)); });
+        add(cluster::kHeatmapMethod, [this, &rpc](rpc::Request call) { return heatmap(rpc, std::move(call.body)); });
+        add("/millrace.Cluster/shareUsage", [this](rpc::Request call) { return share_usage(std::move(call.body)); });
+        // Checked with security off too, so that every test finds a handler that was added without proto::Listed.
+        for (const auto& entry : handlers) MR_CHECK(proto::find_method(entry.first) != nullptr);
         // Calls can arrive from here on. They run on this executor too, so the address that discovery returns is set
         // before any of them runs.
         Result<std::unique_ptr<rpc::Server>> server =
@@ -155,6 +161,11 @@ private:
         MR_CO_TRY(const cluster::LoadReport report, cluster::decode_load_report(body));
         report_load(report);
         co_return std::string{};
+    }
+
+    Task<Result<std::string>> share_usage(std::string body) {
+        if (!options_.share_usage) co_return Error{ErrorCode::kUnsupported, "this controller has no limits-file"};
+        co_return options_.share_usage(body);
     }
 
     // Only the controller that gets a stream's load reports has its heatmap.

@@ -40,6 +40,8 @@ struct ControllerOptions {
     std::optional<ClusterRole> cluster{};
     // Returns the token for one request to a segment store. Empty without security.
     std::function<std::string()> node_token{};
+    // Answers limits::kShareUsageMethod. Empty if the server has no limits.
+    std::function<Result<std::string>(const std::string&)> share_usage{};
 };
 
 class Controller {

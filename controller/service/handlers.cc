@@ -13,7 +13,9 @@ namespace millrace::controller::service {
 namespace {
 
 template <class Calls, class Request, class Reply>
-rpc::Handler handler(Calls& service, Task<Result<Reply>> (Calls::*call)(Request)) {
+rpc::Handler handler(const proto::ControllerMethod& row, Calls& service, Task<Result<Reply>> (Calls::*call)(Request)) {
+    // The access check parses the message that the row names, and must see what the handler sees.
+    MR_CHECK(Request::descriptor()->name() == row.request && Reply::descriptor()->name() == row.reply);
     return [&service, call](rpc::Request request) -> Task<Result<std::string>> {
         Request message;
         const std::size_t size = request.body.size();
@@ -40,8 +42,8 @@ std::map<std::string, rpc::Handler> handlers(Service& service) {
     // would let any client fill the disk.
     google::protobuf::SetLogHandler(nullptr);
     std::map<std::string, rpc::Handler> all;
-    const auto add = [&](std::string_view name, auto call) {
-        all.emplace(proto::controller_method(name), handler(service, call));
+    const auto add = [&](proto::Listed name, auto call) {
+        all.emplace(name.row.path(), handler(name.row, service, call));
     };
     add("getControllerServerList", &Service::get_controller_server_list);
     add("getDelegationToken", &Service::get_delegation_token);
@@ -81,16 +83,18 @@ std::map<std::string, rpc::Handler> handlers(Service& service) {
 }
 
 std::map<std::string, rpc::Handler> handlers(tables::TableService& service) {
-    using proto::controller_method;
     using tables::TableService;
-    return {
-        {controller_method("createKeyValueTable"), handler(service, &TableService::create)},
-        {controller_method("getCurrentSegmentsKeyValueTable"), handler(service, &TableService::current_segments)},
-        {controller_method("listKeyValueTablesInScope"), handler(service, &TableService::list)},
-        {controller_method("getKeyValueTableConfiguration"), handler(service, &TableService::configuration)},
-        {controller_method("deleteKeyValueTable"), handler(service, &TableService::remove)},
-        {controller_method("deleteScopeRecursive"), handler(service, &TableService::delete_scope_recursive)},
+    std::map<std::string, rpc::Handler> all;
+    const auto add = [&](proto::Listed name, auto call) {
+        all.emplace(name.row.path(), handler(name.row, service, call));
     };
+    add("createKeyValueTable", &TableService::create);
+    add("getCurrentSegmentsKeyValueTable", &TableService::current_segments);
+    add("listKeyValueTablesInScope", &TableService::list);
+    add("getKeyValueTableConfiguration", &TableService::configuration);
+    add("deleteKeyValueTable", &TableService::remove);
+    add("deleteScopeRecursive", &TableService::delete_scope_recursive);
+    return all;
 }
 
 rpc::Handler otherwise() {

@@ -43,6 +43,7 @@ public:
     std::map<std::string, bool> sealed;
     std::map<std::string, std::int64_t> starts;
     static constexpr std::int64_t kLength = 1000;  // the length of every segment
+    std::string last_token;  // of the newest request
     std::uint64_t requests = 0;
     std::uint64_t connections = 0;
     // This many further requests take effect, but break the connection instead of getting a reply.
@@ -107,7 +108,10 @@ private:
         return std::visit(
             [this](const auto& m) -> std::optional<wire::Message> {
                 using Kind = std::decay_t<decltype(m)>;
-                if constexpr (std::is_same_v<Kind, wire::CreateSegment>) {
+                if constexpr (requires { m.delegation_token; }) last_token = m.delegation_token;
+                if constexpr (std::is_same_v<Kind, wire::CreateTableSegment>) {
+                    return wire::SegmentCreated{m.request_id, m.segment};
+                } else if constexpr (std::is_same_v<Kind, wire::CreateSegment>) {
                     const bool made = segments.emplace(m.segment, m).second;
                     if (auto special = as_told(m.request_id)) return special;
                     if (made) return wire::SegmentCreated{m.request_id, m.segment};

@@ -144,8 +144,11 @@ Task<Result<std::string>> handle(Transactions& transactions, std::chrono::millis
 
 std::map<std::string, rpc::Handler> handlers(Transactions& transactions, std::chrono::milliseconds lease_max) {
     std::map<std::string, rpc::Handler> all;
-    const auto add = [&](std::string_view name, auto method) {
-        all.emplace(proto::controller_method(name), [&transactions, lease_max, method](rpc::Request request) {
+    const auto add = [&]<class Request, class Reply>(proto::Listed name,
+                                                     Task<Result<Reply>> (Call::*method)(Request) const) {
+        // The access check parses the message that the row names, and must see what the handler sees.
+        MR_CHECK(Request::descriptor()->name() == name.row.request && Reply::descriptor()->name() == name.row.reply);
+        all.emplace(name.row.path(), [&transactions, lease_max, method](rpc::Request request) {
             return handle(transactions, lease_max, method, std::move(request));
         });
     };
@@ -155,7 +158,8 @@ std::map<std::string, rpc::Handler> handlers(Transactions& transactions, std::ch
     add("abortTransaction", &Call::abort);
     add("checkTransactionState", &Call::check);
     add("listCompletedTransactions", &Call::list);
-    all.emplace(kRefreshMethod, [&transactions](rpc::Request request) -> Task<Result<std::string>> {
+    constexpr proto::Listed kRefresh{kRefreshMethod};
+    all.emplace(kRefresh.row.path(), [&transactions](rpc::Request request) -> Task<Result<std::string>> {
         MR_CO_TRY(const StreamName name, StreamName::parse(request.body));
         transactions.of(name)->refresh();
         co_return std::string{};

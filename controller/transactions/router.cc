@@ -7,8 +7,6 @@ namespace millrace::controller::transactions {
 
 namespace {
 
-// Two controllers may disagree briefly about which one holds a stream. This header prevents forwarding loops.
-constexpr const char* kForwardedHeader = "millrace-forwarded";
 constexpr std::chrono::seconds kHolderPatience{3};
 
 }  // namespace

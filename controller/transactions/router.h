@@ -13,6 +13,10 @@
 
 namespace millrace::controller::transactions {
 
+// Two controllers may disagree briefly about which one holds a stream. This header prevents forwarding loops.
+// With security on, controller/access drops every header that a client sends.
+inline constexpr const char* kForwardedHeader = "millrace-forwarded";
+
 class Router {
 public:
     // Without a view, this controller holds all streams.
