@@ -43,3 +43,4 @@ millrace_test(controller_transactions SOURCES transactions/book_test.cc USES con
 add_subdirectory(backup)
 millrace_test(controller_backup SOURCES backup/reconcile_test.cc testing/audit.cc
   USES backup controller metadata_testing sim LABELS sim)
+add_subdirectory(access)

@@ -8,7 +8,6 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <string_view>
 
 #include "common/auth/authenticator.h"
 #include "common/auth/tokens.h"
@@ -17,14 +16,13 @@
 
 namespace millrace::controller::access {
 
-// Decides whether a user's call may run now, after the guard has authorized it. `scope` is a valid name, or empty if
-// the call concerns no single scope. The caller receives the error. Calls of nodes are exempt.
-using Admit = std::function<Result<void>(std::string_view user, std::string_view scope)>;
+// Delays or refuses a client's call that concerns this scope. The client receives the error. Calls of nodes are exempt.
+using Admit = std::function<Task<Result<void>>(std::string scope)>;
 
 struct GuardOptions {
     // The permission on a reader group that lets a user create, join, change and delete it. Pravega's default is kRead.
     Permission to_use_groups = Permission::kRead;
-    Admit admit{};  // if empty, every authorized call runs
+    Admit admit{};  // sees only calls that the user's rules allow; may be empty
 };
 
 struct GuardMetrics {
@@ -39,5 +37,9 @@ struct GuardMetrics {
 // - channel() adds a node token to every call. So use it only for addresses of this cluster's nodes.
 std::unique_ptr<rpc::Rpc> guard_calls(std::unique_ptr<rpc::Rpc> inner, auth::Authenticator& authenticator,
                                       const auth::TokenAuthority& tokens, GuardOptions options = {});
+
+// Wraps `inner` to apply `admit` on a server without security. Such a server cannot tell a client from a node that
+// forwards a call, so it believes the call's headers.
+std::unique_ptr<rpc::Rpc> limit_calls(std::unique_ptr<rpc::Rpc> inner, Admit admit);
 
 }  // namespace millrace::controller::access

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/store/buckets.h"
 
-#include "controller/store/paths.h"
-
 namespace millrace::controller::store {
 
 Task<Result<void>> make_buckets(metadata::SettledStore& nodes, std::vector<std::string> buckets, Purpose purpose) {
@@ -46,6 +44,10 @@ Task<Result<Page>> list_page(metadata::SettledStore& nodes, std::string parent, 
         }
     }
     co_return page;
+}
+
+std::string token_after(const BucketedPath& entry) {
+    return entry.bucket.substr(entry.bucket.rfind('/') + 1) + entry.node.substr(entry.bucket.size() + 1);
 }
 
 Task<Result<std::vector<std::string>>> list_all(metadata::SettledStore& nodes, std::string parent,

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "controller/store/paths.h"
 #include "controller/store/stream_store.h"
 
 namespace millrace::controller::store {
@@ -21,6 +22,8 @@ Task<Result<void>> make_buckets(metadata::SettledStore& nodes, std::vector<std::
 // The names in the buckets of one kind below `parent`. `kind` is a constant of paths.h. kNotFound: no such parent.
 Task<Result<Page>> list_page(metadata::SettledStore& nodes, std::string parent, std::string_view kind,
                              std::string token);
+// Returns the token with which list_page() continues after this entry.
+std::string token_after(const BucketedPath& entry);
 // Lists the names from all pages. A missing parent counts as an empty list.
 Task<Result<std::vector<std::string>>> list_all(metadata::SettledStore& nodes, std::string parent,
                                                 std::string_view kind);

@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/access/caller.h"
+
+#include <algorithm>
+
+namespace millrace::controller::access {
+
+namespace {
+
+using proto::Resource;
+using proto::Rule;
+
+// The segments of the table x are named like those of a stream "x_kvtable".
+constexpr std::string_view kTableSuffix = "_kvtable";
+
+bool is_of_table(const std::string& stream) {
+    return stream.size() > kTableSuffix.size() && stream.ends_with(kTableSuffix);
+}
+
+std::optional<stream::ReaderGroupName> group_served_by(const StreamName& name) {
+    if (is_of_table(name.stream)) return std::nullopt;
+    return stream::group_of(name);
+}
+
+auth::Grant table_grant(const Subject& table, Permission permission) {
+    return {table.scope, table.name + std::string{kTableSuffix}, permission};
+}
+
+}  // namespace
+
+Object Object::root() { return {"", auth::root_resource()}; }
+Object Object::of_scope(const std::string& scope) { return {scope, auth::scope_resource(scope)}; }
+Object Object::of_table(const std::string& scope, const std::string& table) {
+    return {scope, auth::table_resource(scope, table)};
+}
+Object Object::of_group(const stream::ReaderGroupName& group) {
+    return {group.scope, auth::reader_group_resource(group.scope, group.group)};
+}
+Object Object::of_stream(const StreamName& name) {
+    if (is_of_table(name.stream)) {
+        return of_table(name.scope, name.stream.substr(0, name.stream.size() - kTableSuffix.size()));
+    }
+    if (const auto group = stream::group_of(name)) return of_group(*group);
+    return {name.scope, auth::stream_resource(name.scope, stream::marked_by(name).value_or(name).stream)};
+}
+
+Permission Caller::permission_on(const Object& object) const {
+    // A tenant's wildcard must not reach the system's own scopes.
+    if (object.scope.starts_with('_') && !identity_.administrator()) return Permission::kNone;
+    return identity_.permission_on(object.resource);
+}
+
+Error Caller::denied(const std::string& why) const {
+    return {ErrorCode::kPermissionDenied, "user '" + std::string{identity_.name()} + "' " + why};
+}
+
+Result<void> Caller::need(Permission permission, const Object& object) const {
+    if (permission_on(object) >= permission) return ok();
+    std::string why = "needs " + std::string{auth::permission_name(permission)} + " on " + object.resource;
+    if (object.scope.starts_with('_')) why += ", and must be an administrator to use an internal scope";
+    return denied(why);
+}
+
+Result<Allowance> Caller::check(const proto::ControllerMethod& row, const Subject& subject) const {
+    switch (row.resource) {
+        case Resource::kNone:
+        case Resource::kLogin:
+            return Allowance{};
+        case Resource::kNode:
+            break;
+        case Resource::kRoot:
+            MR_TRY_VOID(need(row.permission, Object::root()));
+            if (row.rule == Rule::kWholeScope) MR_TRY_VOID(need(row.permission, Object::of_scope(subject.scope)));
+            return Allowance{};
+        case Resource::kScope:
+            if (row.rule == Rule::kCreatesStream) return check_new_stream(subject);
+            MR_TRY_VOID(need(row.permission, Object::of_scope(subject.scope)));
+            return Allowance{};
+        case Resource::kStream:
+            return row.rule == Rule::kByOperation ? check_token(row, subject) : check_stream(row, subject);
+        case Resource::kKeyValueTable: {
+            const Object table = Object::of_table(subject.scope, subject.name);
+            MR_TRY_VOID(need(row.permission, table));
+            Allowance allowance;
+            if (row.token == proto::Token::kByOperation) {
+                allowance.grants.push_back(table_grant(subject, permission_on(table)));
+            }
+            return allowance;
+        }
+        case Resource::kReaderGroup:
+            return check_group(row, subject);
+    }
+    return denied("is not a node, and only nodes may call " + std::string{row.name});
+}
+
+Result<Allowance> Caller::check_stream(const proto::ControllerMethod& row, const Subject& subject) const {
+    const StreamName name{subject.scope, subject.name};
+    MR_TRY_VOID(need(row.permission, Object::of_stream(name)));
+    if (row.rule == Rule::kAsSubscriber)
+        MR_TRY_VOID(need(to_use_groups_, Object::of_group(subject.subscriber.value())));
+    Allowance allowance;
+    if (row.token == proto::Token::kRead || row.token == proto::Token::kReadUpdate) {
+        const Permission permission = row.token == proto::Token::kRead ? Permission::kRead : Permission::kReadUpdate;
+        allowance.grants.push_back({name.scope, name.stream, permission});
+        if (const auto group = group_served_by(name)) allowance.borrowed_group = unless_owned(*group);
+    }
+    return allowance;
+}
+
+// Only WRITE insists on a token to write. The Rust client always sends UNSPECIFIED, and Java sends READ_WRITE to read
+// watermarks, tables and a synchronizer's state. They get what the user may have, and the store refuses the rest.
+Result<Allowance> Caller::check_token(const proto::ControllerMethod& row, const Subject& subject) const {
+    const StreamName name{subject.scope, subject.name};
+    const Object object = Object::of_stream(name);
+    const std::optional<stream::ReaderGroupName> group = group_served_by(name);
+    Allowance allowance;
+
+    // Java asks for a table's token exactly as for that of a stream with the same name.
+    if (row.name == "getDelegationToken" && subject.operation == pb::StreamInfo::READ_WRITE &&
+        check_user_name("table", subject.name)) {
+        const Permission on_table = permission_on(Object::of_table(subject.scope, subject.name));
+        if (on_table != Permission::kNone) allowance.grants.push_back(table_grant(subject, on_table));
+        if (!allowance.grants.empty() && permission_on(object) == Permission::kNone) return allowance;
+    }
+
+    // The readers of a group write its state.
+    const Permission to_write = group ? to_use_groups_ : Permission::kReadUpdate;
+    MR_TRY_VOID(need(subject.operation == pb::StreamInfo::WRITE ? to_write : row.permission, object));
+    if (subject.operation == pb::StreamInfo::NONE) return allowance;
+    const bool writes = subject.operation != pb::StreamInfo::READ && permission_on(object) >= to_write;
+    allowance.grants.push_back({name.scope, name.stream, writes ? Permission::kReadUpdate : Permission::kRead});
+    if (group) allowance.borrowed_group = unless_owned(*group);
+    return allowance;
+}
+
+Result<Allowance> Caller::check_new_stream(const Subject& subject) const {
+    const StreamName name{subject.scope, subject.name};
+    const std::optional<stream::ReaderGroupName> group = group_served_by(name);
+    // Old clients create a group's state stream themselves.
+    if (group && subject.one_fixed_segment) {
+        MR_TRY_VOID(need(Permission::kRead, Object::of_scope(name.scope)));
+        MR_TRY_VOID(need(to_use_groups_, Object::of_group(*group)));
+        return Allowance{};
+    }
+    MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_scope(name.scope)));
+    if (group || stream::marked_by(name)) MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_stream(name)));
+    return Allowance{};
+}
+
+Result<Allowance> Caller::check_group(const proto::ControllerMethod& row, const Subject& subject) const {
+    const stream::ReaderGroupName group{subject.scope, subject.name};
+    MR_TRY_VOID(need(Permission::kRead, Object::of_scope(group.scope)));
+    MR_TRY_VOID(need(row.rule == Rule::kAlways ? row.permission : std::max(row.permission, to_use_groups_),
+                     Object::of_group(group)));
+    // A subscriber keeps events from being deleted, which a mere reader of the stream must not do.
+    const Permission on_streams = subject.group.subscribes ? Permission::kReadUpdate : Permission::kRead;
+    for (const StreamName& name : subject.group.streams) MR_TRY_VOID(need(on_streams, Object::of_stream(name)));
+    return Allowance{{}, unless_owned(group)};
+}
+
+std::optional<stream::ReaderGroupName> Caller::unless_owned(const stream::ReaderGroupName& group) const {
+    if (permission_on(Object::of_group(group)) == Permission::kReadUpdate) return std::nullopt;
+    return group;
+}
+
+Result<void> Caller::check_stored(const proto::ControllerMethod& row, const stream::ReaderGroupName& group,
+                                  const GroupStreams& stored) const {
+    // Changing a subscriber can release events that it has not read.
+    const Permission needed =
+        stored.subscribes && row.rule == Rule::kChangesGroup ? Permission::kReadUpdate : Permission::kRead;
+    const auto allows = [&](const StreamName& name) { return permission_on(Object::of_stream(name)) >= needed; };
+    if (std::ranges::all_of(stored.streams, allows)) return ok();
+    // The message must not name the streams.
+    return denied("needs " + std::string{auth::permission_name(needed)} + " on every stream of the reader group " +
+                  group.to_string() + ", or READ_UPDATE on " + Object::of_group(group).resource);
+}
+
+}  // namespace millrace::controller::access

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Decides what a user's rules allow in one call (docs/operate/permissions.md). It reads no metadata, so its answers
+// cannot show whether an object exists. All errors are kPermissionDenied. Values; any thread.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/auth/authenticator.h"
+#include "controller/access/subject.h"
+
+namespace millrace::controller::access {
+
+// What a rule can name.
+struct Object {
+    std::string scope;
+    std::string resource;
+
+    static Object root();
+    static Object of_scope(const std::string& scope);
+    static Object of_table(const std::string& scope, const std::string& table);
+    static Object of_group(const stream::ReaderGroupName& group);
+    // For an internal stream, returns the object that it serves.
+    static Object of_stream(const StreamName& stream);
+};
+
+// The outcome of a check that passed.
+struct Allowance {
+    std::vector<auth::Grant> grants;  // for the reply's token; empty if it has none
+    // If set, the call may run only if the caller also passes check_stored() for this group.
+    std::optional<stream::ReaderGroupName> borrowed_group;
+};
+
+class Caller {
+public:
+    Caller(auth::Identity identity, Permission to_use_groups)
+        : identity_{std::move(identity)}, to_use_groups_{to_use_groups} {}
+
+    const auth::Identity& identity() const { return identity_; }
+
+    Permission permission_on(const Object& object) const;
+    Result<void> need(Permission permission, const Object& object) const;
+
+    Result<Allowance> check(const proto::ControllerMethod& row, const Subject& subject) const;
+    // Checks the streams that a group has now. This keeps a reader with a rule for all groups of a scope away from the
+    // groups that read other people's streams.
+    Result<void> check_stored(const proto::ControllerMethod& row, const stream::ReaderGroupName& group,
+                              const GroupStreams& stored) const;
+
+private:
+    Result<Allowance> check_stream(const proto::ControllerMethod& row, const Subject& subject) const;
+    Result<Allowance> check_token(const proto::ControllerMethod& row, const Subject& subject) const;
+    Result<Allowance> check_new_stream(const Subject& subject) const;
+    Result<Allowance> check_group(const proto::ControllerMethod& row, const Subject& subject) const;
+    std::optional<stream::ReaderGroupName> unless_owned(const stream::ReaderGroupName& group) const;
+    Error denied(const std::string& why) const;
+
+    auth::Identity identity_;
+    Permission to_use_groups_;
+};
+
+}  // namespace millrace::controller::access

@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/access/guard.h"
+
+#include <utility>
+
+#include "common/telemetry/log.h"
+#include "controller/access/lookups.h"
+
+namespace millrace::controller::access {
+
+namespace {
+
+constexpr const char* kAuthorization = "authorization";
+constexpr std::size_t kShownPathBytes = 200;
+
+std::unique_ptr<google::protobuf::Message> new_reply(const proto::ControllerMethod& row) {
+    const auto* type = pb::StreamInfo::descriptor()->file()->FindMessageTypeByName(std::string{row.reply});
+    if (type == nullptr) return nullptr;
+    return std::unique_ptr<google::protobuf::Message>{
+        google::protobuf::MessageFactory::generated_factory()->GetPrototype(type)->New()};
+}
+
+// Returns bytes that set the token when they are appended to the reply, because protobuf merges what it reads.
+std::string token_field(const proto::ControllerMethod& row, std::string token) {
+    const auto reply = new_reply(row);
+    reply->GetReflection()->SetString(reply.get(), reply->GetDescriptor()->FindFieldByName("delegationToken"),
+                                      std::move(token));
+    return reply->SerializeAsString();
+}
+
+std::string outcome_of(const proto::ControllerMethod& row, const Result<std::string>& reply) {
+    if (!reply) return reply.error().to_string();
+    const auto message = new_reply(row);
+    const auto* status = message ? message->GetDescriptor()->FindFieldByName("status") : nullptr;
+    if (status == nullptr || !message->ParseFromString(*reply)) return "SUCCESS";
+    return message->GetReflection()->GetEnum(*message, status)->name();
+}
+
+std::string described(const Subject& subject) {
+    if (!subject.change.empty()) return subject.change;
+    return subject.name.empty() ? subject.scope : subject.scope + "/" + subject.name;
+}
+
+// If a store or another controller refuses this node, the user's credentials are not at fault, and a retry may work.
+Result<std::string> without_blame(Result<std::string> reply) {
+    if (reply) return reply;
+    const Error& error = reply.error();
+    if (!error.is(ErrorCode::kUnauthenticated) && !error.is(ErrorCode::kPermissionDenied)) return reply;
+    return Error{ErrorCode::kUnavailable, "the controller itself was refused: " + error.detail(), error.fate()};
+}
+
+// Guards the handlers of one server.
+class Guard {
+public:
+    Guard(Handlers handlers, auth::Authenticator& authenticator, const auth::TokenAuthority& tokens,
+          GuardOptions options)
+        : handlers_{std::move(handlers)},
+          authenticator_{authenticator},
+          tokens_{tokens},
+          options_{std::move(options)} {}
+
+    // `row` is null for a method without a handler. `self` keeps the guard alive during the call.
+    static Task<Result<std::string>> handle(std::shared_ptr<Guard> self, const proto::ControllerMethod* row,
+                                            rpc::Request request) {
+        if (row != nullptr && row->resource == proto::Resource::kNone) {
+            co_return co_await self->run(*row, std::move(request));
+        }
+        auth::Credentials credentials{std::exchange(request.metadata[kAuthorization], {}), request.certificate_name,
+                                      request.peer};
+        Result<auth::Identity> identity = co_await self->authenticator_.authenticate(std::move(credentials));
+        // The authenticator has logged the failure.
+        if (!identity) co_return self->counted(std::move(identity).error());
+        if (row == nullptr) {
+            co_return self->counted(
+                {ErrorCode::kUnsupported,
+                 "there is no call " + request.method.substr(0, kShownPathBytes) + " in the controller's protocol"});
+        }
+        // A node forwards only calls that it has checked, and adds the user's token to the reply itself.
+        if (identity->node) co_return co_await self->run(*row, std::move(request));
+
+        // Handlers read only the headers that nodes send to each other, which a user must not forge.
+        request.metadata.clear();
+        const Caller caller{std::move(*identity), self->options_.to_use_groups};
+        co_return co_await self->handle_for(caller, *row, std::move(request));
+    }
+
+private:
+    Task<Result<std::string>> run(const proto::ControllerMethod& row, rpc::Request request) const {
+        return handlers_.at(row.path())(std::move(request));
+    }
+
+    Task<Result<std::string>> handle_for(const Caller& caller, const proto::ControllerMethod& row,
+                                         rpc::Request request) {
+        const std::string peer = request.peer;
+        const Result<Subject> subject = subject_of(row, request.body);
+        if (!subject) co_return refused(caller, row, peer, subject.error());
+        const Result<std::string> token = co_await authorize(caller, row, *subject);
+        if (!token) co_return refused(caller, row, peer, token.error());
+
+        Task<Result<std::string>> work = row.rule == proto::Rule::kListsReadable
+                                             ? list_readable(handlers_, caller, row, std::move(request.body))
+                                             : run(row, std::move(request));
+        Result<std::string> reply = without_blame(co_await std::move(work));
+        if (row.log == proto::Log::kYes && !subject->routine) {
+            MR_LOG_INFO("user asked for a change", {"user", caller.identity().name()}, {"call", row.name},
+                        {"object", described(*subject)}, {"outcome", outcome_of(row, reply)}, {"peer", peer});
+        }
+        if (reply && !token->empty()) *reply += token_field(row, *token);
+        co_return reply;
+    }
+
+    // Returns the token for the reply, or "". It is signed before the handler runs, so that a slow call does not extend
+    // the access of a user who is removed meanwhile.
+    Task<Result<std::string>> authorize(const Caller& caller, const proto::ControllerMethod& row,
+                                        const Subject& subject) const {
+        const auth::Identity& identity = caller.identity();
+        MR_CO_TRY(const Allowance allowance, caller.check(row, subject));
+        Result<std::string> token = std::string{};
+        if (!allowance.grants.empty()) token = tokens_.issue(identity.name(), allowance.grants, identity.expires);
+        // Limits come before the checks that cost reads of metadata.
+        if (options_.admit && !subject.scope.empty()) MR_CO_TRY_VOID(co_await options_.admit(subject.scope));
+        if (allowance.borrowed_group) {
+            MR_CO_TRY_VOID(co_await check_stored_group(handlers_, caller, row, *allowance.borrowed_group));
+        }
+        if (row.rule == proto::Rule::kWholeScope) {
+            MR_CO_TRY_VOID(co_await check_whole_scope(handlers_, caller, subject.scope));
+        }
+        co_return token;
+    }
+
+    Error refused(const Caller& caller, const proto::ControllerMethod& row, const std::string& peer, Error error) {
+        MR_LOG_WARN("call refused", {"user", caller.identity().name()}, {"call", row.name}, {"reason", error},
+                    {"peer", peer});
+        return counted(std::move(error));
+    }
+
+    Error counted(Error error) {
+        metrics_.refusals.count(error.code());
+        return error;
+    }
+
+    const Handlers handlers_;
+    auth::Authenticator& authenticator_;
+    const auth::TokenAuthority& tokens_;
+    const GuardOptions options_;
+    GuardMetrics metrics_;
+};
+
+rpc::Handler guarded(std::shared_ptr<Guard> guard, const proto::ControllerMethod* row) {
+    // This lambda must not be a coroutine, because its captures could be destroyed before the call ends.
+    return
+        [guard = std::move(guard), row](rpc::Request request) { return Guard::handle(guard, row, std::move(request)); };
+}
+
+class NodeChannel final : public rpc::Channel {
+public:
+    NodeChannel(std::unique_ptr<rpc::Channel> inner, const auth::TokenAuthority& tokens)
+        : inner_{std::move(inner)}, tokens_{tokens} {}
+
+    Task<Result<std::string>> call(std::string method, std::string body, Deadline deadline,
+                                   rpc::Metadata metadata) override {
+        metadata[kAuthorization] = tokens_.node_authorization();
+        return inner_->call(std::move(method), std::move(body), deadline, std::move(metadata));
+    }
+    Task<void> close() override { return inner_->close(); }
+
+private:
+    const std::unique_ptr<rpc::Channel> inner_;
+    const auth::TokenAuthority& tokens_;
+};
+
+class GuardedRpc final : public rpc::Rpc {
+public:
+    GuardedRpc(std::unique_ptr<rpc::Rpc> inner, auth::Authenticator& authenticator, const auth::TokenAuthority& tokens,
+               GuardOptions options)
+        : inner_{std::move(inner)}, authenticator_{authenticator}, tokens_{tokens}, options_{std::move(options)} {}
+
+    Task<Result<std::unique_ptr<rpc::Server>>> serve(Endpoint listen, Handlers handlers, rpc::Handler) override {
+        const auto guard = std::make_shared<Guard>(handlers, authenticator_, tokens_, options_);
+        for (auto& [path, handler] : handlers) {
+            const proto::ControllerMethod* const row = proto::find_method(path);
+            if (row == nullptr) {
+                co_return Error{ErrorCode::kInternal, "the call " + path + " has no row that says who may make it"};
+            }
+            handler = guarded(guard, row);
+        }
+        co_return co_await inner_->serve(std::move(listen), std::move(handlers), guarded(guard, nullptr));
+    }
+
+    std::unique_ptr<rpc::Channel> channel(Endpoint target) override {
+        return std::make_unique<NodeChannel>(inner_->channel(std::move(target)), tokens_);
+    }
+
+private:
+    const std::unique_ptr<rpc::Rpc> inner_;
+    auth::Authenticator& authenticator_;
+    const auth::TokenAuthority& tokens_;
+    const GuardOptions options_;
+};
+
+}  // namespace
+
+std::unique_ptr<rpc::Rpc> guard_calls(std::unique_ptr<rpc::Rpc> inner, auth::Authenticator& authenticator,
+                                      const auth::TokenAuthority& tokens, GuardOptions options) {
+    MR_CHECK(options.to_use_groups != Permission::kNone);
+    return std::make_unique<GuardedRpc>(std::move(inner), authenticator, tokens, std::move(options));
+}
+
+}  // namespace millrace::controller::access

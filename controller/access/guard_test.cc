@@ -1,0 +1,483 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Tries every row of the tables of calls with every kind of caller, and then the rules that depend on stored objects.
+#include "controller/access/guard_fixture.h"
+
+#include <set>
+
+#include "common/telemetry/log.h"
+
+namespace millrace::controller::access {
+namespace {
+
+using proto::ControllerMethod;
+using proto::Resource;
+using proto::Rule;
+using Operation = pb::StreamInfo;
+
+template <class T>
+std::string outcome(const Result<T>& result) {
+    return result ? "ok" : std::string{to_string(result.error().code())};
+}
+const std::string kDenied{to_string(ErrorCode::kPermissionDenied)};
+const std::string kInvalid{to_string(ErrorCode::kInvalidArgument)};
+const std::string kStranger{to_string(ErrorCode::kUnauthenticated)};
+
+std::vector<ControllerMethod> guarded_rows() {
+    std::vector<ControllerMethod> rows{proto::kControllerMethods.begin(), proto::kControllerMethods.end()};
+    rows.insert(rows.end(), proto::kOwnMethods.begin(), proto::kOwnMethods.end());
+    std::erase_if(rows, [](const ControllerMethod& row) { return row.resource == Resource::kNone; });
+    return rows;
+}
+
+// The rules that the row's request needs, each with the least permission.
+std::vector<std::pair<std::string, Permission>> least_rules(const ControllerMethod& row) {
+    const std::string scope = "prn::/scope:s";
+    std::vector<std::pair<std::string, Permission>> rules;
+    if (row.resource == Resource::kRoot) rules.emplace_back("prn::/", row.permission);
+    if (row.resource == Resource::kScope || row.rule == Rule::kWholeScope) rules.emplace_back(scope, row.permission);
+    if (row.resource == Resource::kStream) rules.emplace_back(scope + "/stream:x", row.permission);
+    if (row.resource == Resource::kKeyValueTable) rules.emplace_back(scope + "/key-value-table:x", row.permission);
+    if (row.resource == Resource::kReaderGroup) rules.emplace_back(scope, Permission::kRead);
+    if (row.resource == Resource::kReaderGroup || row.rule == Rule::kAsSubscriber) {
+        rules.emplace_back(scope + "/reader-group:x", Permission::kRead);
+    }
+    if (row.request == "ReaderGroupConfiguration") rules.emplace_back(scope + "/stream:x", Permission::kRead);
+    return rules;
+}
+
+std::string rule_text(const std::string& resource, Permission permission) {
+    return resource + "," + std::string{auth::permission_name(permission)} + ";";
+}
+
+class Matrix : public GuardFixture {
+protected:
+    Matrix() { run_handlers_ = false; }
+
+    void expect(const std::string& wanted, const ControllerMethod& row, const std::string& body,
+                const std::string& authorization, const std::string& certificate = "") {
+        EXPECT_EQ(outcome(send(row, body, authorization, certificate)), wanted) << row.name;
+        if (wanted == "ok") {
+            EXPECT_TRUE(reached_.contains(row.path())) << row.name;
+        } else {
+            EXPECT_TRUE(reached_.empty()) << row.name;
+        }
+    }
+};
+
+TEST_F(Matrix, TheControllerServesExactlyTheRows) {
+    EXPECT_EQ(port_->handlers.size(), guarded_rows().size() + 1);
+    expect("ok", proto::Listed{"getControllerServerList"}.row, "", "");
+}
+
+TEST_F(Matrix, StrangersReachNoHandler) {
+    auth::TokenAuthority foreign{runtime_.clock};
+    ASSERT_TRUE(foreign.load_keys(auth::generate_token_key()).ok());
+    const std::string old_node = tokens_.node_authorization();
+    world_.run_for(std::chrono::hours{1});
+    const std::string delegation = tokens_.issue("admin", {auth::Grant::everything(Permission::kReadUpdate)}).value();
+    std::string forged = kValidBearer;
+    forged[forged.size() - 5] = forged[forged.size() - 5] == 'A' ? 'B' : 'A';
+    set_user("gone", "prn::*,READ_UPDATE");
+    ASSERT_EQ(outcome(call("gone", "listScopes", pb::ScopesRequest{})), "ok");
+    set_user("gone", "");
+
+    const std::tuple<const char*, std::string, std::string> strangers[] = {
+        {"no credentials", "", ""},
+        {"wrong password", basic("admin", "wrong"), ""},
+        {"removed user", basic("gone"), ""},
+        {"removed user's certificate", "", "gone"},
+        {"expired bearer token", kExpiredBearer, ""},
+        {"forged bearer token", forged, ""},
+        {"delegation token as a bearer token", "Bearer " + delegation, ""},
+        {"delegation token as a node token", "Node " + delegation, "node"},
+        {"expired node token", old_node, "node"},
+        {"node token of another cluster", foreign.node_authorization(), "node"},
+        {"node token without a certificate", tokens_.node_authorization(), ""},
+        {"node token with a user's certificate", tokens_.node_authorization(), "admin"},
+        {"node's certificate without a token", "", "node"},
+    };
+    for (const auto& [what, authorization, certificate] : strangers) {
+        SCOPED_TRACE(what);
+        for (const auto& row : guarded_rows()) expect(kStranger, row, request_for(row), authorization, certificate);
+    }
+}
+
+TEST_F(Matrix, NodesMayMakeEveryCallAndAdministratorsAllOthers) {
+    for (const auto& row : guarded_rows()) {
+        expect("ok", row, request_for(row), tokens_.node_authorization(), "node");
+        const std::string wanted = row.resource == Resource::kNode ? kDenied : "ok";
+        expect(wanted, row, request_for(row), basic("admin"));
+        expect(wanted, row, request_for(row), kValidBearer);
+        expect(wanted, row, request_for(row), "", "admin");
+    }
+}
+
+TEST_F(Matrix, TheLeastRulesSufficeAndEachIsNeeded) {
+    for (const auto& row : guarded_rows()) {
+        if (row.resource == Resource::kNode) continue;
+        std::string rules;
+        for (const auto& [resource, permission] : least_rules(row)) {
+            rules += rule_text(resource, permission);
+            const Permission less = permission == Permission::kRead ? Permission::kNone : Permission::kRead;
+            set_user("ann", rule_text(resource, less) + "prn::*,READ_UPDATE");
+            expect(kDenied, row, request_for(row), basic("ann"));
+        }
+        set_user("ann", rules + "prn::*,NONE");
+        expect("ok", row, request_for(row), basic("ann"));
+    }
+}
+
+TEST_F(Matrix, TenantsStayOutOfOtherScopes) {
+    set_user("neighbour", "prn::/scope:t,READ_UPDATE;prn::/scope:t/*,READ_UPDATE");
+    set_user("wide", "prn::/scope:*,READ_UPDATE");
+    const Namer system = [](const std::string& usual) { return usual == "s" ? "_system" : usual; };
+    for (const auto& row : guarded_rows()) {
+        if (row.resource == Resource::kLogin) continue;
+        expect(kDenied, row, request_for(row), basic("neighbour"));
+        if (row.request != "HeatmapRequest") expect(kDenied, row, request_for(row, system), basic("wide"));
+    }
+}
+
+// Reflection finds the names, so this test fails if a request gains a name that the guard does not check.
+TEST_F(Matrix, EveryNameInARequestIsChecked) {
+    set_user("ann", "prn::*foreign*,NONE;prn::*,READ_UPDATE");
+    for (const auto& row : proto::kControllerMethods) {
+        int names = 0;
+        request_for(row, [&](const std::string& usual) { return ++names, usual; });
+        for (int changed = 0; changed < names; ++changed) {
+            const auto with = [&](const std::string& name) {
+                int index = 0;
+                return request_for(row, [&](const std::string& usual) { return index++ == changed ? name : usual; });
+            };
+            for (const std::string& bad : {std::string{}, std::string{"*"}, std::string{"s/stream:x"},
+                                           std::string{"a:b"}, std::string{"a\n"}, std::string(300, 'a')}) {
+                expect(kInvalid, row, with(bad), basic("admin"));
+            }
+            // As in Pravega, permission on the parent is enough to create an object or to delete an empty scope.
+            const bool parent_decides = (row.resource == Resource::kRoot && row.rule == Rule::kAlways) ||
+                                        (row.resource == Resource::kScope && changed == 1);
+            expect(parent_decides ? "ok" : kDenied, row, with("foreign"), basic("ann"));
+        }
+    }
+}
+
+TEST_F(Matrix, TheLastOfARepeatedFieldCountsAsItDoesForTheHandler) {
+    set_user("ann", "prn::/scope:s/*,READ_UPDATE");
+    const ControllerMethod row = proto::Listed{"truncateStream"}.row;
+    const std::string foreign = request_for(row, [](const std::string&) { return "t"; });
+    expect(kDenied, row, request_for(row) + foreign, basic("ann"));
+    expect(kInvalid, row, request_for(row) + "\xff", basic("ann"));
+}
+
+TEST_F(Matrix, RepliesHaveTheTokenOfTheirRow) {
+    for (const auto& row : proto::kControllerMethods) {
+        const std::string bytes = send(row, request_for(row), basic("admin")).value();
+        if (row.token == proto::Token::kNone || row.token == proto::Token::kEmpty) {
+            EXPECT_EQ(bytes.find("eyJ"), std::string::npos) << row.name;
+            continue;
+        }
+        const auto reply = new_message(row.reply);
+        ASSERT_TRUE(reply->ParseFromString(bytes));
+        const auto* field = reply->GetDescriptor()->FindFieldByName("delegationToken");
+        const auth::VerifiedToken token = tokens_.verify(reply->GetReflection()->GetString(*reply, field)).value();
+        const std::string segment = row.resource == Resource::kKeyValueTable ? "s/x_kvtable/0" : "s/x/0";
+        EXPECT_EQ(token.user, "admin");
+        EXPECT_EQ(token.grants.size(), 1u) << row.name;
+        EXPECT_TRUE(token.may(Permission::kRead, segment)) << row.name;
+        EXPECT_EQ(token.may(Permission::kReadUpdate, segment), row.token != proto::Token::kRead) << row.name;
+    }
+}
+
+TEST_F(Matrix, CallsWithoutARowFail) {
+    EXPECT_EQ(outcome(send({"/millrace.Cluster/new", "", {}, ""})), kStranger);
+    EXPECT_TRUE(send({"/millrace.Cluster/new", "", {{"authorization", basic("admin")}}, ""})
+                    .error()
+                    .is(ErrorCode::kUnsupported));
+    const Handlers unlisted{{"/millrace.Cluster/new", port_->otherwise}};
+    const auto server = world_.run([&] { return guard_->serve({}, unlisted, port_->otherwise); });
+    ASSERT_FALSE(server.ok());
+    EXPECT_NE(server.error().detail().find("/millrace.Cluster/new"), std::string::npos);
+}
+
+TEST_F(Matrix, OnlyNodesForwardCalls) {
+    const ControllerMethod row = proto::Listed{"createTransaction"}.row;
+    rpc::Request request{
+        row.path(), request_for(row), {{"millrace-forwarded", "1"}, {"authorization", basic("admin")}}, "", "node"};
+    ASSERT_TRUE(send(request).ok());
+    EXPECT_TRUE(reached_.at(row.path()).metadata.empty());
+
+    const auto channel = guard_->channel({"other", 9090});
+    const Deadline deadline = Deadline::after(world_.clock(), std::chrono::seconds{1});
+    ASSERT_TRUE(world_.run([&] { return channel->call(row.path(), "", deadline, request.metadata); }).ok());
+    request.metadata = port_->sent;
+    admitted_.clear();
+    EXPECT_EQ(send(request).value(), "") << "the first controller adds the token";
+    EXPECT_TRUE(reached_.at(row.path()).metadata.contains("millrace-forwarded"));
+    EXPECT_TRUE(admitted_.empty());
+
+    expect(kDenied, proto::Listed{cluster::kHeatmapMethod}.row, encode(cluster::HeatmapRequest{{"s", "x"}, true}),
+           basic("admin"));
+}
+
+TEST_F(Matrix, LimitsSeeOnlyAllowedCalls) {
+    set_user("ann", "prn::/scope:s/*,READ");
+    admission_ = Error{ErrorCode::kNoSpace, "too many"};
+    const ControllerMethod seal = proto::Listed{"sealStream"}.row;
+    expect(kDenied, seal, request_for(seal), basic("ann"));
+    EXPECT_TRUE(admitted_.empty());
+    expect(outcome(admission_), seal, request_for(seal), basic("admin"));
+    EXPECT_EQ(admitted_, std::vector<std::string>{"s"});
+}
+
+TEST_F(Matrix, LimitsWorkWithoutSecurity) {
+    auto owned = std::make_unique<Port>();
+    Port& port = *owned;
+    const auto limited = limit_calls(std::move(owned), admit());
+    const ControllerMethod row = proto::Listed{"createTransaction"}.row;
+    const rpc::Handler handler = [](rpc::Request) -> Task<Result<std::string>> { co_return std::string{}; };
+    ASSERT_TRUE(world_.run([&] { return limited->serve({}, {{row.path(), handler}}, handler); }).ok());
+    const auto ask = [&](rpc::Metadata headers) {
+        return outcome(
+            world_.run([&] { return port.handlers.at(row.path())({row.path(), request_for(row), headers, ""}); }));
+    };
+    EXPECT_EQ(ask({}), "ok");
+    admission_ = Error{ErrorCode::kNoSpace, "too many"};
+    EXPECT_EQ(ask({}), outcome(admission_));
+    EXPECT_EQ(ask({{"millrace-forwarded", "1"}}), "ok");
+    EXPECT_EQ(admitted_, (std::vector<std::string>{"s", "s"}));
+}
+
+// ---- With the real handlers ----
+
+pb::ScopeInfo scope_info(const std::string& name) {
+    pb::ScopeInfo info;
+    info.set_scope(name);
+    return info;
+}
+
+pb::StreamConfig stream_config(const std::string& name, int segments = 1) {
+    pb::StreamConfig config;
+    *config.mutable_streaminfo() = service::to_info({"s", name});
+    config.mutable_scalingpolicy()->set_minnumsegments(segments);
+    return config;
+}
+
+pb::ReaderGroupConfiguration group_config(const std::string& name, const std::string& stream, bool subscribes = false) {
+    pb::ReaderGroupConfiguration config;
+    config.set_scope("s");
+    config.set_readergroupname(name);
+    config.set_readergroupid("00000000-0000-0000-0000-000000000001");
+    config.set_maxoutstandingcheckpointrequest(1);
+    config.set_retentiontype(subscribes ? pb::ReaderGroupConfiguration::MANUAL : pb::ReaderGroupConfiguration::NONE);
+    *config.add_startingstreamcuts()->mutable_streaminfo() = service::to_info({"s", stream});
+    return config;
+}
+
+pb::ReaderGroupInfo group_info(const std::string& name) {
+    pb::ReaderGroupInfo info;
+    info.set_scope("s");
+    info.set_readergroup(name);
+    info.set_readergroupid(group_config(name, "x").readergroupid());
+    return info;
+}
+
+class Guarded : public GuardFixture {
+protected:
+    explicit Guarded(Permission to_use_groups = Permission::kRead) : GuardFixture{to_use_groups} {
+        set_user("reader", "prn::/scope:s,READ;prn::/scope:s/stream:x,READ;prn::/scope:s/reader-group:*,READ");
+        call("admin", "createScope", scope_info("s")).value();
+    }
+
+    // Describes the grants of the token that the user gets, or the refusal.
+    std::string token(const std::string& user, const std::string& stream, Operation::AccessOperation operation) {
+        pb::StreamInfo info = service::to_info({"s", stream});
+        info.set_accessoperation(operation);
+        const auto reply = call<pb::DelegationToken>(user, "getDelegationToken", info);
+        if (!reply) return outcome(reply);
+        if (reply->delegationtoken().empty()) return "";
+        const auth::VerifiedToken verified = tokens_.verify(reply->delegationtoken()).value();
+        std::set<std::string> grants;
+        for (const auth::Grant& grant : verified.grants) {
+            grants.insert((grant.permission == Permission::kRead ? "read " : "write ") + grant.stream);
+        }
+        std::string text;
+        for (const std::string& grant : grants) text += (text.empty() ? "" : ", ") + grant;
+        return text;
+    }
+
+    void make_table(const std::string& name) {
+        pb::KeyValueTableConfig table;
+        table.set_scope("s");
+        table.set_kvtname(name);
+        table.set_partitioncount(1);
+        table.set_primarykeylength(8);
+        call("admin", "createKeyValueTable", table).value();
+    }
+};
+
+TEST_F(Guarded, AReaderWritesOnlyItsGroupsState) {
+    EXPECT_EQ(token("reader", "x", Operation::NONE), "");
+    for (const auto operation : {Operation::READ, Operation::UNSPECIFIED, Operation::ANY, Operation::READ_WRITE}) {
+        EXPECT_EQ(token("reader", "x", operation), "read x");
+        EXPECT_EQ(token("reader", "_MARKx", operation), "read _MARKx");
+        EXPECT_EQ(token("reader", "_MARKy", operation), kDenied);
+    }
+    EXPECT_EQ(token("reader", "x", Operation::WRITE), kDenied);
+    EXPECT_EQ(token("reader", "_MARKx", Operation::WRITE), kDenied);
+    EXPECT_EQ(token("reader", "_RGg", Operation::READ_WRITE), "write _RGg");
+    EXPECT_EQ(token("reader", "_RGg", Operation::READ), "read _RGg");
+    EXPECT_EQ(token("reader", "_RGg_kvtable", Operation::READ_WRITE), kDenied);
+    EXPECT_EQ(token("reader", "x", static_cast<Operation::AccessOperation>(6)), kInvalid);
+}
+
+TEST_F(Guarded, TablesAndStreamsOfOneNameStayApart) {
+    set_user("streams", "prn::/scope:s/stream:*,READ_UPDATE");
+    set_user("tables", "prn::/scope:s/key-value-table:*,READ_UPDATE");
+    set_user("mixed", "prn::/scope:s/key-value-table:t,READ;prn::/scope:s/stream:t,READ_UPDATE");
+    EXPECT_EQ(token("streams", "t", Operation::READ_WRITE), "write t");
+    EXPECT_EQ(token("streams", "t_kvtable", Operation::UNSPECIFIED), kDenied);
+    EXPECT_EQ(token("tables", "t", Operation::READ_WRITE), "write t_kvtable");
+    EXPECT_EQ(token("tables", "t", Operation::WRITE), kDenied);
+    EXPECT_EQ(token("tables", "rust_group_kvtable", Operation::UNSPECIFIED), "write rust_group_kvtable");
+    EXPECT_EQ(token("mixed", "t", Operation::READ_WRITE), "read t_kvtable, write t");
+}
+
+TEST_F(Guarded, AReaderCreatesNoStreamButAGroupsState) {
+    EXPECT_EQ(outcome(call("reader", "createStream", stream_config("_RGg"))), "ok");
+    EXPECT_EQ(outcome(call("reader", "createStream", stream_config("_RGh", 100))), kDenied);
+    for (const char* name : {"x", "_MARKx", "_other"}) {
+        EXPECT_EQ(outcome(call("reader", "createStream", stream_config(name))), kDenied) << name;
+    }
+    set_user("maker", "prn::/scope:s,READ_UPDATE");
+    EXPECT_EQ(outcome(call("maker", "createStream", stream_config("_MARKx"))), kDenied);
+}
+
+TEST_F(Guarded, AReaderUsesOnlyGroupsOfItsStreams) {
+    ASSERT_EQ(outcome(call("admin", "createReaderGroup", group_config("theirs", "hidden"))), "ok");
+    EXPECT_EQ(outcome(call("reader", "createReaderGroup", group_config("theirs", "x"))), kDenied);
+    EXPECT_EQ(outcome(call("reader", "updateReaderGroup", group_config("theirs", "x"))), kDenied);
+    EXPECT_EQ(outcome(call("reader", "deleteReaderGroup", group_info("theirs"))), kDenied);
+    EXPECT_EQ(token("reader", "_RGtheirs", Operation::READ_WRITE), kDenied);
+    const auto config = call("reader", "getReaderGroupConfig", group_info("theirs"));
+    ASSERT_EQ(outcome(config), kDenied);
+    EXPECT_EQ(config.error().detail().find("hidden"), std::string::npos);
+
+    EXPECT_EQ(outcome(call("reader", "createReaderGroup", group_config("mine", "x"))), "ok");
+    EXPECT_EQ(token("reader", "_RGmine", Operation::READ_WRITE), "write _RGmine");
+    EXPECT_EQ(outcome(call("reader", "updateReaderGroup", group_config("mine", "hidden"))), kDenied);
+    EXPECT_EQ(outcome(call("reader", "deleteReaderGroup", group_info("mine"))), "ok");
+}
+
+TEST_F(Guarded, AReaderNeitherHoldsBackNorReleasesEvents) {
+    EXPECT_EQ(outcome(call("reader", "createReaderGroup", group_config("g", "x", true))), kDenied);
+    ASSERT_EQ(outcome(call("admin", "createReaderGroup", group_config("g", "x", true))), "ok");
+    EXPECT_EQ(outcome(call("reader", "updateReaderGroup", group_config("g", "x"))), kDenied);
+    EXPECT_EQ(outcome(call("reader", "deleteReaderGroup", group_info("g"))), kDenied);
+    EXPECT_EQ(token("reader", "_RGg", Operation::READ_WRITE), "write _RGg");
+}
+
+class StrictGroups : public Guarded {
+protected:
+    StrictGroups() : Guarded{Permission::kReadUpdate} {}
+};
+
+TEST_F(StrictGroups, ReadOnlyLooksAtAGroup) {
+    EXPECT_EQ(outcome(call("reader", "createReaderGroup", group_config("g", "x"))), kDenied);
+    EXPECT_EQ(outcome(call("reader", "createStream", stream_config("_RGg"))), kDenied);
+    EXPECT_EQ(outcome(call("reader", "getReaderGroupConfig", group_info("g"))), "ok");
+    EXPECT_EQ(token("reader", "_RGg", Operation::READ_WRITE), "read _RGg");
+    set_user("reader", "prn::/scope:s/reader-group:g,READ_UPDATE;prn::/scope:s*,READ");
+    EXPECT_EQ(outcome(call("reader", "createReaderGroup", group_config("g", "x"))), "ok");
+}
+
+TEST_F(Guarded, ListsSkipPagesWithoutAReadableName) {
+    for (int i = 0; i < 2100; ++i) call("admin", "createScope", scope_info("n" + std::to_string(i))).value();
+    const auto list = [this](const std::string& user) {
+        std::vector<std::string> names;
+        for (pb::ScopesRequest request;;) {
+            const auto page = call<pb::ScopesResponse>(user, "listScopes", request).value();
+            names.insert(names.end(), page.scopes().begin(), page.scopes().end());
+            const std::string& next = page.continuationtoken().token();
+            EXPECT_TRUE(names.empty() ? next.empty() : next.ends_with("+" + names.back())) << next;
+            if (page.scopes().empty()) return names;
+            request.mutable_continuationtoken()->set_token(next);
+        }
+    };
+    const std::vector<std::string> all = list("admin");
+    ASSERT_EQ(all.size(), 2101u);
+    set_user("ann", "prn::/scope:" + all[3] + ",READ;prn::/scope:" + all[2090] + ",READ");
+    EXPECT_EQ(list("ann"), (std::vector{all[3], all[2090]}));
+    set_user("ann", "prn::/,READ");
+    EXPECT_TRUE(list("ann").empty());
+}
+
+TEST_F(Guarded, ListsOfAScopeShowWhatTheUserMayRead) {
+    for (const char* name : {"a", "b", "x", "y", "z"}) {
+        pb::StreamConfig config = stream_config(name);
+        config.mutable_tags()->add_tag("tag");
+        call("admin", "createStream", config).value();
+        make_table(name);
+    }
+    set_user("ann", "prn::/scope:s,READ;prn::/scope:s/stream:x,READ;prn::/scope:s/key-value-table:y,READ");
+    const auto expect_only = [this]<class Reply>(Reply, proto::Listed method, auto request, const std::string& name) {
+        *request.mutable_scope() = scope_info("s");
+        for (const int size : {1, 0}) {
+            const Reply page = call<Reply>("ann", method, request).value();
+            EXPECT_EQ(page.GetReflection()->FieldSize(page, page.GetDescriptor()->FindFieldByNumber(1)), size);
+            EXPECT_TRUE(page.continuationtoken().token().ends_with("+" + name)) << method.row.name;
+            *request.mutable_continuationtoken() = page.continuationtoken();
+        }
+    };
+    pb::StreamsInScopeWithTagRequest tagged;
+    tagged.set_tag("tag");
+    expect_only(pb::StreamsInScopeResponse{}, "listStreamsInScope", pb::StreamsInScopeRequest{}, "x");
+    expect_only(pb::StreamsInScopeResponse{}, "listStreamsInScopeForTag", tagged, "x");
+    expect_only(pb::KVTablesInScopeResponse{}, "listKeyValueTablesInScope", pb::KVTablesInScopeRequest{}, "y");
+}
+
+TEST_F(Guarded, ARecursiveDeletionNeedsEverythingThatItDeletes) {
+    call("admin", "createStream", stream_config("x")).value();
+    call("admin", "createReaderGroup", group_config("g", "x")).value();
+    make_table("t");
+    for (const std::string object : {"stream:x", "reader-group:g", "key-value-table:t"}) {
+        set_user("ann", "prn::/scope:s/" + object + ",READ;prn::*,READ_UPDATE");
+        EXPECT_EQ(outcome(call("ann", "deleteScopeRecursive", scope_info("s"))), kDenied) << object;
+        EXPECT_FALSE(reached_.contains(proto::controller_method("deleteScopeRecursive")));
+    }
+}
+
+TEST_F(Guarded, TheControllerShowsTheStoreAFreshTokenOnAnOldConnection) {
+    for (const char* name : {"x", "y"}) {
+        call("admin", "createStream", stream_config(name)).value();
+        const auth::VerifiedToken shown = tokens_.verify(store_.last_token).value();
+        EXPECT_TRUE(shown.node);
+        EXPECT_FALSE(shown.expired(runtime_.clock.wall_now()));
+        world_.run_for(std::chrono::hours{1});
+        EXPECT_TRUE(shown.expired(runtime_.clock.wall_now()));
+    }
+    EXPECT_EQ(store_.connections, 1u);
+}
+
+TEST_F(Guarded, AStoreThatRefusesTheControllerIsNotTheUsersFault) {
+    call("admin", "createStream", stream_config("x")).value();
+    store_.reply_with = wire::AuthTokenCheckFailed{0, {}, 0};
+    pb::StreamCut cut;
+    *cut.mutable_streaminfo() = service::to_info({"s", "x"});
+    (*cut.mutable_cut())[0] = 10;
+    EXPECT_TRUE(call("admin", "truncateStream", cut).error().is(ErrorCode::kUnavailable));
+}
+
+TEST_F(Guarded, ChangesAndRefusalsAreLoggedWithTheUser) {
+    std::string log;
+    log_line::set_log_observer([&log](log_line::Level, std::string_view line) { log.append(line).append("\n"); });
+    EXPECT_EQ(outcome(call("admin", "createScope", scope_info("s"))), "ok");
+    EXPECT_EQ(outcome(call("reader", "createScope", scope_info("t"))), kDenied);
+    log_line::set_log_observer({});
+    EXPECT_NE(log.find("user=admin call=createScope object=s outcome=SCOPE_EXISTS"), std::string::npos) << log;
+    EXPECT_NE(log.find("user=reader call=createScope reason="), std::string::npos) << log;
+    EXPECT_NE(telemetry::render().find("millrace_controller_refusals_total{"), std::string::npos);
+}
+
+}  // namespace
+}  // namespace millrace::controller::access

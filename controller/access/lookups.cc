@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/access/lookups.h"
+
+#include <algorithm>
+
+#include "controller/store/buckets.h"
+
+namespace millrace::controller::access {
+
+namespace {
+
+using google::protobuf::Message;
+
+Task<Result<void>> look_up(const Handlers& handlers, std::string path, const Message& request, Message& reply) {
+    const auto handler = handlers.find(path);
+    if (handler == handlers.end()) co_return Error{ErrorCode::kInternal, "this server does not serve " + path};
+    rpc::Request call;
+    call.method = path;
+    call.body = request.SerializeAsString();
+    MR_CO_TRY(const std::string bytes, co_await handler->second(std::move(call)));
+    if (!reply.ParseFromString(bytes)) co_return Error{ErrorCode::kInternal, "the reply of " + path + " is malformed"};
+    co_return ok();
+}
+
+auto& entries_of(pb::ScopesResponse& page) { return *page.mutable_scopes(); }
+auto& entries_of(pb::StreamsInScopeResponse& page) { return *page.mutable_streams(); }
+auto& entries_of(pb::KVTablesInScopeResponse& page) { return *page.mutable_kvtables(); }
+
+Object object_of(const std::string& scope) { return Object::of_scope(scope); }
+Object object_of(const pb::StreamInfo& info) { return Object::of_stream({info.scope(), info.stream()}); }
+Object object_of(const pb::KeyValueTableInfo& info) { return Object::of_table(info.scope(), info.kvtname()); }
+
+store::BucketedPath path_of(const std::string& scope) { return store::scope_path(scope); }
+store::BucketedPath path_of(const pb::StreamInfo& info) { return store::stream_path({info.scope(), info.stream()}); }
+store::BucketedPath path_of(const pb::KeyValueTableInfo& info) {
+    return store::table_path({info.scope(), info.kvtname()});
+}
+
+// Returns the next page that has a wanted entry, without its other entries. Clients take an empty page for the end of
+// the list, so only the end may be empty. The handler's continuation token holds the page's last name, which may be
+// unwanted, so this function replaces it.
+template <class Request, class Reply>
+Task<Result<Reply>> next_page(const Handlers& handlers, std::string path, Request request,
+                              const std::function<bool(const Object&)>& wanted) {
+    const std::string first_token = request.continuationtoken().token();
+    while (true) {
+        Reply page;
+        MR_CO_TRY_VOID(co_await look_up(handlers, path, request, page));
+        auto& entries = entries_of(page);
+        if (entries.empty()) {
+            page.mutable_continuationtoken()->set_token(first_token);
+            co_return page;
+        }
+        const auto unwanted = [&wanted](const auto& entry) { return !wanted(object_of(entry)); };
+        entries.erase(std::remove_if(entries.begin(), entries.end(), unwanted), entries.end());
+        if (!entries.empty()) {
+            page.mutable_continuationtoken()->set_token(store::token_after(path_of(*entries.rbegin())));
+            co_return page;
+        }
+        *request.mutable_continuationtoken() = page.continuationtoken();
+    }
+}
+
+template <class Request, class Reply>
+Task<Result<std::string>> readable_page(const Handlers& handlers, const Caller& caller, std::string path,
+                                        std::string body) {
+    Request request;
+    if (!request.ParseFromString(body)) co_return Error{ErrorCode::kInvalidArgument, "the request is malformed"};
+    const std::function<bool(const Object&)> readable = [&caller](const Object& object) {
+        return caller.permission_on(object) >= Permission::kRead;
+    };
+    MR_CO_TRY(const Reply page, co_await next_page<Request, Reply>(handlers, path, std::move(request), readable));
+    co_return page.SerializeAsString();
+}
+
+template <class Request, class Reply>
+Task<Result<void>> check_all(const Handlers& handlers, const Caller& caller, std::string path, std::string scope) {
+    Request request;
+    request.mutable_scope()->set_scope(scope);
+    const std::function<bool(const Object&)> is_protected = [&caller](const Object& object) {
+        return caller.permission_on(object) < Permission::kReadUpdate;
+    };
+    MR_CO_TRY(Reply page, co_await next_page<Request, Reply>(handlers, path, request, is_protected));
+    if (page.status() == Reply::FAILURE) co_return Error{ErrorCode::kUnavailable, "cannot list the scope " + scope};
+    if (entries_of(page).empty()) co_return ok();
+    // The caller may not be allowed to know the object's name.
+    co_return Error{ErrorCode::kPermissionDenied, "user '" + std::string{caller.identity().name()} +
+                                                      "' needs READ_UPDATE on everything in the scope " + scope};
+}
+
+Task<Result<std::string>> no_such_list(std::string path) {
+    co_return Error{ErrorCode::kInternal, "the reply of " + path + " cannot be filtered"};
+}
+
+}  // namespace
+
+Task<Result<std::string>> list_readable(const Handlers& handlers, const Caller& caller,
+                                        const proto::ControllerMethod& row, std::string body) {
+    if (row.request == "ScopesRequest") {
+        return readable_page<pb::ScopesRequest, pb::ScopesResponse>(handlers, caller, row.path(), std::move(body));
+    }
+    if (row.request == "StreamsInScopeRequest") {
+        return readable_page<pb::StreamsInScopeRequest, pb::StreamsInScopeResponse>(handlers, caller, row.path(),
+                                                                                    std::move(body));
+    }
+    if (row.request == "StreamsInScopeWithTagRequest") {
+        return readable_page<pb::StreamsInScopeWithTagRequest, pb::StreamsInScopeResponse>(handlers, caller, row.path(),
+                                                                                           std::move(body));
+    }
+    if (row.request == "KVTablesInScopeRequest") {
+        return readable_page<pb::KVTablesInScopeRequest, pb::KVTablesInScopeResponse>(handlers, caller, row.path(),
+                                                                                      std::move(body));
+    }
+    return no_such_list(row.path());
+}
+
+Task<Result<void>> check_stored_group(const Handlers& handlers, const Caller& caller,
+                                      const proto::ControllerMethod& row, stream::ReaderGroupName group) {
+    pb::ReaderGroupInfo request;
+    request.set_scope(group.scope);
+    request.set_readergroup(group.group);
+    pb::ReaderGroupConfigResponse reply;
+    MR_CO_TRY_VOID(co_await look_up(handlers, proto::controller_method("getReaderGroupConfig"), request, reply));
+    if (reply.status() == pb::ReaderGroupConfigResponse::RG_NOT_FOUND) co_return ok();
+    if (reply.status() != pb::ReaderGroupConfigResponse::SUCCESS) {
+        co_return Error{ErrorCode::kUnavailable, "cannot read the reader group " + group.to_string()};
+    }
+    MR_CO_TRY(const GroupStreams stored, streams_of(reply.config()));
+    co_return caller.check_stored(row, group, stored);
+}
+
+// The list of streams includes the state streams of the reader groups.
+Task<Result<void>> check_whole_scope(const Handlers& handlers, const Caller& caller, std::string scope) {
+    MR_CO_TRY_VOID(co_await check_all<pb::StreamsInScopeRequest, pb::StreamsInScopeResponse>(
+        handlers, caller, proto::controller_method("listStreamsInScope"), scope));
+    co_return co_await check_all<pb::KVTablesInScopeRequest, pb::KVTablesInScopeResponse>(
+        handlers, caller, proto::controller_method("listKeyValueTablesInScope"), scope);
+}
+
+}  // namespace millrace::controller::access

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Finds the objects that a request names. Values and pure functions; any thread.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/base/result.h"
+#include "common/model/segment_name.h"
+#include "controller/service/protocol.h"
+#include "controller/stream/companions.h"
+#include "proto/controller/methods.h"
+
+namespace millrace::controller::access {
+
+namespace pb = service::pb;
+
+// The streams of a reader group's configuration.
+struct GroupStreams {
+    std::vector<StreamName> streams;
+    bool subscribes = false;  // the group holds back their retention
+};
+
+// Every name in it is safe to put into a resource, a token or a log line.
+struct Subject {
+    std::string scope;  // empty if the call concerns no single scope
+    std::string name;   // of a stream, table or reader group; empty if the call concerns none
+    pb::StreamInfo::AccessOperation operation = pb::StreamInfo::UNSPECIFIED;
+    bool one_fixed_segment = false;  // of a stream's configuration
+    GroupStreams group;
+    std::optional<stream::ReaderGroupName> subscriber;
+    std::string change;    // describes a change of the cluster
+    bool routine = false;  // not worth a log line
+};
+
+// Parses `body` as the row's request. Errors: kInvalidArgument; kPermissionDenied if only a node may send this body.
+Result<Subject> subject_of(const proto::ControllerMethod& row, const std::string& body);
+
+// Errors: kInvalidArgument.
+Result<GroupStreams> streams_of(const pb::ReaderGroupConfiguration& config);
+
+}  // namespace millrace::controller::access
