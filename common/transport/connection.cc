@@ -77,6 +77,7 @@ Task<Result<FrameRun>> Connection::receive_run() {
         }
         flush();
         if (draining_) in_.discard();
+        if (in_.has_outgrown() && !may_receive_(in_.head())) in_.skip_frame();
         const bool room = co_await ensure_room();
         if (!room || over_) co_return reason_it_is_over();
         if (in_.inside_frame()) watch_soon();

@@ -79,6 +79,15 @@ public:
     // complete, even if another begins at once.
     void expect_more(const char* what);
 
+    // Until trust(), the peer gets no memory from the receive budget, except for a frame that `may_receive` accepts.
+    // That function sees the first kBaseReceiveBytes of each larger frame. If it returns false, the connection skips
+    // the frame. Call this before the first receive.
+    void distrust(UniqueFunction<bool(const FrameView& head)> may_receive) {
+        may_receive_ = std::move(may_receive);
+        in_.keep_small(true);
+    }
+    void trust() { in_.keep_small(false); }
+
     // Calls `ended` once, inside the call that ends the connection. Use it if the owner is waiting on something else.
     void on_end(UniqueFunction<void()> ended) { on_end_ = std::move(ended); }
 
@@ -102,6 +111,7 @@ public:
     // Valid once over() is true.
     EndReason end_reason() const { return end_reason_; }
     const std::string& peer() const { return peer_; }
+    const ByteStream& stream() const { return *stream_; }
     Clock& clock() const { return runtime_.clock; }
     const Executor& executor() const { return runtime_.executor; }
 
@@ -159,6 +169,7 @@ private:
     UniqueFunction<void()> on_end_;
 
     ReceiveBuffer in_;
+    UniqueFunction<bool(const FrameView&)> may_receive_;
     MemoryBudget::Wait budget_wait_;
     bool waiting_for_budget_ = false;
     MonotonicTime large_since_;  // when the current large frame began

@@ -149,8 +149,21 @@ void ReceiveBuffer::move_to(std::size_t bytes, MemoryBudget::Grant grant, bool l
 
 void ReceiveBuffer::received(std::size_t offered, std::size_t count) {
     end_ += count;
-    if (!memory_->large && count == offered && offered >= buffer_bytes_ / 2)
+    const std::size_t skipped = std::min(skipping_, count);
+    skipping_ -= skipped;
+    begin_ += skipped;
+    if (!keeps_small_ && !memory_->large && count == offered && offered >= buffer_bytes_ / 2)
         buffer_bytes_ = std::min(buffer_bytes_ * 2, buffer_bytes_max_);
+}
+
+FrameView ReceiveBuffer::head() const {
+    const ByteView bytes{memory_->data + begin_, here()};
+    return {wire::read_frame_header(bytes.first(wire::kFrameHeaderBytes)).type, bytes.subspan(wire::kFrameHeaderBytes)};
+}
+
+void ReceiveBuffer::skip_frame() {
+    skipping_ = frame_bytes_ - here();
+    discard();
 }
 
 void ReceiveBuffer::discard() {

@@ -40,6 +40,15 @@ public:
     // Drops the buffered bytes.
     void discard();
 
+    // While this is set, the ordinary buffer stays at its first size, which lies outside the budget.
+    void keep_small(bool small) { keeps_small_ = small; }
+    // Whether the buffer is kept small, and the incomplete frame has filled it.
+    bool has_outgrown() const { return keeps_small_ && here() >= base_bytes_ && !has_large_frame(); }
+    // The type of the incomplete frame, and the part of its payload that has arrived. REQUIRES: has_outgrown().
+    FrameView head() const;
+    // Drops the incomplete frame, including the part that has yet to arrive. REQUIRES: has_outgrown().
+    void skip_frame();
+
     bool inside_frame() const { return begin_ != end_; }
     // The incomplete frame has a grant of its own.
     bool has_large_frame() const { return memory_ && memory_->large; }
@@ -76,6 +85,8 @@ private:
     std::size_t end_ = 0;          // past the last byte received
     std::size_t buffer_bytes_;     // size of the next ordinary buffer
     std::size_t frame_bytes_ = 0;  // size of the incomplete frame at begin_, as far as it is known
+    std::size_t skipping_ = 0;     // bytes of a skipped frame that have yet to arrive
+    bool keeps_small_ = false;
 };
 
 }  // namespace millrace::transport
