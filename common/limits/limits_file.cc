@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/limits/limits_file.h"
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "common/config/units.h"
+#include "common/model/segment_name.h"
+
+namespace millrace::limits {
+
+namespace {
+
+// The limits that one line names, indexed by Limit.
+using Given = std::array<std::optional<std::uint64_t>, kLimitNames.size()>;
+
+Error bad_line(std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; }
+
+// Removes and returns the text before the next separator.
+std::string_view cut(std::string_view& text, std::string_view separators) {
+    const std::string_view first = text.substr(0, text.find_first_of(separators));
+    text.remove_prefix(std::min(text.size(), first.size() + 1));
+    return first;
+}
+
+std::vector<std::string_view> words_of(std::string_view line) {
+    std::vector<std::string_view> words;
+    while (!line.empty()) {
+        if (const std::string_view word = cut(line, " \t\r"); !word.empty()) words.push_back(word);
+    }
+    return words;
+}
+
+Result<std::uint64_t> parse_value(Limit limit, std::string_view text) {
+    if (text == "unlimited") return kUnlimited;
+    const bool is_rate = limit != Limit::kConnections && limit != Limit::kStored;
+    if (is_rate && text.ends_with("/s")) text.remove_suffix(2);
+    std::uint64_t value = 0;
+    if (limit == Limit::kConnections || limit == Limit::kRequests) {
+        const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+        if (error != std::errc{} || end != text.data() + text.size())
+            return bad_line("expected a whole number, or unlimited");
+    } else {
+        MR_TRY(const config::ByteSize size, config::parse_byte_size(text));
+        value = size.bytes;
+    }
+    if (is_rate && value == 0) return bad_line("a rate must be above 0; write unlimited for no limit");
+    return value;
+}
+
+// The errors quote nothing unchecked, because the setting may name a file of secrets by mistake.
+Result<Given> parse_line(const std::vector<std::string_view>& words) {
+    if (words[0] != "*" && !check_internal_name("scope", words[0]))
+        return bad_line("a line must begin with the name of a scope, or with * for all scopes");
+    if (words.size() == 1) return bad_line("expected limits after the scope, such as write=10MB/s");
+    Given given;
+    for (std::size_t i = 1; i < words.size(); ++i) {
+        std::string_view value = words[i];
+        const auto name = std::ranges::find(kLimitNames, cut(value, "="));
+        if (name == kLimitNames.end() || value.empty()) {
+            return bad_line("word " + std::to_string(i + 1) +
+                            " must be connections=, requests=, write=, read= or stored= with a value, without blanks");
+        }
+        const auto index = static_cast<std::size_t>(name - kLimitNames.begin());
+        if (given[index]) return bad_line(std::string{*name} + " appears twice");
+        auto parsed = parse_value(static_cast<Limit>(index), value);
+        if (!parsed) return std::move(parsed).error().while_doing(*name);
+        given[index] = *parsed;
+    }
+    return given;
+}
+
+ScopeLimits overridden(ScopeLimits limits, const Given& given) {
+    for (std::size_t i = 0; i < given.size(); ++i) {
+        if (given[i]) limits[static_cast<Limit>(i)] = *given[i];
+    }
+    return limits;
+}
+
+}  // namespace
+
+Result<LimitsFile> parse_limits_file(std::string_view text) {
+    if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
+    std::map<std::string_view, Given> lines;
+    for (std::size_t number = 1; !text.empty(); ++number) {
+        std::string_view line = cut(text, "\n");
+        const std::vector<std::string_view> words = words_of(cut(line, "#"));
+        if (words.empty()) continue;
+        Result<Given> given = parse_line(words);
+        if (given && !lines.emplace(words[0], *given).second)
+            given = bad_line("'" + std::string{words[0]} + "' has a line already");
+        if (!given) return std::move(given).error().while_doing("line " + std::to_string(number));
+    }
+    LimitsFile file;
+    if (const auto all = lines.extract("*")) file.others = overridden({}, all.mapped());
+    for (const auto& [scope, given] : lines) file.scopes.emplace(scope, overridden(file.others, given));
+    return file;
+}
+
+}  // namespace millrace::limits

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/limits/stored_bytes.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/telemetry/log.h"
+
+namespace millrace::limits {
+
+void StoredBytes::begin_round() {
+    tenants_.for_each([](Tenant& tenant) { tenant.added_earlier += std::exchange(tenant.added, {}); });
+}
+
+Task<Result<Usage>> StoredBytes::ask_others(const Usage& here) {
+    MR_CO_TRY(const std::string reply, co_await exchange_(encode(here)));
+    co_return decode_usage(reply);
+}
+
+Task<void> StoredBytes::end_round(Usage here, std::uint32_t containers) {
+    std::string trouble;
+    if (!exchange_ || here.containers.size() == containers) {
+        elsewhere_ = {};
+    } else if (Result<Usage> others = co_await ask_others(here)) {
+        elsewhere_ = std::move(others).value();
+    } else {
+        trouble = others.error().to_string();
+    }
+    Usage all = std::move(here);
+    // After a failed call, the last reply may include a container that has moved here since.
+    if (!all.overlaps(elsewhere_)) all.add(elsewhere_);
+
+    const MonotonicTime now = clock_.now();
+    if (trouble.empty() && all.containers.size() >= containers)
+        incomplete_since_.reset();
+    else if (!incomplete_since_)
+        incomplete_since_ = now;
+    const bool waits = incomplete_since_ && now - *incomplete_since_ < kPatience;
+    if (incomplete_since_ && !waits && now >= quiet_until_) {
+        quiet_until_ = now + Tenants::kLogEvery;
+        MR_LOG_WARN(
+            "the stored bytes of scopes are incomplete, so scopes can exceed their limit",
+            {"reason", trouble.empty() ? "some containers are down, or their node has no such limit" : trouble});
+    }
+
+    tenants_.for_each([waits](Tenant& tenant) {
+        tenant.measured += std::exchange(tenant.added_earlier, {});
+        if (!waits) tenant.measured = {};
+    });
+    for (const auto& [scope, stored] : all.scopes) {
+        Stored& measured = tenants_.of(scope)->measured;
+        if (stored.bytes > measured.bytes) measured = stored;
+    }
+    publish();
+}
+
+void StoredBytes::skip_round() {
+    tenants_.for_each([](Tenant& tenant) { tenant.measured = tenant.added = tenant.added_earlier = {}; });
+    for (const auto& [scope, gauge] : gauges_) gauge->set(telemetry::Gauge::kNotKnown);
+}
+
+void StoredBytes::publish() {
+    const auto& lines = tenants_.file().scopes;
+    for (const auto& [scope, gauge] : gauges_) {
+        if (!lines.contains(scope)) gauge->set(telemetry::Gauge::kNotKnown);
+    }
+    for (const auto& [scope, limits] : lines) {
+        telemetry::Gauge*& gauge = gauges_[scope];
+        if (gauge == nullptr) gauge = &LimitsMetrics::stored_bytes(scope);
+        gauge->set(static_cast<double>(tenants_.of(scope)->measured.bytes));
+    }
+}
+
+}  // namespace millrace::limits

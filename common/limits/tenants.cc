@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/limits/tenants.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/config/units.h"
+#include "common/model/segment_name.h"
+#include "common/telemetry/log.h"
+
+namespace millrace::limits {
+
+namespace {
+
+std::string_view after_scope(std::string_view segment) {
+    const std::size_t slash = segment.find('/');
+    return slash == std::string_view::npos ? std::string_view{} : segment.substr(slash + 1);
+}
+
+// Prefers the powers of 1000 if they fit, because the operator then probably wrote the size that way.
+std::string size_text(std::uint64_t bytes) {
+    if (bytes == 0 || bytes % 1000 != 0) return config::to_string(config::ByteSize{bytes});
+    constexpr std::array kUnits{"KB", "MB", "GB", "TB"};
+    std::size_t unit = 0;
+    for (bytes /= 1000; bytes % 1000 == 0 && unit + 1 < kUnits.size(); bytes /= 1000) ++unit;
+    return std::to_string(bytes) + kUnits[unit];
+}
+
+std::string what_it_allows(const Tenant& tenant, Limit limit) {
+    const std::uint64_t value = tenant.limits[limit];
+    if (limit == Limit::kConnections) return "have " + std::to_string(value) + " connections to each segment store";
+    if (limit == Limit::kRequests) return "make " + std::to_string(value) + " requests per second";
+    const std::string size = size_text(value);
+    if (limit == Limit::kStored) return "store " + size + "; delete or truncate streams to make room";
+    return (limit == Limit::kWrite ? "write " : "read ") + size + " per second";
+}
+
+}  // namespace
+
+std::string_view scope_of(std::string_view segment) {
+    return segment.substr(0, std::min(segment.find('/'), kMaxInternalNameBytes));
+}
+
+bool holds_watermarks(std::string_view segment) { return after_scope(segment).starts_with("_MARK"); }
+
+// The Rust client keeps a reader group in segment 0 of a table. The controller's tables never use that number.
+bool holds_state(std::string_view segment) {
+    return after_scope(segment).starts_with("_RG") || holds_watermarks(segment) ||
+           segment.ends_with("_kvtable/0.#epoch.0");
+}
+
+void Tenants::set(LimitsFile file) {
+    file_ = std::move(file);
+    const auto limits_it = [](const ScopeLimits& limits) { return limits[Limit::kStored] != kUnlimited; };
+    limits_stored_bytes_ = limits_it(file_.others) ||
+                           std::ranges::any_of(file_.scopes, [&](const auto& line) { return limits_it(line.second); });
+    for_each([this](Tenant& tenant) { apply_file(tenant); });
+}
+
+void Tenants::apply_file(Tenant& tenant) const {
+    tenant.limits = file_.of(tenant.scope);
+    tenant.calls.set(tenant.limits[Limit::kRequests]);
+    for (Budget* const budget : {&tenant.data, &tenant.state}) {
+        budget->requests.set(tenant.limits[Limit::kRequests]);
+        budget->written.set(tenant.limits[Limit::kWrite]);
+        budget->read.set(tenant.limits[Limit::kRead]);
+    }
+}
+
+std::shared_ptr<Tenant> Tenants::of(std::string_view scope) {
+    if (const auto found = tenants_.find(scope); found != tenants_.end()) return found->second;
+    if (tenants_.size() >= forget_at_) forget_idle();
+    auto tenant = std::make_shared<Tenant>();
+    tenant->scope = scope;
+    apply_file(*tenant);
+    tenants_.emplace(scope, tenant);
+    return tenant;
+}
+
+void Tenants::forget_idle() {
+    const MonotonicTime rested = clock_.now() - Rate::kBurst;
+    std::erase_if(tenants_, [rested](const auto& entry) {
+        const Tenant& tenant = *entry.second;
+        const Cost any{1, 1};
+        const MonotonicTime ready =
+            std::max({tenant.data.ready_at(any).first, tenant.state.ready_at(any).first, tenant.calls.ready_at()});
+        const bool stores = tenant.limits[Limit::kStored] != kUnlimited &&
+                            tenant.measured.bytes + tenant.added.bytes + tenant.added_earlier.bytes > 0;
+        return entry.second.use_count() == 1 && ready <= rested && !stores;
+    });
+    forget_at_ = std::max(kKeptAlways, 2 * tenants_.size());
+}
+
+void Tenants::note_delay(Tenant& tenant, Limit limit) {
+    metrics_.delayed[static_cast<std::size_t>(limit)]->add();
+    log(tenant, limit);
+}
+
+std::string Tenants::note_refusal(Tenant& tenant, Limit limit) {
+    metrics_.refused[static_cast<std::size_t>(limit)]->add();
+    log(tenant, limit);
+    return "limit exceeded: scope '" + tenant.scope + "' may " + what_it_allows(tenant, limit);
+}
+
+void Tenants::log(Tenant& tenant, Limit limit) {
+    const MonotonicTime now = clock_.now();
+    if (now < tenant.quiet_until || now < quiet_until_) return;
+    tenant.quiet_until = now + kLogEvery;
+    quiet_until_ = now + kLogGap;
+    MR_LOG_WARN("a scope has reached a limit", {"scope", tenant.scope},
+                {"limit", std::string{kLimitNames[static_cast<std::size_t>(limit)]}},
+                {"may", what_it_allows(tenant, limit)});
+}
+
+}  // namespace millrace::limits
