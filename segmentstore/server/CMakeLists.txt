@@ -2,11 +2,13 @@
 #
 # segmentstore: listener, sessions, dispatch: what a segment store shows to its clients.
 millrace_library(segmentstore
-  SOURCES answers.cc container_host.cc held_requests.cc late_answers.cc principal.cc reply_queue.cc segment_reads.cc
+  SOURCES answers.cc container_host.cc held_requests.cc late_answers.cc signed_tokens.cc reply_queue.cc segment_reads.cc
     segment_store.cc server_metrics.cc session.cc session_appends.cc session_late.cc session_reads.cc session_replies.cc
     session_merges.cc session_segments.cc session_tables.cc store_format.cc throttle.cc unsupported.cc
-  USES tables container storage_open storage log transport wire telemetry model runtime base)
+    connection_access.cc connection_limits.cc session_permits.cc stored_meter.cc
+  USES tables container storage_open storage log limits auth transport wire telemetry model runtime base)
 millrace_test(segmentstore
   SOURCES session_access_test.cc session_appends_test.cc session_throttle_test.cc session_containers_test.cc session_test.cc
     store_test.cc takeover_test.cc deleted_names_test.cc
   USES segmentstore log_testing storage_testing runtime_asio sim)
+millrace_test(tenants SOURCES limits_test.cc tokens_test.cc USES segmentstore keyvalue_testing sim LABELS sim)

@@ -12,11 +12,12 @@
 namespace millrace::segmentstore {
 
 enum class Resource : std::uint8_t {
-    kConnection,  // needs only an open connection
-    kWriter,      // needs access to the writer's segment, which was checked at set-up
-    kSegment,     // needs access to the segment that the frame names
-    kMerge,       // needs access to the target and the sources
-    kStore,       // needs access to the whole store
+    kConnection,   // needs only an open connection
+    kWriter,       // needs access to the writer's segment, which was checked at set-up
+    kSegment,      // needs access to the segment that the frame names
+    kMerge,        // needs access to the target and the sources
+    kStore,        // needs access to the whole store; not offered, so it ends the connection
+    kNotARequest,  // ends the connection
 };
 
 struct Access {
@@ -24,7 +25,6 @@ struct Access {
     Permission permission = Permission::kNone;
 };
 
-// Frames that only servers send need no permission, because the session rejects them anyway.
 constexpr Access access_of(wire::FrameType type) {
     using enum wire::FrameType;
     constexpr Access kReads{Resource::kSegment, Permission::kRead};
@@ -76,8 +76,15 @@ constexpr Access access_of(wire::FrameType type) {
             return {Resource::kStore, Permission::kReadUpdate};
 
         default:
-            return {};
+            return {Resource::kNotARequest, Permission::kNone};
     }
 }
+
+// A frame that clients may send, and that has no row above, does not compile.
+#define MR_HAS_A_ROW(name, code, sender)                                                      \
+    static_assert((access_of(wire::FrameType::k##name).resource != Resource::kNotARequest) == \
+                  (wire::Sender::sender == wire::Sender::kClient || wire::Sender::sender == wire::Sender::kBoth));
+MR_WIRE_MESSAGES(MR_HAS_A_ROW)
+#undef MR_HAS_A_ROW
 
 }  // namespace millrace::segmentstore

@@ -8,9 +8,7 @@ namespace millrace::segmentstore {
 
 bool HeldRequests::has_to_wait(wire::FrameType type, ContainerId place) const {
     if (shared_.containers.is_opening(place) || shared_.containers.is_paused(place)) return true;
-    // A set-up must not overtake appends of the same writer.
-    const bool keeps_order = adds_to_log(type) || type == wire::FrameType::kSetupAppend;
-    if (keeps_order && !requests_.empty() && requests_.contains(place)) return true;
+    if (keeps_order(type) && !requests_.empty() && requests_.contains(place)) return true;
     const ContainerHandle& container = shared_.containers.find(place);
     return container && !shared_.throttle.may_handle(type, *container);
 }

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The identity behind a request's delegation token.
-// Thread rule: any thread; implementations are immutable.
+// Thread rule: the store's executor.
 #pragma once
 
 #include <memory>
-#include <optional>
 #include <string_view>
 
 #include "common/base/result.h"
@@ -17,20 +16,21 @@ namespace millrace::segmentstore {
 class Principal {
 public:
     virtual ~Principal() = default;
+    // Ignores the time.
     virtual bool may(Permission permission, std::string_view segment) const = 0;
-    // When the permissions expire. Empty if they never do.
-    virtual std::optional<WallTime> expires() const = 0;
+    virtual WallTime expires() const = 0;
+    // Whether a server of the cluster has made the token for itself.
+    virtual bool is_node() const = 0;
+    // For the log.
+    virtual std::string_view user() const = 0;
 };
 
 class TokenVerifier {
 public:
     virtual ~TokenVerifier() = default;
-    // Returns the token's principal, even if it has expired. A client without a token sends an empty one.
+    // Returns the token's principal, even if it has expired.
     // Errors: kUnauthenticated; its detail never shows the token.
     virtual Result<std::shared_ptr<const Principal>> verify(std::string_view token) const = 0;
 };
-
-// The verifier for a server without security: every token grants every permission.
-const TokenVerifier& accept_everybody();
 
 }  // namespace millrace::segmentstore

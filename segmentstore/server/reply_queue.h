@@ -16,6 +16,7 @@
 #include "common/wire/append_assembler.h"
 #include "common/wire/messages.h"
 #include "segmentstore/server/container_directory.h"
+#include "segmentstore/server/permit.h"
 
 namespace millrace::segmentstore {
 
@@ -29,6 +30,7 @@ struct SessionWriter {
     ContainerHandle container;    // empty until the set-up was handled, and once the container has closed
     ReplyQueue* queue = nullptr;  // that container's reply queue
     container::WriterHandle handle;
+    Permit permit;
     std::int64_t acknowledged = kNoEventNumber;  // the last event number reported to the client
     // After an error, the session drops the writer's appends until the writer is set up again.
     bool failed = false;

@@ -8,18 +8,27 @@
 
 namespace millrace::segmentstore {
 
-void SegmentReads::read(const ContainerHandle& container, const Asked& asked, std::size_t limit) {
+std::size_t size_of(const container::ReadOutcome& outcome) {
+    std::size_t bytes = outcome.data.size();
+    for (const Bytes& piece : outcome.more) bytes += piece.size();
+    return bytes;
+}
+
+void SegmentReads::read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit) {
     container::ReadCursor cursor = container->open_read(asked.segment, asked.offset);
     const bool at_once = !cursor.found() || (readable_.empty() && connection_.has_drained(kReadBelowQueued));
     container::ReadOutcome outcome;
+    std::size_t charged = limit;
     if (at_once) {
         outcome = container->read_now(cursor, limit);
         container->read_on(cursor, limit, outcome);
+        settle(permit, charged, outcome);
         if (answers_.answer_read(container, asked, outcome)) return;
     }
     static_assert(sizeof(Read) <= 160, "a waiting read is cheap");
     Read& read = readable_.emplace_back(*this, container, std::move(cursor), limit, asked.request);
     read.place = std::prev(readable_.end());
+    if (permit.expires() || permit.tenant) read.terms = std::make_unique<Terms>(permit, charged);
     shared_.metrics.waiting_reads.set(static_cast<double>(++shared_.waiting_reads));
     if (at_once)
         put_by(read, outcome.status);
@@ -45,7 +54,20 @@ void SegmentReads::Read::on_readable() {
 }
 
 bool SegmentReads::answer(const Read& read, container::ReadOutcome& outcome) {
+    if (read.terms && read.terms->permit.has_expired(shared_.runtime.clock)) {
+        // After an empty reply, clients ask again at once, with a fresh token.
+        outcome = {};
+        outcome.status = container::ReadStatus::kData;
+    }
+    if (read.terms) settle(read.terms->permit, read.terms->charged, outcome);
     return answers_.answer_read(read.container, {read.request, read.cursor.segment(), read.cursor.offset()}, outcome);
+}
+
+void SegmentReads::settle(const Permit& permit, std::size_t& charged, const container::ReadOutcome& outcome) {
+    if (!permit.tenant || outcome.status == container::ReadStatus::kNotCached) return;
+    limits::Rate& rate = permit.budget().read;
+    rate.refund(std::exchange(charged, 0));
+    rate.charge(size_of(outcome), shared_.runtime.clock.now());
 }
 
 void SegmentReads::answer_soon() {

@@ -9,15 +9,20 @@
 #include <chrono>
 #include <cstddef>
 #include <list>
+#include <memory>
 #include <utility>
 
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "common/transport/connection.h"
 #include "segmentstore/server/answers.h"
+#include "segmentstore/server/permit.h"
 #include "segmentstore/server/session_shared.h"
 
 namespace millrace::segmentstore {
+
+// The bytes that a read delivers.
+std::size_t size_of(const container::ReadOutcome& outcome);
 
 class ReadAnswers {
 public:
@@ -42,8 +47,8 @@ public:
     SegmentReads(SessionShared& shared, transport::Connection& connection, ReadAnswers& answers, Gate& gate)
         : shared_{shared}, connection_{connection}, answers_{answers}, gate_{gate} {}
 
-    // Answers at once if it can.
-    void read(const ContainerHandle& container, const Asked& asked, std::size_t limit);
+    // Answers at once if it can. REQUIRES: the permit's tenant, if any, was charged for `limit` bytes.
+    void read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit);
 
     bool empty() const { return waiting_.empty() && readable_.empty() && uncached_.empty(); }
     bool have_room() const {
@@ -57,6 +62,10 @@ public:
     void clear();
 
 private:
+    struct Terms {
+        Permit permit;
+        std::size_t charged = 0;
+    };
     struct Read final : container::WaitingReader {
         Read(SegmentReads& its_reads, ContainerHandle its_container, container::ReadCursor its_cursor,
              std::size_t its_limit, wire::RequestId its_request)
@@ -74,11 +83,14 @@ private:
         std::size_t limit;
         wire::RequestId request;
         std::list<Read>::iterator place;
+        std::unique_ptr<Terms> terms;  // null without security and limits
     };
 
     // Moves a read from readable_ to waiting_ or uncached_.
     void put_by(Read& read, container::ReadStatus status);
     bool answer(const Read& read, container::ReadOutcome& outcome);
+    // Corrects the charge to the bytes that the outcome delivers. A read that waits at the end of a segment is free.
+    void settle(const Permit& permit, std::size_t& charged, const container::ReadOutcome& outcome);
     void answer_soon();
     Task<void> answer_readable();
     Task<void> read_back();

@@ -9,6 +9,7 @@
 #include "common/telemetry/log.h"
 #include "segmentstore/server/segment_store_impl.h"
 #include "segmentstore/server/store_format.h"
+#include "segmentstore/server/stored_meter.h"
 
 namespace millrace::segmentstore {
 
@@ -142,7 +143,10 @@ SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options,
               options_.send_queue_bytes,
               options_.first_frame_limit,
               options_.incomplete_limit,
-              options_.stall_limit} {}
+              options_.stall_limit,
+              options_.tokens.get(),
+              options_.is_node,
+              options_.limits != nullptr ? &options_.limits->tenants() : nullptr} {}
 
 SegmentStoreImpl::~SegmentStoreImpl() { MR_CHECK(sessions_.empty()); }
 
@@ -267,6 +271,8 @@ void SegmentStoreImpl::make_host() {
 
 Task<Result<void>> SegmentStoreImpl::listen() {
     MR_CO_TRY(listener_, co_await runtime_.network.listen(options_.listen));
+    // The first round runs before the first append, so a restart gives a full scope no room.
+    if (options_.limits != nullptr) background_.spawn(runtime_.executor, [this] { return watch_stored_bytes(); });
     listener_gate_.spawn(runtime_.executor, [this] { return accept_loop(); });
     background_.spawn(runtime_.executor, [this] { return watch_space(); });
     housekeeping();
@@ -353,6 +359,13 @@ Task<void> SegmentStoreImpl::watch_space() {
     }
 }
 
+Task<void> SegmentStoreImpl::watch_stored_bytes() {
+    while (!closing_) {
+        const auto pause = co_await measure_stored_bytes(runtime_.clock, containers_, *options_.limits);
+        if (!closing_) co_await closed_.wait_until(runtime_.clock, runtime_.clock.now() + pause);
+    }
+}
+
 std::string SegmentStoreImpl::journal_trouble() const { return logs_->trouble(); }
 
 std::string SegmentStoreImpl::halted() const { return host_->halted(); }
@@ -381,7 +394,7 @@ Task<void> SegmentStoreImpl::accept_loop() {
             co_await sleep_for(runtime_.clock, kAcceptRetry);  // after errors such as too many open files
             continue;
         }
-        if (sessions_.size() >= options_.connections_max) {
+        if (!make_room_for_connection()) {
             metrics_.connections_refused.add();
             if (const auto dropped = refused_.line()) {
                 MR_LOG_WARN("connection refused: too many", {"peer", stream.value()->peer()},
@@ -391,6 +404,13 @@ Task<void> SegmentStoreImpl::accept_loop() {
         }
         start_session(std::move(stream).value());
     }
+}
+
+bool SegmentStoreImpl::make_room_for_connection() {
+    if (sessions_.size() < options_.connections_max) return true;
+    if (!shared_.access.evict_one(runtime_.clock.now())) return false;
+    metrics_.refused(Refusal::kEvicted).add();
+    return true;
 }
 
 void SegmentStoreImpl::start_session(std::unique_ptr<ByteStream> stream) {

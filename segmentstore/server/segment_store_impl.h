@@ -69,6 +69,9 @@ private:
     void start_session(std::unique_ptr<ByteStream> stream);
     void housekeeping();
     Task<void> watch_space();
+    Task<void> watch_stored_bytes();
+    // Whether another connection fits, perhaps in the place of one without a valid token.
+    bool make_room_for_connection();
     void on_journal_failed(Error error);
 
     const Runtime runtime_;

@@ -36,6 +36,13 @@ ServerMetrics::ServerMetrics()
       queued_bytes_{telemetry::gauge("millrace_segmentstore_unsent_bytes", "Bytes waiting to be sent")},
       idle_buffer_bytes_{
           telemetry::gauge("millrace_segmentstore_idle_buffer_bytes", "Bytes of receive buffers kept for reuse")} {
+    constexpr std::array kRefusals{"no_token", "invalid", "expired", "denied", "not_a_node", "expelled", "evicted"};
+    static_assert(kRefusals.size() == std::tuple_size_v<decltype(refusals_)>);
+    for (std::size_t i = 0; i < kRefusals.size(); ++i) {
+        refusals_[i] = &telemetry::counter("millrace_segmentstore_access_refused_total",
+                                           "Requests and connections refused for lack of a valid token",
+                                           {{"reason", kRefusals[i]}});
+    }
     for (std::size_t i = 0; i < transport::kEndReasons; ++i) {
         connections_ended_[i] =
             &telemetry::counter("millrace_segmentstore_connections_ended_total", "Connections that ended, by reason",

@@ -10,8 +10,13 @@
 
 namespace millrace::segmentstore {
 
+// Why the data port refuses a request or a connection when security is on.
+enum class Refusal : std::uint8_t { kNoToken, kInvalid, kExpired, kDenied, kNotANode, kExpelled, kEvicted };
+
 struct ServerMetrics {
     ServerMetrics();
+
+    telemetry::Counter& refused(Refusal reason) { return *refusals_[static_cast<std::size_t>(reason)]; }
 
     telemetry::Gauge& connections;
     telemetry::Counter& connections_accepted;
@@ -31,6 +36,7 @@ struct ServerMetrics {
     void count(const transport::ConnectionResources& connections);
 
 private:
+    std::array<telemetry::Counter*, 7> refusals_{};
     std::array<telemetry::Counter*, transport::kEndReasons> connections_ended_{};
     telemetry::Counter& received_bytes_;
     telemetry::Counter& sent_bytes_;

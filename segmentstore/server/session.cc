@@ -2,7 +2,7 @@
 //
 // Decodes a connection's frames into requests, and closes the connection. The request handlers are in
 // session_appends.cc, session_segments.cc, session_merges.cc, session_tables.cc and session_reads.cc.
-// session_replies.cc sends the replies.
+// session_permits.cc checks tokens and limits, and session_replies.cc sends the replies.
 #include "segmentstore/server/session.h"
 
 #include <algorithm>
@@ -84,8 +84,15 @@ Task<void> Session::serve_frames() {
                 co_await held_.wait_until_fewer();
                 room_seen_ = 0;
             }
+            if (limits_.must_pause()) {
+                store_run();
+                connection_.expect_more(nullptr);
+                co_await limits_.pause();
+                room_seen_ = 0;
+            }
         }
         store_run();
+        access_.count_frames(run->size());
         connection_.expect_more(assembler_.block_open() ? "an append block" : nullptr);
     }
 }
@@ -103,6 +110,13 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
     store_run();
     // Refuse unsupported requests regardless of their other fields.
     if (const auto request = unsupported_request(frame)) {
+        if (shared_.tokens != nullptr) {
+            MR_TRY(const auto message, wire::decode_as<wire::LocateOffset>(frame.payload, memory));
+            if (auto permit = permit_for(frame.type, message.segment, message.delegation_token); !permit) {
+                refuse_request({message.request_id, message.segment}, permit.error());
+                return ok();
+            }
+        }
         wire::OperationUnsupported answer;
         answer.request_id = request->request_id;
         answer.operation_name = request->name;
@@ -124,7 +138,14 @@ const std::string& concerned(const wire::CreateTransientSegment& message) { retu
 const std::string& concerned(const wire::MergeSegments& message) { return message.target; }
 const std::string& concerned(const wire::MergeSegmentsBatch& message) { return message.target; }
 
-// The memory that a held request takes beyond its struct and its segment's name.
+template <class M>
+std::span<const std::string> sources_of(const M&) {
+    return {};
+}
+std::span<const std::string> sources_of(const wire::MergeSegments& message) { return {&message.source, 1}; }
+std::span<const std::string> sources_of(const wire::MergeSegmentsBatch& message) { return message.sources; }
+
+// The memory that a held request takes beyond its struct, its segment's name and its token.
 template <class M>
 std::size_t extra_bytes(const M& message) {
     return tables::payload_bytes(message);
@@ -143,64 +164,73 @@ std::size_t extra_bytes(const wire::MergeSegmentsBatch& message) {
 template <class M>
 Session::Next Session::admit(M message) {
     constexpr Access access = access_of(M::kType);
-    // The handlers of merges check their sources.
     if constexpr ((access.resource == Resource::kSegment || access.resource == Resource::kMerge) &&
                   !std::is_same_v<M, wire::SetupAppend>) {
         static_assert(access.permission != Permission::kNone);
         const std::string& segment = concerned(message);
-        if (refuse_access(access.permission, segment, message.delegation_token, message.request_id)) return ok();
+        const Result<Permit> permit = permit_for(M::kType, segment, message.delegation_token, sources_of(message));
+        if (!permit) {
+            refuse_request({message.request_id, segment}, permit.error());
+            return ok();
+        }
+        limits::Cost cost;
+        if constexpr (std::is_same_v<M, wire::ReadSegment>) {
+            cost.read = read_limit(message, *permit);
+        } else if constexpr (std::is_constructible_v<tables::Request, M>) {
+            // The size of a table's reply is unknown until it is sent, so a read only waits for earlier debts.
+            if constexpr (access.permission == Permission::kRead)
+                cost.read = 1;
+            else if (permit->tenant)
+                cost.written = tables::data_bytes(message);
+        }
         const ContainerId place = shared_.containers.container_of(segment);
-        if (held_.has_to_wait(M::kType, place)) {
-            const std::size_t bytes = sizeof message + segment.size() + extra_bytes(message);
-            held_.hold(M::kType, place, bytes, [this, place, held = std::move(message)](bool refused) mutable {
-                if (refused || !shared_.containers.find(place))
-                    send_wrong_host(concerned(held), held.request_id);
-                else
-                    (void)on(std::move(held));
-            });
+        const bool is_paid = limits_.try_take(M::kType, *permit, cost);
+        if (!is_paid || held_.has_to_wait(M::kType, place)) {
+            const std::size_t bytes =
+                sizeof message + segment.size() + message.delegation_token.size() + extra_bytes(message);
+            wait({M::kType, place, bytes, *permit, cost, is_paid},
+                 [this, place, permit = *permit, held = std::move(message)](bool refused) mutable {
+                     if (permit.has_expired(shared_.runtime.clock))
+                         refuse_request({held.request_id, concerned(held)}, access_.expired());
+                     else if (refused || !shared_.containers.find(place))
+                         send_wrong_host(concerned(held), held.request_id);
+                     else
+                         (void)serve(std::move(held), permit);
+                 });
             return ok();
         }
         if (!shared_.containers.find(place)) {
             send_wrong_host(segment, message.request_id);
             return ok();
         }
+        return serve(std::move(message), *permit);
     } else {
-        // Requests about the whole store are not offered yet. They will need a check of their own here.
+        // Requests about the whole store are not offered. They would need a check of their own here.
         static_assert(!requires { message.delegation_token; } || access.resource == Resource::kStore ||
                       std::is_same_v<M, wire::SetupAppend>);
+        return on(std::move(message));
     }
-    return on(std::move(message));
 }
 
-bool Session::refuse_access(Permission needed, const std::string& segment, const std::string& token,
-                            wire::RequestId request) {
-    wire::AuthTokenCheckFailed refusal;
-    refusal.request_id = request;
-    refusal.error_code = kTokenCheckFailed;
-    if (!principal_ || token != token_) {
-        auto verified = shared_.tokens->verify(token);
-        principal_ = verified ? std::move(verified).value() : nullptr;
-        token_ = token;
-    }
-    if (principal_) {
-        const auto expires = principal_->expires();
-        if (expires && *expires <= shared_.runtime.clock.wall_now()) {
-            refusal.error_code = kTokenExpired;
-        } else if (principal_->may(needed, segment)) {
-            return false;
+template <class M>
+Session::Next Session::serve(M message, const Permit& permit) {
+    if constexpr (std::is_same_v<M, wire::UpdateTableEntries> || std::is_same_v<M, wire::CreateTransientSegment>) {
+        if (permit.is_full()) {
+            refuse_request({message.request_id, concerned(message)}, full_error(permit));
+            return ok();
         }
     }
-    send_message(refusal);
-    return true;
+    if constexpr (std::is_constructible_v<tables::Request, M>)
+        return on_table(std::move(message), permit);
+    else if constexpr (std::is_same_v<M, wire::ReadSegment>)
+        return on(std::move(message), permit);
+    else
+        return on(std::move(message));
 }
 
 template <class Other>
-Session::Next Session::on(Other message) {
-    if constexpr (std::is_constructible_v<tables::Request, Other>) {
-        return on_table(std::move(message));
-    } else {
-        return Error{ErrorCode::kBadRequest, wire::to_string(wire::type_of(message)) + " is not for a server"};
-    }
+Session::Next Session::on(Other) {
+    return Error{ErrorCode::kBadRequest, wire::to_string(Other::kType) + " is not for a server"};
 }
 
 Session::Next Session::on(wire::Hello message) {
@@ -240,6 +270,7 @@ void Session::stop_intake() {
 void Session::wake() {
     fewer_replies_.notify_all();
     if (!draining_ && !connection_.over()) return;
+    limits_.stop();
     held_.stop();
     reads_.stop();
     late_.stop();

@@ -27,9 +27,10 @@
 #include "common/wire/messages.h"
 #include "segmentstore/server/answers.h"
 #include "segmentstore/server/append_run.h"
+#include "segmentstore/server/connection_access.h"
+#include "segmentstore/server/connection_limits.h"
 #include "segmentstore/server/held_requests.h"
 #include "segmentstore/server/late_answers.h"
-#include "segmentstore/server/principal.h"
 #include "segmentstore/server/reply_queue.h"
 #include "segmentstore/server/segment_reads.h"
 #include "segmentstore/server/session_shared.h"
@@ -80,9 +81,9 @@ private:
     Next admit(M message);
     template <class M>
     Next decode_and_admit(const transport::FrameView& frame, const Bytes& memory);
-    // Refuses the request if its token lacks the permission. Returns true if it refused.
-    bool refuse_access(Permission needed, const std::string& segment, const std::string& token,
-                       wire::RequestId request);
+    // Passes a permitted request to its handler, unless it would add to a scope that is full.
+    template <class M>
+    Next serve(M message, const Permit& permit);
     Next on(wire::Hello message);
     Next on(wire::KeepAlive message);
     Next on(wire::Padding message);
@@ -119,7 +120,7 @@ private:
                         wire::RequestId request, bool again);
     // Stores the batched appends. Call this before any other request, which must see them, and before any wait.
     void store_run();
-    Next on(wire::ReadSegment message);
+    Next on(wire::ReadSegment message, const Permit& permit);
     Next on(wire::GetStreamSegmentInfo message);
     Next on(wire::CreateSegment message);
     Next on(wire::SealSegment message);
@@ -129,7 +130,7 @@ private:
     Next on(wire::GetSegmentAttribute message);
     Next on(wire::UpdateSegmentAttribute message);
     template <class Other>
-    Next on(Other message);  // handles table requests, and rejects reply frames from a client
+    Next on(Other message);  // rejects frames that clients may not send
 
     // The container of a segment. REQUIRES: it serves here, which admit() ensures.
     const ContainerHandle& container_for(const std::string& segment) const;
@@ -182,19 +183,44 @@ private:
     // Refuses the request if the segment name is too long or internal. Returns true if it refused.
     bool refuse_name(const std::string& segment, wire::RequestId request);
 
+    // Defined in session_permits.cc.
+    // Checks the token for the segment and for the sources of a merge, and counts the connection for the scope.
+    // Errors: those of ConnectionAccess::check() and ConnectionLimits::join().
+    Result<Permit> permit_for(wire::FrameType type, const std::string& segment, const std::string& token,
+                              std::span<const std::string> sources = {});
+    // Returns false if it has refused the set-up.
+    bool permit_writer(SessionWriter& writer, const wire::SetupAppend& message);
+    // Sends an error of permit_for() or full_error().
+    void refuse_request(const Asked& asked, const Error& error);
+    Error full_error(const Permit& permit);
+    // REQUIRES: the writer's permit has expired, or its scope is full.
+    void refuse_append(const std::shared_ptr<SessionWriter>& writer, const Stored& stored);
+    struct Waiting {
+        wire::FrameType type;
+        ContainerId place;
+        std::size_t bytes;  // of memory
+        const Permit& permit;
+        limits::Cost cost;
+        bool is_paid;  // the result of ConnectionLimits::try_take()
+    };
+    // Holds a request until first its scope's rates and then its container let it run.
+    void wait(Waiting request, HeldRequests::Answer answer);
+    static std::size_t read_limit(const wire::ReadSegment& message, const Permit& permit);
+
     // Defined in session_merges.cc.
     Next on(wire::CreateTransientSegment message);
     Next on(wire::MergeSegments message);
     Next on(wire::MergeSegmentsBatch message);
     // Refuses the merge if it may not use this source. Returns true if it refused.
-    bool refuse_source(const Asked& target, const std::string& source, const std::string& token);
+    bool refuse_source(const Asked& target, const std::string& source);
     Next refuse_merge(const ContainerHandle& container, const container::MergeOutcome& outcome, const Asked& asked);
     // Deletes the segment if this connection created it as a transient one.
     void abandon_transient(const std::string& name);
 
     // Defined in session_tables.cc.
-    Next on_table(tables::Request request);
-    void send_table_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer);
+    Next on_table(tables::Request request, const Permit& permit);
+    void send_table_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer,
+                           const Permit& permit);
     // Like refuse_name(), but also refuses table segments. Use it for requests that treat a segment as bytes.
     bool refuse_non_stream(const std::string& segment, wire::RequestId request);
 
@@ -238,10 +264,6 @@ private:
     Signal fewer_replies_;
     std::set<std::string> transients_;  // transient segments that this session created and has not merged yet
 
-    // The principal and the token of the latest request.
-    std::shared_ptr<const Principal> principal_;
-    std::string token_;
-
     bool finished_ = false;  // no reply may be queued any more
     bool draining_ = false;  // the session discards incoming frames
     bool ending_ = false;    // end_after_drain() is in progress
@@ -249,6 +271,8 @@ private:
     HeldRequests held_{shared_, *this, gate_};
     SegmentReads reads_{shared_, connection_, *this, gate_};
     LateAnswers late_{shared_, gate_};
+    ConnectionLimits limits_{shared_, connection_, *this, gate_};
+    ConnectionAccess access_{shared_, connection_, [this] { end_after_drain(); }};
 };
 
 }  // namespace millrace::segmentstore

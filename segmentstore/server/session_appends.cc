@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "segmentstore/container/transient.h"
-#include "segmentstore/server/access.h"
 #include "segmentstore/server/session.h"
 
 namespace millrace::segmentstore {
@@ -16,11 +15,22 @@ namespace {
 // The maximum number of pieces in one append; see wire::AppendData.
 constexpr std::size_t kMaxPieces = 3;
 
-// Whether the session may pass on a piece without copying it. A slice pins its whole receive buffer or frame (up to
-// `frame_bytes`) while it waits for the log. The container copies small pieces itself.
-bool may_wait(const Bytes& piece, std::size_t frame_bytes) {
+// A slice pins its whole receive buffer or frame (up to `frame_bytes`) while it waits.
+bool pins_little(const Bytes& piece, std::size_t frame_bytes) {
     const std::size_t pinned = std::max(frame_bytes, transport::ConnectionOptions{}.receive_buffer_bytes);
-    return piece.size() >= pinned / Session::kMaxPinned || piece.size() < container::Container::kCopiedBelow;
+    return piece.size() >= pinned / Session::kMaxPinned;
+}
+
+// Whether the session may pass on a piece without copying it. The container copies small pieces itself.
+bool may_wait(const Bytes& piece, std::size_t frame_bytes) {
+    return pins_little(piece, frame_bytes) || piece.size() < container::Container::kCopiedBelow;
+}
+
+wire::AppendData unpinned(const wire::AppendData& data, std::size_t frame_bytes) {
+    wire::AppendData copy;
+    for (const Bytes& piece : data.pieces())
+        copy.add(pins_little(piece, frame_bytes) ? piece : Bytes::copy_of(piece.view()));
+    return copy;
 }
 
 }  // namespace
@@ -45,9 +55,14 @@ Session::Next Session::on(wire::SetupAppend message) {
     writer->place = shared_.containers.container_of(message.segment);
     // The writer's later appends belong to the new set-up, even while the set-up request is held.
     const std::shared_ptr<SessionWriter> previous = std::exchange(writers_[message.writer_id], writer);
-    if (held_.has_to_wait(wire::SetupAppend::kType, writer->place)) {
-        held_.hold(wire::SetupAppend::kType, writer->place, sizeof message + message.segment.size(),
-                   [this, writer, previous, message](bool refused) { set_up(writer, previous, message, refused); });
+    constexpr wire::FrameType kType = wire::SetupAppend::kType;
+    // A refused set-up waits for nothing. The session drops the appends that follow it.
+    const bool is_permitted = permit_writer(*writer, message);
+    const bool is_paid = limits_.try_take(kType, writer->permit, {});
+    if (is_permitted && (!is_paid || held_.has_to_wait(kType, writer->place))) {
+        const std::size_t bytes = sizeof message + message.segment.size() + message.delegation_token.size();
+        wait({kType, writer->place, bytes, writer->permit, {}, is_paid},
+             [this, writer, previous, message](bool refused) { set_up(writer, previous, message, refused); });
     } else {
         set_up(writer, previous, message, false);
     }
@@ -61,12 +76,10 @@ void Session::set_up(const std::shared_ptr<SessionWriter>& writer, const std::sh
         release(*previous);
         previous->failed = true;
     }
-    if (writer->failed) return;  // the writer was turned away while this set-up was held
-    // Check access here, so that the session drops the appends that follow a refused set-up.
-    constexpr Permission kNeeded = access_of(wire::SetupAppend::kType).permission;
-    if (refuse_access(kNeeded, message.segment, message.delegation_token, message.request_id)) {
+    if (writer->failed) return;  // the set-up was refused, or the writer was turned away while it was held
+    if (writer->permit.has_expired(shared_.runtime.clock)) {
         writer->failed = true;
-        return;
+        return refuse_request({message.request_id, message.segment}, access_.expired());
     }
     if (!refused) writer->container = shared_.containers.find(writer->place);
     if (!writer->container) return refuse_set_up(*writer, message.request_id, "");
@@ -146,19 +159,22 @@ void Session::take(wire::FrameType type, wire::Append append, std::size_t frame_
         MR_CHECK(found != writers_.end() && found->second->set_up == append.writer);
         recent_ = found->second;
     }
-    if (!has_to_wait(type, *recent_)) return store(recent_, append, frame_bytes);
-    if (recent_->failed) return;
-    store_run();
+    if (recent_->failed) return;  // the client must set up again
     const std::size_t bytes = append.data.size();
-    held_.hold(type, recent_->place, bytes,
-               [this, writer = recent_, held = std::move(append), frame_bytes](bool refused) {
-                   if (refused) {
-                       if (!writer->failed) turn_away(*writer, held.request_id, kStoppedMessage);
-                       return;
-                   }
-                   store(writer, held, frame_bytes);
-                   store_run();
-               });
+    const limits::Cost cost{.written = bytes};
+    const bool is_paid = limits_.try_take(type, recent_->permit, cost);
+    if (is_paid && !has_to_wait(type, *recent_)) return store(recent_, append, frame_bytes);
+    store_run();
+    if (!is_paid) append.data = unpinned(append.data, frame_bytes);
+    wait({type, recent_->place, bytes, recent_->permit, cost, is_paid},
+         [this, writer = recent_, held = std::move(append), frame_bytes](bool refused) {
+             if (refused) {
+                 if (!writer->failed) turn_away(*writer, held.request_id, kStoppedMessage);
+                 return;
+             }
+             store(writer, held, frame_bytes);
+             store_run();
+         });
 }
 
 bool Session::has_to_wait(wire::FrameType type, const SessionWriter& writer) {
@@ -205,6 +221,8 @@ void Session::store(const std::shared_ptr<SessionWriter>& writer, const Stored& 
     // Drop appends that follow an error reply. The client must set up again.
     if (writer->failed) return;
     if (!writer->container) return turn_away(*writer, stored.first_request, kStoppedMessage);
+    const Permit& permit = writer->permit;
+    if (permit.has_expired(shared_.runtime.clock) || permit.is_full()) return refuse_append(writer, stored);
     container::AppendOutcome outcome;
     if (shared_.credits.reserve_available()) {
         outcome = writer->container->append(writer->handle, stored.events, stored.pieces, stored.expected_offset);
@@ -212,6 +230,9 @@ void Session::store(const std::shared_ptr<SessionWriter>& writer, const Stored& 
         outcome.status = container::Status::kFull;
     }
     if (outcome.status != container::Status::kOk) return refuse(writer, stored, outcome);
+    if (permit.tenant) {
+        for (const Bytes& piece : stored.pieces) permit.tenant->added.add(piece.size(), permit.is_state);
+    }
     writer->queue->add_ack(outcome.depends_on, writer, stored.events.last, outcome.length_after, stored.last_request,
                            stored.expected_offset.has_value());
     flush_or_listen(*writer->queue);

@@ -85,10 +85,8 @@ void Session::abandon_transient(const std::string& name) {
     if (container) container->abandon(std::move(owned.value()));
 }
 
-bool Session::refuse_source(const Asked& target, const std::string& source, const std::string& token) {
-    if (refuse_access(Permission::kReadUpdate, source, token, target.request) ||
-        refuse_non_stream(source, target.request))
-        return true;
+bool Session::refuse_source(const Asked& target, const std::string& source) {
+    if (refuse_non_stream(source, target.request)) return true;
     if (shared_.containers.container_of(source) == shared_.containers.container_of(target.segment)) return false;
     send_message(cannot_merge(target, "'" + source + "' belongs to another container than the target"));
     return true;
@@ -113,9 +111,7 @@ Session::Next Session::refuse_merge(const ContainerHandle& container, const cont
 
 Session::Next Session::on(wire::MergeSegments message) {
     const Asked asked{message.request_id, message.target};
-    if (refuse_non_stream(message.target, message.request_id) ||
-        refuse_source(asked, message.source, message.delegation_token))
-        return ok();
+    if (refuse_non_stream(message.target, message.request_id) || refuse_source(asked, message.source)) return ok();
     const auto changes = to_changes(message.attribute_updates);
     if (!changes) {
         send_message(cannot_merge(asked, changes.error().detail()));
@@ -141,7 +137,7 @@ Session::Next Session::on(wire::MergeSegmentsBatch message) {
     const Asked asked{message.request_id, message.target};
     std::size_t names_bytes = 0;
     for (const std::string& source : message.sources) {
-        if (refuse_source(asked, source, message.delegation_token)) return ok();
+        if (refuse_source(asked, source)) return ok();
         names_bytes += source.size();
     }
     if (names_bytes > kMaxSourceNamesBytes) {

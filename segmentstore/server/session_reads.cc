@@ -24,11 +24,10 @@ Bytes joined(const container::ReadOutcome& outcome) {
 
 }  // namespace
 
-Session::Next Session::on(wire::ReadSegment message) {
+Session::Next Session::on(wire::ReadSegment message, const Permit& permit) {
     if (refuse_non_stream(message.segment, message.request_id)) return ok();
-    const auto limit = static_cast<std::size_t>(
-        std::clamp<std::int64_t>(message.suggested_length, kMinReadBytes, static_cast<std::int64_t>(kMaxReadBytes)));
-    reads_.read(container_for(message.segment), {message.request_id, message.segment, message.offset}, limit);
+    reads_.read(container_for(message.segment), {message.request_id, message.segment, message.offset},
+                read_limit(message, permit), permit);
     return ok();
 }
 
@@ -70,8 +69,7 @@ bool Session::answer_read(const ContainerHandle& container, const Asked& asked, 
 }
 
 void Session::send_read_data(const Asked& asked, container::ReadOutcome& outcome) {
-    std::size_t bytes = outcome.data.size();
-    for (const Bytes& piece : outcome.more) bytes += piece.size();
+    const std::size_t bytes = size_of(outcome);
     wire::SegmentRead reply;
     reply.segment = asked.segment;
     reply.offset = asked.offset;

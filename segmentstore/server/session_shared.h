@@ -11,12 +11,15 @@
 #include <string>
 
 #include "common/base/result.h"
+#include "common/limits/tenants.h"
 #include "common/runtime/runtime.h"
 #include "common/transport/connection_options.h"
 #include "segmentstore/container/admission.h"
+#include "segmentstore/server/connection_access.h"
 #include "segmentstore/server/container_directory.h"
 #include "segmentstore/server/deleted_names.h"
 #include "segmentstore/server/principal.h"
+#include "segmentstore/server/recent_keys.h"
 #include "segmentstore/server/segment_store.h"
 #include "segmentstore/server/server_metrics.h"
 #include "segmentstore/server/throttle.h"
@@ -45,8 +48,14 @@ struct SessionShared {
     std::chrono::nanoseconds incomplete_limit = SegmentStoreOptions{}.incomplete_limit;
     std::chrono::nanoseconds stall_limit = SegmentStoreOptions{}.stall_limit;
 
-    // Verifies the delegation tokens of requests.
-    const TokenVerifier* tokens = &accept_everybody();
+    const TokenVerifier* tokens = nullptr;  // null if security is off
+    std::function<bool(const ByteStream&)> is_node = nullptr;
+    limits::Tenants* tenants = nullptr;  // null if scopes have no limits
+
+    SharedAccess access{RateLimit{runtime.clock}};
+    RecentKeys expired_set_ups{};
+    RecentKeys writers_without_room{};  // writers whose append exceeded their scope's limit on stored bytes
+    std::size_t delayed_bytes = 0;      // the size of the requests of all connections that wait for a rate
 
     // The store-wide limit on waiting reads; see SegmentReads::kWaitingAlways. Each read takes about 200 bytes.
     std::size_t waiting_reads_max = 500'000;

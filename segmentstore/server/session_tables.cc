@@ -22,10 +22,13 @@ std::size_t weight_of(const tables::Request& request) {
 
 }  // namespace
 
-Session::Next Session::on_table(tables::Request request) {
+Session::Next Session::on_table(tables::Request request, const Permit& permit) {
     const std::string& segment = tables::segment_of(request);
     if (refuse_name(segment, tables::id_of(request))) return ok();
     const ContainerHandle& container = container_for(segment);
+    // This also counts replaced values, until the store next measures the table.
+    if (permit.tenant && std::holds_alternative<wire::UpdateTableEntries>(request))
+        permit.tenant->added.add(tables::data_bytes(request), permit.is_state);
     tables::Tables* const its_tables = shared_.containers.tables_of(container->id());
     if (its_tables == nullptr) {
         wire::OperationUnsupported refusal;
@@ -33,23 +36,23 @@ Session::Next Session::on_table(tables::Request request) {
         refusal.operation_name = "table segments";
         send_message(refusal);
     } else if (std::optional<tables::Answer> answer = its_tables->answer_now(request)) {
-        send_table_answer(container, request, std::move(*answer));
+        send_table_answer(container, request, std::move(*answer), permit);
     } else {
         MR_TRY(Gate::Pass pass, gate_.enter());
         const std::size_t weight = weight_of(request);
         queued_table_weight_ += weight;
-        auto done = [this, container, weight, pass = std::move(pass)](const auto& asked, tables::Answer late) {
+        auto done = [this, container, weight, permit, pass = std::move(pass)](const auto& asked, tables::Answer late) {
             queued_table_weight_ -= weight;
             fewer_replies_.notify_all();
-            if (!finished_) send_table_answer(container, asked, std::move(late));
+            if (!finished_) send_table_answer(container, asked, std::move(late), permit);
         };
         its_tables->enqueue(std::move(request), std::move(done));
     }
     return ok();
 }
 
-void Session::send_table_answer(const ContainerHandle& container, const tables::Request& request,
-                                tables::Answer answer) {
+void Session::send_table_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer,
+                                const Permit& permit) {
     Asked asked{tables::id_of(request), tables::segment_of(request)};
     if (answer.status == container::Status::kStopped) return refuse_stopped(asked);
     if (answer.status != container::Status::kOk) {
@@ -57,6 +60,8 @@ void Session::send_table_answer(const ContainerHandle& container, const tables::
         if (const auto* keys = std::get_if<wire::RemoveTableKeys>(&request)) asked.offset = keys->table_segment_offset;
         answer.frame = error_frame(answer.status, asked);
     }
+    if (permit.tenant && !tables::changes_keys(request))
+        permit.budget().read.charge(answer.frame.size(), shared_.runtime.clock.now());
     reply_frame(container, answer.depends_on, std::move(answer.frame), asked);
 }
 

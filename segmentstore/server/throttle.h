@@ -21,6 +21,8 @@
 namespace millrace::segmentstore {
 
 bool adds_to_log(wire::FrameType type);
+// Whether a request must not overtake others of its kind. A set-up must stay behind the appends of the same writer.
+inline bool keeps_order(wire::FrameType type) { return adds_to_log(type) || type == wire::FrameType::kSetupAppend; }
 
 class Throttle {
 public:

@@ -45,6 +45,16 @@ void for_each_key(const Message& message, const Visit& visit) {
     }
 }
 
+// The size of the keys and values of a message.
+template <class Message>
+std::size_t data_bytes(const Message& message) {
+    std::size_t bytes = 0;
+    for_each_key(message, [&bytes](const wire::TableKey& key, std::string_view value) {
+        bytes += key.key.size() + value.size();
+    });
+    return bytes;
+}
+
 // The memory that the keys and values of a message hold.
 template <class Message>
 std::size_t payload_bytes(const Message& message) {

@@ -31,6 +31,12 @@ Task<void> Tables::close() {
 
 bool Tables::is_open() const { return state_ && !opening_ && !state_->failure(); }
 
+std::optional<std::int64_t> Tables::bytes_of(const container::Segment& table) const {
+    if (is_open()) return state_->table(table.key.number()).bytes;
+    if (!Archive::exists_in(container_)) return 0;
+    return std::nullopt;
+}
+
 std::string Tables::trouble() const { return open_error_ ? open_error_->detail() : std::string{}; }
 
 Call Tables::call_for(const Request& request) {

@@ -37,6 +37,9 @@ public:
     // `done` is called once, never inside this call. The caller limits how much it enqueues.
     void enqueue(Request request, Done done);
 
+    // The size of a table's keys and values. Empty while the tables are not open.
+    std::optional<std::int64_t> bytes_of(const container::Segment& table) const;
+
     // Describes why the tables fail to open. Empty if they are healthy.
     std::string trouble() const;
 
