@@ -41,9 +41,12 @@ public:
     // The error names the file and the cause: it is missing, is not PEM, holds an encrypted key, the key does not match
     // the certificate, or the certificate has expired.
     static Task<Result<std::shared_ptr<Credentials>>> load(Runtime runtime, Files files);
-    // Like load(), for text that is already in memory. If `files` names where it came from, errors and reload() use
-    // those paths.
-    static Result<std::shared_ptr<Credentials>> from_pems(Pems pems, WallTime now, Files files = {});
+    // Like load(), for an owner that reads or makes the contents itself. `names` appear in errors only: reload() does
+    // nothing for these credentials.
+    static Result<std::shared_ptr<Credentials>> from_pems(Pems pems, WallTime now, const Files& names = {});
+    // Puts new contents in force, and returns whether they differ from the old ones. After an error the old ones stay
+    // in force, and trouble() reports it.
+    Result<bool> replace(Pems pems, WallTime now, const Files& names = {});
 
     // Reads the files again, on the disk's threads, and returns whether new contents took effect. After an error the
     // last good contents stay in force. Logs each change and each new error once. A server calls this about once a
@@ -61,9 +64,11 @@ public:
     std::shared_ptr<const Context> context() const;
 
 private:
-    explicit Credentials(Files files) : files_{std::move(files)} {}
+    Credentials() = default;
 
-    const Files files_;
+    Result<bool> note(Result<bool> outcome);
+
+    Files files_;  // only load() sets it
     mutable Mutex mutex_;
     std::shared_ptr<const Context> context_ MR_GUARDED_BY(mutex_);
     std::string failure_ MR_GUARDED_BY(mutex_);

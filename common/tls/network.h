@@ -3,7 +3,8 @@
 // A Network whose connections use TLS 1.2 or 1.3 over those of another Network. Thread rule: as Network.
 //
 // accept() returns only connections that completed the handshake; the listener logs and counts the others. Its streams
-// keep the contract of ByteStream, except that release() returns nothing.
+// keep the contract of ByteStream, except that release() returns nothing. If the socket is full, a stream holds up to
+// 64 KiB that try_write() has reported as written. end_writing() delivers those bytes, and close() drops them.
 //
 // connect() completes the handshake and verifies the server's chain and host name. It fails with kUnauthenticated if a
 // retry cannot help: a certificate was refused, or the server speaks plain text. In TLS 1.3 a client learns only at its
@@ -29,7 +30,7 @@ std::unique_ptr<Network> make_network(Runtime runtime, Options options);
 std::string peer_name(const ByteStream& stream);
 
 // Whether these first bytes from a peer begin a TLS record. A TLS listener answers plain text with such a record,
-// unless it recognises HTTP or gRPC and can explain itself in that protocol. Needs at least 3 bytes.
+// except that it answers HTTP/1 with an explanation in HTTP. Needs at least 3 bytes.
 bool looks_like_tls(ByteView first);
 
 // Registers this room's metrics before their first use.

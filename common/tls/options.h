@@ -23,6 +23,9 @@ struct Options {
     std::vector<std::string> server_names{};
     // connect() expects this name or address in the server's certificate. Empty means the endpoint's host.
     std::string host_name{};
+    // For a process that connects to itself: connect() accepts only the credentials' own certificate, whatever its
+    // authority and host names, and shows no client certificate.
+    bool expect_own_certificate = false;
 
     // Names a listener in the log and in metrics: "controller", "data", "http" or "ledger".
     std::string port{};
@@ -32,7 +35,7 @@ struct Options {
     // A handshake that takes longer fails, on either side.
     std::chrono::milliseconds handshake_limit = std::chrono::seconds{10};
     // A listener holds at most this many connections that accept() has not yet returned. One more evicts the oldest
-    // handshake of the address that has the most.
+    // handshake of the address that has the most, once that handshake has had a quarter of a second.
     std::size_t handshakes_max = 512;
 };
 

@@ -40,8 +40,11 @@ OUTSIDE = [
     (r"<openssl/", ("common/auth/", "common/tls/", "segmentstore/storage/s3/")),
     (r"<nlohmann/", ("cli/", "common/auth/", "common/telemetry/", "segmentstore/storage/s3/")),
     (r"<boost/beast/", ("common/telemetry/",)),
-    # Buffers are values; everything else of Asio is a seam's business.
-    (r"<boost/asio/(?!awaitable|any_io_executor|buffer\b)", ("common/runtime/", "tests/sim/")),
+    # Buffers and addresses are values; everything else of Asio is a seam's business.
+    (
+        r"<boost/asio/(?!awaitable|any_io_executor|buffer\b|ip/address\b)",
+        ("common/runtime/", "common/rpc/grpc/socket_stream.cc", "tests/sim/"),
+    ),
     (
         r"<(sys/(?!types)|netinet/|arpa/|netdb|fcntl|unistd|poll|liburing|thread\b|pthread)",
         (
