@@ -3,11 +3,15 @@
 
 namespace millrace::rpc {
 
+bool is_not_grpc(std::string_view library_text) {
+    return library_text.find("Failed parsing HTTP/2") != std::string_view::npos ||
+           library_text.find("http1.x") != std::string_view::npos;
+}
+
 std::string connect_failure(const std::string& address, std::string_view library_text) {
     const auto says = [&](std::string_view part) { return library_text.find(part) != std::string_view::npos; };
     if (says("Connection refused")) return "nothing listens at " + address + " (connection refused)";
-    if (says("Failed parsing HTTP/2") || says("http1.x"))
-        return "what listens at " + address + " does not speak gRPC; is it another port?";
+    if (is_not_grpc(library_text)) return "what listens at " + address + " does not speak gRPC; is it another port?";
     if (says("before receiving SETTINGS frame")) {
         return "what listens at " + address +
                " takes connections and says nothing; is it another port, or a server that hangs?";

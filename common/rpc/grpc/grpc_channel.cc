@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Calls fail fast while the server is unreachable, and the caller decides whether to retry. Meanwhile gRPC tries to
-// reconnect every 100 ms to 1 s.
+// reconnect every 100 ms to 1 s. With TLS, the next call reconnects (tls_routes.h).
 #include "common/rpc/grpc/grpc_channel.h"
 
 #include <grpcpp/client_context.h>
@@ -13,7 +13,9 @@
 #include "common/rpc/grpc/connect_failure.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/rpc/grpc/library.h"
+#include "common/rpc/grpc/relay.h"
 #include "common/rpc/grpc/route.h"
+#include "common/rpc/grpc/tls_routes.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 
@@ -73,11 +75,13 @@ Fate fate_of_call(const OutgoingCall& call) {
 
 class GrpcChannel final : public Channel {
 public:
-    GrpcChannel(Runtime runtime, std::shared_ptr<Poller> poller, Endpoint target, ChannelOptions options)
+    GrpcChannel(Runtime runtime, std::shared_ptr<Poller> poller, Endpoint target, const GrpcOptions& options)
         : runtime_{runtime},
           poller_{std::move(poller)},
           name_{target.to_string()},
-          routes_{runtime, std::move(target), options} {
+          target_{std::move(target)},
+          routes_{options.tls ? make_tls_routes(runtime, target_, options.channels, *options.tls)
+                              : std::make_unique<Routes>(runtime, target_, options.channels)} {
         redirect_library_log();
     }
 
@@ -96,28 +100,52 @@ public:
         const MonotonicTime begun = runtime_.clock.now();
         const grpc::Slice request{body};
         for (bool moved = false;; moved = true) {
-            MR_CO_TRY(const RoutePtr route, co_await routes_.find(deadline));
+            MR_CO_TRY(const RoutePtr route, co_await routes_->find(deadline));
+            if (gate_.closed()) co_return Error{ErrorCode::kCancelled, "the channel to " + name_ + " was closed"};
             const std::shared_ptr<OutgoingCall> done = co_await attempt(route, method, request, deadline, metadata);
             if (done->status.ok()) {
                 route->heard = runtime_.clock.now();
                 co_return channel_body(done->reply);
             }
             if (from_the_server(done->status)) route->heard = runtime_.clock.now();
-            if (!moved && certainly_never_left(done->status) && co_await routes_.replace(route, deadline)) continue;
+            if (!moved && certainly_never_left(done->status) && co_await routes_->replace(route, deadline)) continue;
+            if (std::optional<Error> refusal = co_await refusal_by_tls(route, done, deadline)) co_return *refusal;
             Error error = to_error(*done);
-            if (error.is(ErrorCode::kTimedOut) && route->heard < begun) routes_.distrust(route);
+            if (error.is(ErrorCode::kTimedOut) && route->heard < begun) routes_->distrust(route);
             co_return error;
         }
     }
 
     Task<void> close() override {
         gate_.shut();
-        routes_.close();
+        routes_->close();
         for (const std::shared_ptr<OutgoingCall>& outgoing : running_) outgoing->context.TryCancel();
         co_await gate_.close();
+        co_await routes_->drain();
     }
 
 private:
+    // gRPC reports every trouble with a connection as UNAVAILABLE. This finds the causes that a retry cannot mend.
+    Task<std::optional<Error>> refusal_by_tls(RoutePtr route, std::shared_ptr<OutgoingCall> call, Deadline deadline) {
+        if (call->status.error_code() != grpc::StatusCode::UNAVAILABLE) co_return std::nullopt;
+        if (!route->relay) {
+            if (!certainly_never_left(call->status) || !is_not_grpc(call->status.error_message()) ||
+                !co_await speaks_tls(runtime_, target_, deadline)) {
+                co_return std::nullopt;
+            }
+            co_return Error{ErrorCode::kUnauthenticated, "the server at " + name_ +
+                                                             " speaks TLS, and this client does not: use tls://" +
+                                                             name_ + " and name the server's CA file (tls-ca)"};
+        }
+        // gRPC cannot reopen this connection, for example after the server's GOAWAY.
+        if (!call->context.GetServerTrailingMetadata().contains(kAnsweredKey)) routes_->distrust(route);
+        // In TLS 1.3 a server refuses our certificate after our side of the handshake, and before it reads any call.
+        const std::optional<Error>& failure = route->relay->failure;
+        const bool refused =
+            failure && failure->is(ErrorCode::kUnauthenticated) && route->heard == MonotonicTime::min();
+        co_return refused ? failure : std::nullopt;
+    }
+
     Task<std::shared_ptr<OutgoingCall>> attempt(RoutePtr route, std::string method, grpc::Slice request,
                                                 Deadline deadline, Metadata metadata) {
         auto outgoing = std::make_shared<OutgoingCall>();
@@ -170,7 +198,8 @@ private:
     Runtime runtime_;
     std::shared_ptr<Poller> poller_;
     const std::string name_;
-    Routes routes_;
+    const Endpoint target_;
+    const std::unique_ptr<RouteFinder> routes_;
     std::set<std::shared_ptr<OutgoingCall>> running_;
     Gate gate_;
 };
@@ -178,7 +207,7 @@ private:
 }  // namespace
 
 std::unique_ptr<Channel> make_grpc_channel(Runtime runtime, std::shared_ptr<Poller> poller, Endpoint target,
-                                           ChannelOptions options) {
+                                           const GrpcOptions& options) {
     return std::make_unique<GrpcChannel>(runtime, std::move(poller), std::move(target), options);
 }
 

@@ -14,6 +14,6 @@ namespace millrace::rpc {
 
 // `poller` polls a client completion queue. Channels share it.
 std::unique_ptr<Channel> make_grpc_channel(Runtime runtime, std::shared_ptr<Poller> poller, Endpoint target,
-                                           ChannelOptions options);
+                                           const GrpcOptions& options);
 
 }  // namespace millrace::rpc

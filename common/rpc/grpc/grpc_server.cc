@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // We accept connections ourselves and hand them to gRPC, because its own listener would treat 0.0.0.0 as including
-// IPv6.
+// IPv6. With TLS, gRPC receives the plain end of a relay instead.
 // For each call, the poller's thread reads the request and posts it to the executor. The handler runs there as a
 // coroutine inside the server's gate, and its result goes back to gRPC. A cancelled call finishes at once, and the
 // server drops the handler's late result.
@@ -18,8 +18,10 @@
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/rpc/grpc/library.h"
 #include "common/rpc/grpc/poller.h"
+#include "common/rpc/grpc/relay.h"
 #include "common/runtime/gate.h"
 #include "common/telemetry/log.h"
+#include "common/tls/network.h"
 
 namespace millrace::rpc {
 
@@ -28,6 +30,15 @@ namespace {
 // gRPC's memory per idle connection: a 12 KiB read buffer plus its own state.
 constexpr std::size_t kBytesPerConnection = 16 * 1024;
 constexpr std::chrono::milliseconds kAcceptRetry{100};
+// How long a closing server waits for relays to deliver replies that gRPC has already written.
+constexpr std::chrono::seconds kLastRepliesMax{2};
+
+// Spells "1.2.3.4:5" or "[::1]:5" as gRPC does for a connection of its own.
+std::string in_library_notation(std::string address) {
+    const std::size_t bracket = address.rfind(']');
+    if (bracket == std::string::npos) return "ipv4:" + address;
+    return "ipv6:%5B" + address.replace(bracket, 1, "%5D").substr(1);
+}
 
 grpc::Status to_grpc(const Error& error) {
     return {static_cast<grpc::StatusCode>(status_of(error)), status_text(error)};
@@ -93,9 +104,16 @@ public:
     GrpcServer(Runtime runtime, std::map<std::string, Handler> handlers, Handler otherwise)
         : runtime_{runtime}, handlers_{std::move(handlers)}, otherwise_{std::move(otherwise)} {}
 
-    Task<Result<void>> start(Endpoint listen, std::size_t connections) {
+    Task<Result<void>> start(Endpoint listen, GrpcOptions options) {
         redirect_library_log();
-        MR_CO_TRY(listener_, co_await runtime_.network.listen(std::move(listen)));
+        std::unique_ptr<Network> secure;
+        if (options.tls) {
+            options.tls->protocol = "h2";
+            if (options.tls->port.empty()) options.tls->port = "controller";
+            secure = tls::make_network(runtime_, std::move(*options.tls));
+            relays_.emplace(runtime_);
+        }
+        MR_CO_TRY(listener_, co_await (secure ? *secure : runtime_.network).listen(std::move(listen)));
         grpc::ServerBuilder builder;
         // Allow clients to ping every few seconds, even when idle.
         builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 5'000);
@@ -105,7 +123,7 @@ public:
         builder.SetMaxReceiveMessageSize(static_cast<int>(kMaxMessageBytes));
         builder.SetMaxSendMessageSize(static_cast<int>(kMaxMessageBytes));
         grpc::ResourceQuota quota{"millrace_rpc"};
-        quota.Resize(kMaxRunningBytes + connections * kBytesPerConnection);
+        quota.Resize(kMaxRunningBytes + options.connections * kBytesPerConnection);
         builder.SetResourceQuota(quota);
         builder.RegisterAsyncGenericService(&service_);
         using Builder = grpc::ServerBuilder::experimental_type;
@@ -143,6 +161,8 @@ public:
         });
         // Calls that the library has ended may still have a handler running here.
         co_await gate_.close();
+        if (relays_)
+            co_await relays_->close(Deadline{std::min(deadline.when(), runtime_.clock.now() + kLastRepliesMax)});
         co_await run_blocking(runtime_.blocking, [poller = poller_.get()] {
             poller->close();
             return true;
@@ -155,6 +175,15 @@ public:
         if (!pass) {
             call->finish(Error{ErrorCode::kUnavailable, "this server is shutting down"});
             return;
+        }
+        if (relays_) {
+            const ByteStream* const connection = relays_->find(request.peer);
+            if (connection == nullptr) {
+                call->finish(Error{ErrorCode::kCancelled, "the caller's connection has ended"});
+                return;
+            }
+            request.peer = in_library_notation(connection->peer());
+            request.certificate_name = tls::peer_name(*connection);
         }
         spawn(runtime_.executor,
               [this, call = std::move(call), request = std::move(request),
@@ -176,21 +205,31 @@ public:
     Poller& poller() { return *poller_; }
     Allowance& calls() { return calls_; }
     Allowance& bytes() { return bytes_; }
+    bool uses_tls() const { return relays_.has_value(); }
 
 private:
+    // Returns the descriptor that gRPC serves the connection on.
+    Result<int> hand_over(Result<std::unique_ptr<ByteStream>> accepted) {
+        MR_TRY(std::unique_ptr<ByteStream> stream, std::move(accepted));
+        if (!relays_) return stream->release().value_or(-1);
+        MR_TRY(const Relays::Started started, relays_->start(std::move(stream)));
+        return started.fd;
+    }
+
     Task<void> accept_connections() {
         for (bool failing = false;;) {
             Result<std::unique_ptr<ByteStream>> stream = co_await listener_->accept();
             if (closing_) co_return;
-            if (!stream) {  // for example, too many open files
-                if (!failing) MR_LOG_WARN("cannot accept a gRPC connection", {"reason", stream.error().detail()});
+            const Result<int> fd = hand_over(std::move(stream));
+            if (!fd) {  // for example, too many open files
+                if (!failing) MR_LOG_WARN("cannot accept a gRPC connection", {"reason", fd.error().detail()});
                 failing = true;
                 co_await sleep_for(runtime_.clock, kAcceptRetry);
                 continue;
             }
             failing = false;
             grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
-            connection.fd = (*stream)->release().value_or(-1);
+            connection.fd = *fd;
             if (connection.fd >= 0) connections_->HandleNewConnection(&connection);
         }
     }
@@ -205,6 +244,7 @@ private:
     std::unique_ptr<grpc::Server> server_;  // must be destroyed before the poller's queue
     std::unique_ptr<Listener> listener_;
     std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> connections_;
+    std::optional<Relays> relays_;  // only with TLS
     bool closing_ = false;
     Gate gate_;
 };
@@ -281,6 +321,9 @@ void Call::finish(Result<std::string> result) {
             if (result.error().is(ErrorCode::kNoSpace) && result.error().fate() == Fate::kNotApplied) {
                 context_.AddTrailingMetadata(kRefusedKey, "1");
             }
+            if (server_.uses_tls() && status_of(result.error()) == StatusCode::kUnavailable) {
+                context_.AddTrailingMetadata(kAnsweredKey, "1");
+            }
             stream_.Finish(to_grpc(result.error()), tag);
             return;
         }
@@ -292,10 +335,10 @@ void Call::finish(Result<std::string> result) {
 
 }  // namespace
 
-Task<Result<std::unique_ptr<Server>>> start_grpc_server(Runtime runtime, Endpoint listen, std::size_t connections,
+Task<Result<std::unique_ptr<Server>>> start_grpc_server(Runtime runtime, Endpoint listen, GrpcOptions options,
                                                         std::map<std::string, Handler> handlers, Handler otherwise) {
     auto server = std::make_unique<GrpcServer>(runtime, std::move(handlers), std::move(otherwise));
-    MR_CO_TRY_VOID(co_await server->start(std::move(listen), connections));
+    MR_CO_TRY_VOID(co_await server->start(std::move(listen), std::move(options)));
     co_return std::unique_ptr<Server>{std::move(server)};
 }
 

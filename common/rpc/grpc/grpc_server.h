@@ -7,13 +7,13 @@
 #include <memory>
 #include <string>
 
+#include "common/rpc/grpc/grpc_rpc.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/runtime.h"
 
 namespace millrace::rpc {
 
-// For `connections`, see GrpcOptions.
-Task<Result<std::unique_ptr<Server>>> start_grpc_server(Runtime runtime, Endpoint listen, std::size_t connections,
+Task<Result<std::unique_ptr<Server>>> start_grpc_server(Runtime runtime, Endpoint listen, GrpcOptions options,
                                                         std::map<std::string, Handler> handlers, Handler otherwise);
 
 }  // namespace millrace::rpc

@@ -24,6 +24,8 @@ std::string authority_of(const Endpoint& server) {
     return Endpoint{server.host.substr(0, server.host.find('%')), server.port}.to_string();
 }
 
+}  // namespace
+
 grpc::ChannelArguments arguments_of(const Endpoint& server, const ChannelOptions& options) {
     grpc::ChannelArguments arguments;
     arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, authority_of(server));
@@ -44,8 +46,6 @@ grpc::ChannelArguments arguments_of(const Endpoint& server, const ChannelOptions
     arguments.SetMaxSendMessageSize(static_cast<int>(kMaxMessageBytes));
     return arguments;
 }
-
-}  // namespace
 
 // A gRPC target has one address family, so write IPv4 addresses as IPv4-mapped IPv6. gRPC still connects to them over
 // IPv4, even on a machine without IPv6.

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <grpcpp/generic/generic_stub.h>
+#include <grpcpp/support/channel_arguments.h>
 
 #include <memory>
 #include <optional>
@@ -18,29 +19,46 @@
 
 namespace millrace::rpc {
 
+struct Relay;
+
 // A gRPC connection to one of the resolved addresses. It connects when a call needs it.
 struct Route {
     std::vector<std::string> addresses;
     std::unique_ptr<grpc::GenericStub> stub;
     MonotonicTime heard = MonotonicTime::min();  // when the server last answered a call
+    std::shared_ptr<const Relay> relay;          // only with TLS, where the route is one connection
 };
 using RoutePtr = std::shared_ptr<Route>;
 
 // "ipv6:[::1]:9090,[::ffff:127.0.0.1]:9090", in the library's notation.
 std::string target_of(const std::vector<std::string>& addresses, std::uint16_t port);
 
-class Routes {
+grpc::ChannelArguments arguments_of(const Endpoint& server, const ChannelOptions& options);
+
+class RouteFinder {
+public:
+    virtual ~RouteFinder() = default;
+
+    // Returns the current route. kUnavailable: the name has no address. With TLS, also any error of connecting.
+    virtual Task<Result<RoutePtr>> find(Deadline deadline) = 0;
+    // Resolves the name again after `failed` proved unreachable. Returns whether find() now has a different route.
+    virtual Task<bool> replace(RoutePtr failed, Deadline deadline) = 0;
+    // Reports that a route stayed silent for a whole call. Later calls get a new connection.
+    virtual void distrust(const RoutePtr& silent) = 0;
+    // Aborts any waiting find() or replace().
+    virtual void close() = 0;
+    // After close() and the last call: completes when all background work has ended.
+    virtual Task<void> drain() { co_return; }
+};
+
+class Routes final : public RouteFinder {
 public:
     Routes(Runtime runtime, Endpoint server, ChannelOptions options);
 
-    // Returns the current route. kUnavailable: the name has no address.
-    Task<Result<RoutePtr>> find(Deadline deadline);
-    // Resolves the name again after `failed` proved unreachable. Returns whether find() now has a different route.
-    Task<bool> replace(RoutePtr failed, Deadline deadline);
-    // Reports that a route stayed silent for a whole call. Later calls get a new connection.
-    void distrust(const RoutePtr& silent);
-    // Aborts any waiting find() or replace().
-    void close();
+    Task<Result<RoutePtr>> find(Deadline deadline) override;
+    Task<bool> replace(RoutePtr failed, Deadline deadline) override;
+    void distrust(const RoutePtr& silent) override;
+    void close() override;
 
 private:
     using Addresses = std::vector<std::string>;

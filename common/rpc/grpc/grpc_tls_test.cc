@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Tests real gRPC over our TLS on loopback: identities, refusals, reconnecting and closing.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "common/rpc/grpc/grpc_rpc.h"
+#include "common/runtime/asio/asio_runtime.h"
+#include "common/runtime/asio/block_on.h"
+#include "common/runtime/gate.h"
+#include "common/tls/certificates.h"
+#include "common/tls/credentials.h"
+
+namespace millrace::rpc {
+namespace {
+
+using namespace std::chrono_literals;
+using testing::HasSubstr;
+
+class GrpcTls : public testing::Test {
+protected:
+    GrpcTls() { machine_.start_thread("test"); }
+    ~GrpcTls() override {
+        run([this]() -> Task<bool> {
+            for (auto& channel : channels_) co_await channel->close();
+            if (server_) co_await server_->close(after(1s));
+            channels_.clear();
+            server_.reset();
+            co_return true;
+        });
+        machine_.stop();
+        machine_.join();
+    }
+
+    template <class F, class R = typename std::invoke_result_t<F&>::value_type>
+    R run(F start) {
+        return block_on(machine_.executor(), std::move(start));
+    }
+    Deadline after(std::chrono::nanoseconds duration) { return Deadline::after(runtime_.clock, duration); }
+
+    tls::KeyPair pair(tls::Role role, std::string name) {
+        return tls::issue(authority_, {role, std::move(name), {"localhost"}}, now_).value();
+    }
+    tls::Options showing(const tls::KeyPair& pair = {}) {
+        return {.credentials =
+                    tls::Credentials::from_pems({pair.certificate, pair.key, authority_.certificate}, now_).value()};
+    }
+    tls::Options as_node() { return showing(pair(tls::Role::kServer, "node")); }
+
+    // Replaces the server, on the same port.
+    void serve(std::optional<tls::Options> options) {
+        run([&]() -> Task<bool> {
+            if (server_) co_await server_->close(after(30s));
+            Handler handler = [this](Request request) -> Task<Result<std::string>> {
+                if (request.method == "/t/name") co_return request.certificate_name;
+                if (request.method == "/t/peer") co_return request.peer;
+                if (request.method == "/t/busy") co_return Error{ErrorCode::kUnavailable, "busy"};
+                if (request.method == "/t/late") {
+                    entered_.set(true);
+                    co_await sleep_for(runtime_.clock, 100ms);
+                }
+                co_return request.body;
+            };
+            const auto rpc = make_grpc_rpc(runtime_, {.tls = options});
+            server_ = (co_await rpc->serve({"127.0.0.1", port_}, {}, std::move(handler))).value();
+            port_ = server_->local().port;
+            co_return true;
+        });
+    }
+    Channel& channel(std::optional<tls::Options> options, std::string host = "localhost") {
+        channels_.push_back(make_grpc_rpc(runtime_, {.tls = std::move(options)})->channel({std::move(host), port_}));
+        return *channels_.back();
+    }
+    Result<std::string> call(Channel& channel, std::string method, std::string body = {}) {
+        return run([&] { return channel.call(method, body, after(60s)); });
+    }
+    std::string answer(Channel& channel, std::string method) {
+        const Result<std::string> reply = call(channel, std::move(method));
+        return reply ? *reply : reply.error().to_string();
+    }
+    std::string refusal(Channel& channel) {
+        const Result<std::string> reply = call(channel, "/t/name");
+        if (reply) return "accepted";
+        EXPECT_EQ(reply.error().code(), ErrorCode::kUnauthenticated) << reply.error().detail();
+        EXPECT_EQ(reply.error().fate(), Fate::kNotApplied);
+        return reply.error().detail();
+    }
+
+    AsioRuntime machine_;
+    const Runtime runtime_ = machine_.bundle();
+    const WallTime now_ = runtime_.clock.wall_now();
+    const tls::KeyPair authority_ = tls::make_authority("CA", now_).value();
+    std::uint16_t port_ = 0;
+    std::unique_ptr<Server> server_;
+    std::vector<std::unique_ptr<Channel>> channels_;
+    OneShot<bool> entered_;
+};
+
+TEST_F(GrpcTls, EachCallCarriesItsOwnConnectionsNameAndAddress) {
+    serve(as_node());
+    Channel& ann = channel(showing(pair(tls::Role::kClient, "ann")));
+    Channel& nobody = channel(showing());
+    for (int i = 0; i < 2; ++i) {
+        EXPECT_EQ(answer(ann, "/t/name"), "ann");
+        EXPECT_EQ(answer(nobody, "/t/name"), "");
+    }
+    const std::string peer = answer(ann, "/t/peer");
+    EXPECT_THAT(peer, testing::StartsWith("ipv4:127.0.0.1:"));
+    EXPECT_NE(answer(nobody, "/t/peer"), peer);
+    // The server's own UNAVAILABLE does not cost the connection.
+    EXPECT_THAT(answer(ann, "/t/busy"), HasSubstr("busy"));
+    EXPECT_EQ(answer(ann, "/t/peer"), peer);
+}
+
+TEST_F(GrpcTls, RefusalsSayWhyAndStopRetries) {
+    serve(as_node());
+    const tls::KeyPair other = tls::make_authority("Other", now_).value();
+    EXPECT_THAT(refusal(channel(showing(), "127.0.0.1")), HasSubstr("not for the host name '127.0.0.1'"));
+    EXPECT_THAT(refusal(channel(tls::Options{
+                    .credentials = tls::Credentials::from_pems({.authorities = other.certificate}, now_).value()})),
+                HasSubstr("unknown authority"));
+    EXPECT_THAT(refusal(channel(showing(tls::issue(other, {tls::Role::kClient, "node"}, now_).value()))),
+                HasSubstr("does not trust the authority"));
+    EXPECT_THAT(refusal(channel(std::nullopt, "127.0.0.1")), HasSubstr("speaks TLS"));
+    serve(std::nullopt);
+    EXPECT_THAT(refusal(channel(showing())), HasSubstr("speaks plain text"));
+}
+
+TEST_F(GrpcTls, AClosingServerDeliversItsLastReplyAndTheChannelReconnects) {
+    serve(as_node());
+    Channel& client = channel(showing());
+    const std::string body(kMaxMessageBytes, 'x');
+    const Result<std::string> last = run([&]() -> Task<Result<std::string>> {
+        Gate gate;
+        gate.spawn(runtime_.executor, [&]() -> Task<void> {
+            co_await entered_.wait();
+            co_await server_->close(after(60s));
+        });
+        Result<std::string> reply = co_await client.call("/t/late", body, after(60s));
+        entered_.set(true);
+        co_await gate.close();
+        co_return reply;
+    });
+    ASSERT_TRUE(last) << last.error().detail();
+    EXPECT_TRUE(*last == body);
+
+    const Result<std::string> down = call(client, "/t/echo");
+    ASSERT_FALSE(down);
+    EXPECT_EQ(down.error().code(), ErrorCode::kUnavailable);
+    EXPECT_EQ(down.error().fate(), Fate::kNotApplied);
+    serve(as_node());
+    const Deadline patience = after(60s);
+    while (!call(client, "/t/echo")) ASSERT_FALSE(patience.passed(runtime_.clock));
+}
+
+TEST_F(GrpcTls, CloseCancelsACallThatWaitsForASilentServer) {
+    const auto silent = run([&] { return runtime_.network.listen({"127.0.0.1", 0}); }).value();
+    port_ = silent->local().port;
+    Channel& client = channel(showing(), "127.0.0.1");
+    const Result<std::string> reply = run([&]() -> Task<Result<std::string>> {
+        Gate gate;
+        gate.spawn(runtime_.executor, [&]() -> Task<void> {
+            const auto connection = co_await silent->accept();
+            co_await client.close();
+            silent->close();
+        });
+        Result<std::string> cancelled = co_await client.call("/t/echo", "", Deadline::never());
+        co_await gate.close();
+        co_return cancelled;
+    });
+    EXPECT_EQ(reply.error().code(), ErrorCode::kCancelled);
+}
+
+}  // namespace
+}  // namespace millrace::rpc

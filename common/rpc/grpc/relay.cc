@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/rpc/grpc/relay.h"
+
+#include "common/rpc/grpc/socket_stream.h"
+
+namespace millrace::rpc {
+
+namespace {
+
+constexpr std::size_t kIdleBufferBytes = 2 * 1024;
+constexpr std::size_t kBusyBufferBytes = 64 * 1024;
+// How long the peer has to hang up after gRPC did. Closing first could reset the connection and lose the last reply.
+constexpr std::chrono::seconds kHangUpMax{1};
+
+// Returns how reading ended; a failed write counts as a clean end.
+Task<Result<void>> copy_stream(ByteStream& from, ByteStream& to) {
+    ByteBuffer buffer(kIdleBufferBytes);
+    for (;;) {
+        MR_CO_TRY(const std::size_t count, co_await from.read_some(buffer.mutable_view()));
+        const ByteView received = buffer.view().first(count);
+        if (count == 0 || !co_await to.write({&received, 1})) co_return ok();
+        const std::size_t wanted = count >= kIdleBufferBytes ? kBusyBufferBytes : kIdleBufferBytes;
+        if (buffer.size() != wanted) buffer = ByteBuffer(wanted);
+    }
+}
+
+}  // namespace
+
+void Relay::end() {
+    ending = ended = true;
+    remote->close();
+    library->close();
+    changed.notify_all();
+}
+
+Result<Relays::Started> Relays::start(std::unique_ptr<ByteStream> remote) {
+    MR_TRY(SocketPair pair, make_socket_pair(runtime_.executor));
+    auto relay = std::make_shared<Relay>();
+    relay->remote = std::move(remote);
+    relay->library = std::move(pair.ours);
+    relays_.emplace(pair.name, relay);
+    gate_.spawn(runtime_.executor, [this, relay, name = pair.name] { return to_library(relay, name); });
+    gate_.spawn(runtime_.executor, [this, relay] { return to_remote(relay); });
+    return Started{relay, pair.theirs};
+}
+
+const ByteStream* Relays::find(const std::string& library_peer) const {
+    const auto found = relays_.find(library_peer);
+    return found == relays_.end() ? nullptr : found->second->remote.get();
+}
+
+Task<void> Relays::to_library(std::shared_ptr<Relay> relay, std::string name) {
+    Result<void> read = co_await copy_stream(*relay->remote, *relay->library);
+    if (!read) relay->failure = std::move(read).error();
+    // If gRPC has hung up, its last replies may still be on their way out.
+    relay->ending = true;
+    relay->library->end_writing();
+    const MonotonicTime limit = runtime_.clock.now() + kHangUpMax;
+    if (!relay->failure && !relay->ended) (void)co_await relay->changed.wait_until(runtime_.clock, limit);
+    relay->end();
+    relays_.erase(name);
+    fewer_.notify_all();
+}
+
+Task<void> Relays::to_remote(std::shared_ptr<Relay> relay) {
+    (void)co_await copy_stream(*relay->library, *relay->remote);
+    relay->remote->end_writing();
+    if (!std::exchange(relay->ending, true)) {
+        (void)co_await relay->changed.wait_until(runtime_.clock, runtime_.clock.now() + kHangUpMax);
+    }
+    relay->end();
+}
+
+Task<void> Relays::close(Deadline deadline) {
+    gate_.shut();
+    while (!relays_.empty() && !deadline.passed(runtime_.clock)) {
+        (void)co_await fewer_.wait_until(runtime_.clock, deadline.when());
+    }
+    for (const auto& [name, relay] : relays_) relay->end();
+    co_await gate_.close();
+}
+
+}  // namespace millrace::rpc
