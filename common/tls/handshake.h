@@ -15,9 +15,9 @@
 namespace millrace::tls {
 
 // What a client may send before its handshake is complete. OpenSSL keeps several copies of parts of it, and these
-// limits keep a stalled connection below 64 KiB. A chain of four RSA-4096 certificates fits.
-inline constexpr std::size_t kClientHelloBytesMax = 4 * 1024;
-inline constexpr std::size_t kClientHandshakeBytesMax = 10 * 1024;
+// limits keep a stalled connection below 64 KiB. A chain of three RSA-4096 certificates fits.
+inline constexpr std::size_t kClientHelloBytesMax = 3 * 1024;
+inline constexpr std::size_t kClientHandshakeBytesMax = 8 * 1024;
 
 struct Outcome {
     std::optional<Failure> failure;

@@ -94,7 +94,7 @@ void pad_hello(RawClient& client) {
 
 // Repeats a cipher suite, which OpenSSL would keep as a pointer each time.
 std::string with_many_ciphers(std::string hello) {
-    constexpr std::size_t kMore = 3000;
+    constexpr std::size_t kMore = 2000;
     const auto lengthen = [&](std::size_t at) {
         const std::size_t sum =
             static_cast<unsigned char>(hello[at]) * 256U + static_cast<unsigned char>(hello[at + 1]) + kMore;
@@ -108,7 +108,7 @@ std::string with_many_ciphers(std::string hello) {
 
 void name_many_authorities(RawClient& client) {
     STACK_OF(X509_NAME)* const names = sk_X509_NAME_new_null();
-    for (int i = 0; i < 800; ++i) sk_X509_NAME_push(names, X509_NAME_new());
+    for (int i = 0; i < 600; ++i) sk_X509_NAME_push(names, X509_NAME_new());
     SSL_set0_CA_list(client.ssl(), names);
     SSL_set_max_proto_version(client.ssl(), TLS1_3_VERSION);  // TLS 1.2 lacks this extension
     client.send(client.next_flight());
@@ -135,13 +135,13 @@ TEST(TlsHandshake, AStalledConnectionHoldsAtMost64KiBAndEnds) {
          }},
         {"part of a hello", "timed_out",
          [](RawClient& c) {
-             c.send(record(22, "\x01\x00\x10\x00"s) + record_header(22, 10000) + std::string(9999, 'x'));
+             c.send(record(22, "\x01\x00\x0c\x00"s) + record_header(22, 8000) + std::string(7999, 'x'));
          }},
         {"many ciphers", "too_large", [](RawClient& c) { c.send(with_many_ciphers(c.next_flight())); }},
         {"many authorities", "too_large", name_many_authorities},
         {"a huge second message", "too_large", after_hello([&](RawClient&) { return huge_hello; })},
         {"part of a record", "timed_out",
-         after_hello([](RawClient&) { return record_header(23, 6000) + std::string(5999, 'x'); })},
+         after_hello([](RawClient&) { return record_header(23, 5000) + std::string(4999, 'x'); })},
         {"a padded chain without proof of the key", "timed_out", after_hello([](RawClient& c) {
              // In TLS 1.3, a ChangeCipherSpec precedes the certificates.
              const std::string flight = c.next_flight();
@@ -151,34 +151,37 @@ TEST(TlsHandshake, AStalledConnectionHoldsAtMost64KiBAndEnds) {
     Site site;
     site.serve(site.showing(site.server_pair()));
     KeyPair padded = site.user_pair("ann");
-    for (int i = 0; i < 11; ++i) padded.certificate += site.authority.certificate;
+    for (int i = 0; i < 10; ++i) padded.certificate += site.authority.certificate;
     RawClient{site, TLS1_2_VERSION, padded}.complete();  // OpenSSL fills its caches on first use
     RawClient{site, TLS1_3_VERSION, padded}.complete();
     ASSERT_EQ(site.accepted.size(), 2U);
 
+    constexpr std::size_t kConnections = 16;
+    std::int64_t most = 0;
+    int round = 0;
     for (const int version : {TLS1_2_VERSION, TLS1_3_VERSION}) {
         for (const auto& [name, why, stall] : stalls) {
             SCOPED_TRACE(name + (version == TLS1_2_VERSION ? " in TLS 1.2" : " in TLS 1.3"));
             const std::uint64_t failed = failures(why);
-            // Many connections average out what the allocator caches. A refused one is far from the limit anyway.
-            const std::size_t connections = why == "timed_out" ? 48 : 8;
             std::vector<StreamPtr> streams;
-            const auto before = static_cast<std::int64_t>(MR_HEAP_BYTES);
-            while (streams.size() < connections) {
+            while (streams.size() < kConnections) {
                 RawClient client{site, version, padded};
                 stall(client);
                 streams.push_back(std::move(client.stream));
             }
             site.world.run_for(100ms);
-            // This includes both ends of the simulated connection.
-            const std::int64_t each = (static_cast<std::int64_t>(MR_HEAP_BYTES) - before) / std::ssize(streams);
-            EXPECT_LE(each, 64 * 1024);
-            std::printf("MEM %s %x %ld\n", name.c_str(), version, each);
+            // The server's share of the heap is what it frees when the time is up. The clients' ends stay open.
+            const auto stalled = static_cast<std::int64_t>(MR_HEAP_BYTES);
             site.world.run_for(10s);
-            EXPECT_EQ(failures(why) - failed, connections);
+            const std::int64_t each = (stalled - static_cast<std::int64_t>(MR_HEAP_BYTES)) / std::ssize(streams);
+            RecordProperty("bytes_" + std::to_string(++round), name + ": " + std::to_string(each));
+            EXPECT_LE(each, 64 * 1024);
+            most = std::max(most, each);
+            EXPECT_EQ(failures(why) - failed, kConnections);
             for (const StreamPtr& stream : streams) (void)site.world.run([&] { return read_to_end(*stream); }, 1s);
         }
     }
+    EXPECT_GT(most, 16 * 1024) << "the measurement does not see OpenSSL's memory";
     EXPECT_EQ(site.accepted.size(), 2U);
 }
 
