@@ -9,16 +9,16 @@
 
 namespace millrace::tls {
 
-// The values of the label "reason". Each is a literal.
+// The values of the label "reason". Each has one address, so pointers to them compare.
 namespace reason {
-inline constexpr const char* kCertificate = "certificate";  // we refused the peer's certificate, or it had none
-inline constexpr const char* kRefused = "refused";          // the peer refused our certificate or our settings
-inline constexpr const char* kPlainText = "plain_text";
-inline constexpr const char* kProtocol = "protocol";
-inline constexpr const char* kTooLarge = "too_large";
-inline constexpr const char* kTimedOut = "timed_out";
-inline constexpr const char* kEvicted = "evicted";
-inline constexpr const char* kClosed = "closed";  // the connection ended or broke
+inline constexpr char kCertificate[] = "certificate";  // we refused the peer's certificate, or it had none
+inline constexpr char kRefused[] = "refused";          // the peer refused our certificate or our settings
+inline constexpr char kPlainText[] = "plain_text";
+inline constexpr char kProtocol[] = "protocol";
+inline constexpr char kTooLarge[] = "too_large";
+inline constexpr char kTimedOut[] = "timed_out";
+inline constexpr char kEvicted[] = "evicted";
+inline constexpr char kClosed[] = "closed";  // the connection ended or broke
 }  // namespace reason
 
 struct Failure {
