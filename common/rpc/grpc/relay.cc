@@ -12,13 +12,15 @@ constexpr std::size_t kBusyBufferBytes = 64 * 1024;
 // How long the peer has to hang up after gRPC did. Closing first could reset the connection and lose the last reply.
 constexpr std::chrono::seconds kHangUpMax{1};
 
-// Returns how reading ended; a failed write counts as a clean end.
+// Returns how reading ended. It goes on reading after a failed write, because closing a socket with unread bytes resets
+// the connection, which could discard the last reply.
 Task<Result<void>> copy_stream(ByteStream& from, ByteStream& to) {
     ByteBuffer buffer(kIdleBufferBytes);
     for (;;) {
         MR_CO_TRY(const std::size_t count, co_await from.read_some(buffer.mutable_view()));
         const ByteView received = buffer.view().first(count);
-        if (count == 0 || !co_await to.write({&received, 1})) co_return ok();
+        if (count == 0) co_return ok();
+        (void)co_await to.write({&received, 1});
         const std::size_t wanted = count >= kIdleBufferBytes ? kBusyBufferBytes : kIdleBufferBytes;
         if (buffer.size() != wanted) buffer = ByteBuffer(wanted);
     }
@@ -52,7 +54,7 @@ const ByteStream* Relays::find(const std::string& library_peer) const {
 Task<void> Relays::to_library(std::shared_ptr<Relay> relay, std::string name) {
     Result<void> read = co_await copy_stream(*relay->remote, *relay->library);
     if (!read) relay->failure = std::move(read).error();
-    // If gRPC has hung up, its last replies may still be on their way out.
+    // gRPC hangs up in turn, after it has read what is left.
     relay->ending = true;
     relay->library->end_writing();
     const MonotonicTime limit = runtime_.clock.now() + kHangUpMax;
