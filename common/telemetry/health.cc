@@ -32,6 +32,21 @@ void Health::degraded(const std::string& part, std::string reason) {
 
 void Health::failed(const std::string& part, std::string reason) { failed_.emplace(part, std::move(reason)); }
 
+void Health::warning(const std::string& part, std::string text) {
+    if (text.empty())
+        warnings_.erase(part);
+    else
+        warnings_[part] = std::move(text);
+}
+
+Health Health::without_details() const {
+    Health copy = *this;
+    for (auto* parts : {&copy.failed_, &copy.degraded_, &copy.warnings_}) {
+        for (auto& [part, text] : *parts) text = "the details need credentials";
+    }
+    return copy;
+}
+
 HealthState Health::state() const {
     if (!failed_.empty()) return HealthState::kFailed;
     if (process_ == HealthState::kServing && !degraded_.empty()) return HealthState::kDegraded;
@@ -50,6 +65,7 @@ HttpResponse Health::response() const {
     for (const auto* parts : {&failed_, &degraded_}) {
         for (const auto& [part, reason] : *parts) body["reasons"].push_back(part + ": " + reason);
     }
+    for (const auto& [part, text] : warnings_) body["warnings"].push_back(part + ": " + text);
     // Replace invalid UTF-8: a reason may name a file in any encoding.
     std::string text = body.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
     const bool takes_requests = now == HealthState::kServing || now == HealthState::kDegraded;

@@ -29,12 +29,18 @@ public:
     void degraded(const std::string& part, std::string reason);
     // Marks a component as permanently failed.
     void failed(const std::string& part, std::string reason);
+    // Reports a risk that needs an operator's attention but leaves the state as it is. An empty text clears it.
+    void warning(const std::string& part, std::string text);
+
+    // Returns a copy for callers without credentials. It names the parts in trouble but omits the reasons, which may
+    // name streams, files and hosts.
+    Health without_details() const;
 
     HealthState state() const;
     // Returns the reason for each failed or degraded component.
     std::map<std::string, std::string> reasons() const;
-    // {"status":"degraded","reasons":["journal: the disk is full"]}; omits "reasons" if there are none. The status is
-    // 200 when serving or degraded, otherwise 503.
+    // {"status":"degraded","reasons":["journal: the disk is full"]}; omits "reasons" if there are none, and
+    // likewise "warnings". The status is 200 when serving or degraded, otherwise 503.
     HttpResponse response() const;
 
 private:
@@ -43,6 +49,7 @@ private:
     HealthState process_ = HealthState::kStarting;
     std::map<std::string, std::string> degraded_;  // reasons by part
     std::map<std::string, std::string> failed_;
+    std::map<std::string, std::string> warnings_;
 };
 
 }  // namespace millrace::telemetry

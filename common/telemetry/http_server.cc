@@ -37,8 +37,8 @@ HttpResponse refusal(http::status status, std::string_view why) {
 
 // Returns the path of a request target. Strips the query, and the scheme and host of a proxy-style target.
 std::string path_of(std::string_view target) {
-    if (target.starts_with("http://")) {
-        target.remove_prefix(std::string_view{"http://"}.size());
+    if (target.starts_with("http://") || target.starts_with("https://")) {
+        target.remove_prefix(target.find("//") + 2);
         const std::size_t slash = target.find('/');
         if (slash == std::string_view::npos) return "/";
         target.remove_prefix(slash);
@@ -53,6 +53,7 @@ std::string head_of(const HttpResponse& response) {
     head += "\r\nServer: millrace\r\nContent-Type: " + response.content_type;
     head += "\r\nContent-Length: " + std::to_string(response.body.size());
     if (response.status == static_cast<int>(http::status::method_not_allowed)) head += "\r\nAllow: GET, HEAD";
+    for (const auto& [name, value] : response.headers) head += "\r\n" + name + ": " + value;
     head += "\r\nConnection: close\r\n\r\n";
     return head;
 }
@@ -189,7 +190,16 @@ private:
         }
         whole = parsed == filled;
         const auto target = request.target();
-        const auto handler = handlers_.find(path_of({target.data(), target.size()}));
+        const std::string wanted = path_of({target.data(), target.size()});
+        if (options_.hook) {
+            const auto credentials = request[http::field::authorization];
+            HttpRequest hooked{wanted, {credentials.begin(), credentials.end()}, &stream};
+            std::optional<HttpResponse> response = co_await options_.hook(std::move(hooked));
+            // A handler may rely on parts that stop when the server closes.
+            if (gate_.closed()) co_return std::nullopt;
+            if (response) co_return Reply{std::move(*response), head_only};
+        }
+        const auto handler = handlers_.find(wanted);
         if (handler == handlers_.end()) {
             std::string known;
             for (const auto& [path, ignored] : handlers_) known += " " + path;

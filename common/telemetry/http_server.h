@@ -9,7 +9,10 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "common/base/result.h"
 #include "common/runtime/runtime.h"
@@ -20,7 +23,18 @@ struct HttpResponse {
     int status = 200;
     std::string content_type = "text/plain; charset=utf-8";
     std::string body;
+    std::vector<std::pair<std::string, std::string>> headers{};  // in addition to the usual ones
 };
+
+struct HttpRequest {
+    std::string path;           // without the query
+    std::string authorization;  // the header's value, which is secret; empty if there is none
+    const ByteStream* stream;   // the connection, for its peer's address and certificate
+};
+
+// Sees each well-formed request before its handler does, and may wait. Returns the response, or nothing to let the
+// handler answer. HttpServer::close() waits for running hooks.
+using HttpHook = std::function<Task<std::optional<HttpResponse>>(HttpRequest)>;
 
 struct HttpServerOptions {
     // Limit on the request line and headers. A larger request gets status 431.
@@ -32,6 +46,7 @@ struct HttpServerOptions {
     std::chrono::nanoseconds yield_after = std::chrono::seconds{1};
     // Time limit from accept to the end of the reply. After it, the server closes the connection.
     std::chrono::nanoseconds request_time = std::chrono::seconds{10};
+    HttpHook hook = nullptr;
 };
 
 class HttpServer {
