@@ -111,8 +111,8 @@ Error refused(int code, const std::string& path, const Operation* operation) {
         case ZNOCHILDRENFOREPHEMERALS:
             return {ErrorCode::kFailedPrecondition, "the parent of " + path + " is ephemeral: it cannot have children"};
         case ZNOAUTH:
-            return {ErrorCode::kPermissionDenied,
-                    "ZooKeeper refuses access to " + path + ": an access list protects it"};
+            return {ErrorCode::kPermissionDenied, "ZooKeeper refuses access to " + path +
+                                                      ": an access list protects it. Check zookeeper-password-file"};
         case ZBADARGUMENTS:
             return {ErrorCode::kInvalidArgument, "ZooKeeper does not accept the path " + path};
         case ZTHROTTLEDOP:
@@ -154,6 +154,7 @@ private:
     Task<void> connect(Deadline deadline);
     Task<SessionReply> ask(Kind kind, std::string path, Deadline deadline);
     Task<Result<void>> claim(Deadline deadline);
+    const ::ACL_vector* access_list(const std::string& path) const;
     int start(LibraryCall& call);
     int start_multi(LibraryCall& call);
     Error error_of(int code, const LibraryCall& call) const;
@@ -242,12 +243,18 @@ Task<void> ZooKeeperSession::connect(Deadline deadline) {
     }
     home_ = std::make_unique<Home>(Home{weak_from_this(), runtime_.executor});
     const int timeout = static_cast<int>(options_.session_timeout.count());
+    const std::string login = options_.password.empty() ? "" : "millrace:" + options_.password;
     handle_ = co_await run_blocking(
-        runtime_.blocking, [hosts, timeout, home = home_.get(), log = log_.callback()]() -> zhandle_t* {
+        runtime_.blocking, [hosts, timeout, login, home = home_.get(), log = log_.callback()]() -> zhandle_t* {
             zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
             zhandle_t* const handle =
                 zookeeper_init2(hosts.c_str(), on_event, timeout, nullptr, home, ZOO_NO_LOG_CLIENTENV, log);
-            if (handle != nullptr) zoo_set_servers_resolution_delay(handle, kResolveNever);
+            if (handle == nullptr) return nullptr;
+            zoo_set_servers_resolution_delay(handle, kResolveNever);
+            // The client sends this first on every connection. Without it, ZooKeeper refuses our requests.
+            if (!login.empty()) {
+                zoo_add_auth(handle, "digest", login.data(), static_cast<int>(login.size()), nullptr, nullptr);
+            }
             return handle;
         });
     if (handle_ == nullptr) {
@@ -433,6 +440,20 @@ int ZooKeeperSession::start(LibraryCall& call) {
     return ZUNIMPLEMENTED;
 }
 
+const ::ACL_vector* ZooKeeperSession::access_list(const std::string& path) const {
+    if (options_.password.empty()) return &ZOO_OPEN_ACL_UNSAFE;
+    const std::string full = names_.in_zookeeper(path);
+    if (is_below(full, options_.address.path)) return &ZOO_CREATOR_ALL_ACL;
+    // Apache's bookies must read the ledgers, whose names begin with a digit, and must write the other nodes.
+    const std::string ledgers = options_.ledgers + "/";
+    if (!full.starts_with(ledgers) || full.find_first_of("0123456789", ledgers.size()) != ledgers.size()) {
+        return &ZOO_OPEN_ACL_UNSAFE;
+    }
+    static std::array<::ACL, 2> entries{{{ZOO_PERM_ALL, ZOO_AUTH_IDS}, {ZOO_PERM_READ, ZOO_ANYONE_ID_UNSAFE}}};
+    static const ::ACL_vector kReadable{static_cast<std::int32_t>(entries.size()), entries.data()};
+    return &kReadable;
+}
+
 int ZooKeeperSession::start_multi(LibraryCall& call) {
     // Without this check, the client would leak its copies of the operations.
     if (is_unrecoverable(handle_) != ZOK) return ZINVALIDSTATE;
@@ -447,7 +468,7 @@ int ZooKeeperSession::start_multi(LibraryCall& call) {
         if (const auto* create = std::get_if<Create>(&operations[i])) {
             const int flags = create->lifetime == Lifetime::kEphemeral ? ZOO_EPHEMERAL : ZOO_PERSISTENT;
             zoo_create_op_init(&ops[i], path, create->value.data(), static_cast<int>(create->value.size()),
-                               &ZOO_OPEN_ACL_UNSAFE, flags, nullptr, 0);
+                               access_list(create->path), flags, nullptr, 0);
         } else if (const auto* set = std::get_if<Set>(&operations[i])) {
             ::Stat* const stat = i + 1 == operations.size() ? &call.slot : nullptr;
             zoo_set_op_init(&ops[i], path, set->value.data(), static_cast<int>(set->value.size()),

@@ -26,6 +26,9 @@ struct ZooKeeperOptions {
     std::string ledgers = "/ledgers";
     // The ensemble expires a session that is silent for this long. Servers may negotiate another value.
     std::chrono::milliseconds session_timeout{10'000};
+    // If not empty, the session authenticates as the user "millrace" with ZooKeeper's digest scheme, and protects the
+    // nodes that it creates (docs/formats/zookeeper.md).
+    std::string password{};
 };
 
 class ZooKeeperMetadataStore final : public EnsembleStore {
