@@ -39,9 +39,7 @@ bool fits_header(std::string_view text) {
 
 // Plain HTTP is safe only on this machine, and to the agents of ECS and EKS.
 bool is_local_service(const std::string& host) {
-    const bool loopback = host.starts_with("127.") && host.find_first_not_of("0123456789.") == host.npos;
-    return loopback || host == "localhost" || host == "[::1]" || host == "169.254.170.2" || host == "169.254.170.23" ||
-           host == "[fd00:ec2::23]";
+    return is_loopback(host) || host == "169.254.170.2" || host == "169.254.170.23" || host == "[fd00:ec2::23]";
 }
 
 }  // namespace

@@ -54,6 +54,11 @@ std::optional<WallTime> parse_http_date(const std::string& text) {
     return WallTime{std::chrono::seconds{seconds}};
 }
 
+bool is_loopback(const std::string& host) {
+    const bool is_address = host.starts_with("127.") && host.find_first_not_of("0123456789.") == host.npos;
+    return is_address || host == "localhost" || host == "[::1]";
+}
+
 std::string quotable(std::string_view text) {
     std::string shown{text.substr(0, 300)};
     std::ranges::replace_if(shown, [](unsigned char letter) { return letter < ' ' || letter > '~'; }, ' ');

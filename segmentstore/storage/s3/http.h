@@ -28,6 +28,9 @@ struct Url {
     std::string to_string() const { return scheme + "://" + authority() + path; }
 };
 
+// Whether the host of a Url names this machine.
+bool is_loopback(const std::string& host);
+
 struct HttpRequest {
     std::string method = "GET";
     std::string url;

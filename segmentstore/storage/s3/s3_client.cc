@@ -29,6 +29,9 @@ Result<std::unique_ptr<Client>> Client::make(Clock& clock, Place place, Options 
     MR_TRY(const AwsSettings settings, AwsSettings::read(options.environment));
     MR_TRY(std::string region, settings.region());
     MR_TRY(Url url, settings.bucket_url(place.bucket));
+    if (url.scheme == "http" && !is_loopback(url.host)) {
+        MR_LOG_WARN("events travel to S3 in plain text; use an https endpoint", {"endpoint", url.authority()});
+    }
     return std::unique_ptr<Client>{new Client{clock, std::move(place), std::move(options), seed, std::move(url),
                                               std::move(region), settings.either("AWS_CA_BUNDLE", "ca_bundle")}};
 }
