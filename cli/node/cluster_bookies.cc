@@ -25,12 +25,13 @@ bool is_built_in(const BookieId& bookie) {
 }
 
 ClusterBookies::ClusterBookies(Runtime runtime, metadata::Sessions& sessions, const cluster::View& view,
-                               std::string password, ConnectLocally connect_locally)
+                               std::string password, ConnectLocally connect_locally, Network* apache)
     : clock_{runtime.clock},
       view_{view},
       connect_locally_{std::move(connect_locally)},
-      listed_{ledger::make_bookies(runtime, sessions, std::move(password),
-                                   [this](const BookieId& bookie) { return address_of(bookie); })} {}
+      listed_{ledger::make_bookies(
+          runtime, sessions, std::move(password), [this](const BookieId& bookie) { return address_of(bookie); },
+          [apache](const BookieId& bookie) { return is_built_in(bookie) ? nullptr : apache; })} {}
 
 void ClusterBookies::follow() {
     for (auto& [bookie, known] : built_in_) known.gone_since = known.gone_since.value_or(clock_.now());

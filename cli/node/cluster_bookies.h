@@ -31,8 +31,9 @@ public:
     // Returns a connection if the bookie runs in this process, otherwise null.
     using ConnectLocally = std::function<std::shared_ptr<ledger::BookieConnection>(const ledger::BookieId&)>;
 
+    // `apache` reaches Apache's bookies; null means the runtime's network.
     ClusterBookies(Runtime runtime, metadata::Sessions& sessions, const cluster::View& view, std::string password,
-                   ConnectLocally connect_locally = nullptr);
+                   ConnectLocally connect_locally = nullptr, Network* apache = nullptr);
 
     // Call this after every change of the view, and several times a second.
     void follow();

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cli/node/with_network.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/bookkeeper/ledger_paths.h"
 #include "segmentstore/log/bookkeeper/service_info.h"
@@ -27,15 +28,19 @@ bool is_nearly_full(const bookie::BookieStatus& status) {
 
 NodeBookie::NodeBookie(Runtime runtime, metadata::Sessions& sessions, cluster::View& view, cluster::NodeId node,
                        std::string host, NodeBookieOptions options)
-    : runtime_{runtime},
+    : runtime_{with_network(runtime, options.network)},
       sessions_{sessions},
       view_{view},
       node_{node},
       id_{built_in_bookie(node)},
       host_{std::move(host)},
       options_{std::move(options)},
-      bookies_{runtime, sessions, view, options_.store.password,
-               [this](const ledger::BookieId& bookie) { return connect_locally(bookie); }} {}
+      bookies_{runtime_,
+               sessions,
+               view,
+               options_.store.password,
+               [this](const ledger::BookieId& bookie) { return connect_locally(bookie); },
+               options_.apache_network} {}
 
 Task<Result<void>> NodeBookie::start() {
     const bool is_wanted = options_.log != cluster::LogKind::kBookKeeper;

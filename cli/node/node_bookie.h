@@ -23,6 +23,9 @@ struct NodeBookieOptions {
     cluster::LogKind log = cluster::LogKind::kBuiltIn;  // the cluster's setting when the node starts
     // Runs when the journal is open, before the bookie serves. After an error it does not serve.
     std::function<Task<Result<void>>(bookie::Bookie&)> before_serving = nullptr;
+    // The first network opens the port and reaches built-in bookies; the second reaches Apache's. Null: the runtime's.
+    Network* network = nullptr;
+    Network* apache_network = nullptr;
 };
 
 class NodeBookie {

@@ -2,7 +2,7 @@
 #
 # ledger_bookies: the connections to the bookies that store entries.
 millrace_library(ledger_bookies
-  SOURCES bookie_connection.cc bookie_errors.cc bookies.cc
+  SOURCES bookie_connection.cc bookie_errors.cc bookies.cc start_tls.cc
   USES bookkeeper metadata telemetry runtime base)
 millrace_test(ledger_bookies
   SOURCES bookies_test.cc

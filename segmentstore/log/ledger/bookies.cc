@@ -33,11 +33,13 @@ const std::string kReadOnly = kAvailable + "/" + std::string{bookkeeper::kReadOn
 
 class ListedBookies final : public Bookies {
 public:
-    ListedBookies(Runtime runtime, metadata::Sessions& sessions, const std::string& password, AddressBook address_book)
+    ListedBookies(Runtime runtime, metadata::Sessions& sessions, const std::string& password, AddressBook address_book,
+                  NetworkBook network_book)
         : runtime_{runtime},
           sessions_{sessions},
           key_{bookkeeper::master_key(password)},
-          address_book_{std::move(address_book)} {}
+          address_book_{std::move(address_book)},
+          network_book_{std::move(network_book)} {}
 
     void start() {
         gate_.spawn(runtime_.executor, [this] { return follow_list(); });
@@ -72,6 +74,7 @@ private:
     metadata::Sessions& sessions_;
     const bookkeeper::MasterKey key_;
     const AddressBook address_book_;
+    const NetworkBook network_book_;
     std::vector<BookieId> writable_;
     std::map<BookieId, Known> known_;
     const std::shared_ptr<Changes> changes_ = std::make_shared<Changes>();
@@ -144,13 +147,19 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::connect(BookieId 
 }
 
 Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::open(BookieId bookie, Deadline deadline) {
+    Network* const chosen = network_book_ ? network_book_(bookie) : nullptr;
+    Network& network = chosen != nullptr ? *chosen : runtime_.network;
     for (;;) {
         MR_CO_TRY(const Endpoint address, co_await address_of(bookie, deadline));
         const auto limit = std::min(deadline.when(), runtime_.clock.now() + kConnectLimit);
-        auto stream = co_await runtime_.network.connect(address, Deadline{limit});
+        auto stream = co_await network.connect(address, Deadline{limit});
         if (stream) {
             known_[bookie].address = address;
             co_return make_bookie_connection(runtime_, gate_, bookie, std::move(*stream), key_);
+        }
+        // Logs treat a bookie that refuses TLS like one that is down, and move to others.
+        if (stream.error().is(ErrorCode::kUnauthenticated)) {
+            co_return Error{ErrorCode::kUnavailable, "cannot reach bookie " + bookie + ": " + stream.error().detail()};
         }
         // Retry only after a timeout. A refusal means that the bookie is down.
         const bool silent = runtime_.clock.now() >= limit && !deadline.passed(runtime_.clock);
@@ -206,8 +215,9 @@ Task<void> ListedBookies::close() {
 }  // namespace
 
 std::unique_ptr<Bookies> make_bookies(Runtime runtime, metadata::Sessions& sessions, std::string password,
-                                      AddressBook address_book) {
-    auto bookies = std::make_unique<ListedBookies>(runtime, sessions, password, std::move(address_book));
+                                      AddressBook address_book, NetworkBook network_book) {
+    auto bookies =
+        std::make_unique<ListedBookies>(runtime, sessions, password, std::move(address_book), std::move(network_book));
     bookies->start();
     return bookies;
 }

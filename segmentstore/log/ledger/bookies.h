@@ -17,9 +17,11 @@ namespace millrace::ledger {
 
 // Returns the address of a bookie that need not be looked up in BookKeeper's root.
 using AddressBook = std::function<std::optional<Endpoint>(const BookieId&)>;
+// Returns the network that reaches a bookie, if that is not the runtime's.
+using NetworkBook = std::function<Network*(const BookieId&)>;
 
 // `sessions` must outlive the result. `password` protects the cluster's ledgers.
 std::unique_ptr<Bookies> make_bookies(Runtime runtime, metadata::Sessions& sessions, std::string password,
-                                      AddressBook address_book = nullptr);
+                                      AddressBook address_book = nullptr, NetworkBook network_book = nullptr);
 
 }  // namespace millrace::ledger
