@@ -14,7 +14,9 @@ millrace_library(cli
     controller_call.cc group.cc group_description.cc group_read.cc heatmap_svg.cc heatmap_text.cc heatmap_view.cc stream_heatmap.cc stream_place.cc wall_time.cc
     table.cc table_input.cc table_text.cc version_command.cc wire_check.cc wire_stream.cc write.cc write_progress.cc write_run.cc atomic_write.cc transaction.cc cluster_status.cc node_disk.cc
     migrate_commands.cc recovery_report.cc
-  USES migrate backup node disk_guard cluster client controller inspect segmentstore tables container bookie ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
+    security/agreement.cc security/http_guard.cc security/security.cc security/server_certificate.cc
+    security/first_secrets.cc security/secret_files.cc security/secrets_command.cc security/security_settings.cc
+  USES access auth limits tls migrate backup node disk_guard cluster client controller inspect segmentstore tables container bookie ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
 # Only one small file is compiled again when the commit is another.

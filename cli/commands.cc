@@ -5,6 +5,7 @@
 
 #include "cli/command.h"
 #include "cli/migrate_commands.h"
+#include "cli/security/secrets_command.h"
 #include "cli/version.h"
 
 namespace millrace::cli {
@@ -32,6 +33,7 @@ void add_commands(CLI::App& root, CommandLine& line) {
     add_table_commands(root, line);
     add_bench_commands(root, line);
     add_admin_commands(root, line);
+    add_secrets_commands(root, line);
     add_settings_command(root, line);
     add_metrics_command(root, line);
     add_wire_check_command(root, line);

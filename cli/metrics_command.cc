@@ -12,10 +12,15 @@
 #include "cli/engine_metrics.h"
 #include "cli/node/node_metrics.h"
 #include "cli/rpc_metrics.h"
+#include "cli/security/security_metrics.h"
+#include "common/auth/authenticator.h"
+#include "common/limits/limits_metrics.h"
 #include "common/telemetry/http_metrics.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/metrics.h"
 #include "common/telemetry/process_metrics.h"
+#include "common/tls/network.h"
+#include "controller/access/guard.h"
 #include "controller/retention/retention_metrics.h"
 #include "controller/scaling/scaling_metrics.h"
 #include "controller/time/watermark_metrics.h"
@@ -50,6 +55,13 @@ std::vector<telemetry::MetricAbout> every_metric() {
     const EngineMetrics engine;
     const telemetry::HttpMetrics http;
     const telemetry::ProcessMetrics process;
+    const limits::LimitsMetrics limited;
+    limits::LimitsMetrics::stored_bytes("other");
+    const SecurityMetrics security;
+    controller::access::GuardMetrics guard;
+    guard.refusals.count(ErrorCode::kInternal);
+    auth::Authenticator::describe_metrics();
+    tls::describe_metrics();
     log_line::describe_metrics();
     return telemetry::all_metrics();
 }

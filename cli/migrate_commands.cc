@@ -27,7 +27,8 @@ constexpr std::chrono::seconds kConnectPatience{20};
 // Some of a node's settings, so that these commands can use the nodes' config file and environment.
 struct ToolSettings : NodeSettings {
     explicit ToolSettings(bool makes_cluster) {
-        std::vector<const config::SettingBase*> offered{&config_file, &zookeeper, &storage_place, &ledgers};
+        std::vector<const config::SettingBase*> offered{&config_file, &zookeeper, &zookeeper_password_file,
+                                                        &storage_place, &ledgers};
         if (makes_cluster) offered.insert(offered.end(), {&log, &copies, &acks});
         for (const config::SettingBase* setting : std::vector{all()}) {
             if (std::ranges::find(offered, setting) == offered.end()) leave_out(*setting);
@@ -62,9 +63,9 @@ using ToolAction = Task<Result<void>> (*)(Runtime, metadata::MetadataStore*, con
 
 Task<Result<void>> with_zookeeper(Runtime runtime, const CommandLine& line, const Tool& tool, ToolAction action) {
     if (tool.dry_run) co_return co_await action(runtime, nullptr, line, tool);
-    MR_CO_TRY(const auto session,
-              co_await metadata::ZooKeeperMetadataStore::open(runtime, tool.settings.zookeeper_options(),
-                                                              Deadline::after(runtime.clock, kConnectPatience)));
+    MR_CO_TRY(const metadata::ZooKeeperOptions options, tool.settings.zookeeper_options());
+    MR_CO_TRY(const auto session, co_await metadata::ZooKeeperMetadataStore::open(
+                                      runtime, options, Deadline::after(runtime.clock, kConnectPatience)));
     const Result<void> done = co_await action(runtime, session.get(), line, tool);
     co_await session->close();
     co_return done;

@@ -20,8 +20,7 @@ std::uint64_t birth_of(const std::string& path) {
 
 DiskGuardOptions disk_options(const NodeSettings& settings) {
     const std::string& directory = settings.data_dir->text;
-    const std::string& inside = *settings.advertise_inside;
-    const Endpoint bookie{inside.empty() ? settings.advertised() : inside, port_of(settings.ledger_port)};
+    const Endpoint bookie{settings.advertised_inside(), port_of(settings.ledger_port)};
     return {.directory = directory,
             .address = bookie.port == 0 ? "" : bookie.to_string(),
             .replace = *settings.replace_node != 0,

@@ -5,12 +5,10 @@
 
 #include "cli/machine.h"
 #include "cli/node_disk.h"
-#include "cli/rpc_metrics.h"
 #include "cli/server_process.h"
 #include "cli/version.h"
 #include "common/cluster/records.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
-#include "common/rpc/grpc/grpc_rpc.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::cli {
@@ -21,12 +19,12 @@ constexpr std::chrono::seconds kSampleEvery{5};
 constexpr std::uint64_t kStorageReserve = 96 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
 
-metadata::KeptSessions::Open open_sessions(Runtime runtime, const NodeSettings& settings) {
-    return [runtime, &settings](
+metadata::KeptSessions::Open open_sessions(Runtime runtime, const metadata::ZooKeeperOptions& options) {
+    return [runtime, &options](
                std::shared_ptr<metadata::Opening> opening) -> Task<Result<std::shared_ptr<metadata::EnsembleStore>>> {
-        MR_CO_TRY(std::shared_ptr<metadata::EnsembleStore> store,
-                  co_await metadata::ZooKeeperMetadataStore::open(runtime, settings.zookeeper_options(),
-                                                                  Deadline::never(), std::move(opening)));
+        MR_CO_TRY(
+            std::shared_ptr<metadata::EnsembleStore> store,
+            co_await metadata::ZooKeeperMetadataStore::open(runtime, options, Deadline::never(), std::move(opening)));
         co_return store;
     };
 }
@@ -66,8 +64,8 @@ NodeBookieOptions bookie_options(const NodeSettings& settings, const records::Cl
 NodeServer::NodeServer(Runtime runtime, const NodeSettings& settings)
     : runtime_{runtime},
       settings_{settings},
-      rpc_{count_calls(rpc::make_grpc_rpc(runtime, {.connections = *settings.connections_max}), runtime.clock)},
-      sessions_{runtime, "ZooKeeper at " + *settings.zookeeper, open_sessions(runtime, settings)} {}
+      security_{runtime, settings, settings.advertised_inside()},
+      sessions_{runtime, "ZooKeeper at " + *settings.zookeeper, open_sessions(runtime, zookeeper_)} {}
 
 NodeServer::~NodeServer() = default;
 
@@ -76,14 +74,20 @@ Task<Result<void>> NodeServer::start() {
     if (settings_.is_store) {
         MR_CO_TRY(identity, co_await open_data_directory());
     }
+    MR_CO_TRY(zookeeper_, settings_.zookeeper_options());
+    MR_CO_TRY_VOID(co_await security_.start());
+    rpc_ = security_.make_rpc();
     MR_CO_TRY(http_,
-              co_await start_pages(runtime_, settings_, [this]() -> const telemetry::Health& { return health(); }));
+              co_await start_pages(security_, settings_, [this]() -> const telemetry::Health& { return health(); }));
     gate_.spawn(runtime_.executor, [this] { return watch_process(); });
 
     MR_CO_TRY_VOID(co_await sessions_.start());
     if (!settings_.is_store) health_.degraded("cluster", "waits for the first segment store to make the cluster");
     MR_CO_TRY(Cluster joined, co_await join(identity));
+    const auto known_id = identity ? identity->node : static_cast<std::uint32_t>(*settings_.chosen_id());
+    MR_CO_TRY_VOID(co_await agreement_.check(known_id, *settings_.session));
     MR_CO_TRY(const std::uint32_t id, co_await identify(joined, identity));
+    co_await agreement_.start(id);
     MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", id});
     if (joined.storage) co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree);
     if (ending_) co_return Error{ErrorCode::kClosed, "the node stops"};
@@ -150,14 +154,13 @@ Task<Result<Cluster>> NodeServer::join(std::optional<NodeIdentity> identity) {
 }
 
 Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
-    const std::string& inside = *settings_.advertise_inside;
-    node_.emplace(runtime_, sessions_, *rpc_,
+    node_.emplace(security_.data_runtime(), sessions_, *rpc_,
                   ClusterNodeOptions{
                       .id = id,
                       .place = place_,
                       .containers = joined.settings.containers(),
                       .advertise = settings_.advertised(),
-                      .advertise_inside = inside.empty() ? settings_.advertised() : inside,
+                      .advertise_inside = settings_.advertised_inside(),
                       .times = {.session_timeout = *settings_.session, .rebalance_after = *settings_.rebalance_after},
                       .stop_grace = *settings_.stop_grace,
                       .leave_time = *settings_.leave,
@@ -166,8 +169,11 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
     if (settings_.is_store) {
         NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
         bookie.before_serving = [this](bookie::Bookie& opened) { return disk_->claim(opened); };
-        Result<void> started =
-            co_await node_->start_store(store_options(settings_, std::move(joined), id), std::move(bookie));
+        bookie.network = &security_.ledger_network();
+        bookie.apache_network = &security_.apache_network(settings_.bookkeeper_tls->word == "on");
+        segmentstore::ClusterStoreOptions store = store_options(settings_, std::move(joined), id);
+        store.store = security_.protect(std::move(store.store));
+        Result<void> started = co_await node_->start_store(std::move(store), std::move(bookie));
         if (!started) co_return port_error("segment store", settings_.segmentstore_port, started.error());
         started = co_await node_->start_bookie();
         if (!started && started.error().is(ErrorCode::kCorrupt)) co_return damaged_journal(started.error(), id);
@@ -175,12 +181,12 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         copy_keeper_.emplace(runtime_, node_->view(), id, settings_.storage_root(), *settings_.metadata_copy);
     }
     if (settings_.is_controller) {
-        const Result<void> started =
-            co_await node_->start_controller({.listen = {*settings_.bind, port_of(settings_.controller_port)},
-                                              .retention_period = *settings_.retention_period,
-                                              .watermark_period = *settings_.watermark_period,
-                                              .transaction_lease_max = *settings_.transaction_lease_max,
-                                              .scaling = settings_.scaling_options()});
+        const Result<void> started = co_await node_->start_controller(security_.protect(
+            controller::ControllerOptions{.listen = {*settings_.bind, port_of(settings_.controller_port)},
+                                          .retention_period = *settings_.retention_period,
+                                          .watermark_period = *settings_.watermark_period,
+                                          .transaction_lease_max = *settings_.transaction_lease_max,
+                                          .scaling = settings_.scaling_options()}));
         if (!started) co_return port_error("controller", settings_.controller_port, started.error());
     }
     co_return ok();
@@ -215,9 +221,11 @@ Task<void> NodeServer::stop() {
     health_.stopping();
     if (node_) co_await node_->close();
     co_await sessions_.close();
+    co_await agreement_.close();
     if (disk_) co_await disk_->close();
     if (copy_keeper_) co_await copy_keeper_->close();
     if (http_) co_await http_->close();
+    co_await security_.close();
     gate_.shut();
     stopping_.notify_all();
     co_await gate_.close();
@@ -230,12 +238,25 @@ Task<void> NodeServer::watch_process() {
     while (!gate_.closed()) {
         process_metrics_.set(co_await run_blocking(runtime_.blocking, [] { return sample_process(); }));
         if (gate_.closed()) co_return;
+        warn_of_plain_bookies();
         co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kSampleEvery);
     }
 }
 
+// An operator can change the kind of log while the node runs.
+void NodeServer::warn_of_plain_bookies() {
+    if (!node_ || !settings_.is_store || !settings_.security.uses_tls() || settings_.bookkeeper_tls->word == "on")
+        return;
+    const cluster::Settings& shared = node_->view().state().settings;
+    const bool uses_apache = shared.level != 0 && shared.log != cluster::LogKind::kBuiltIn;
+    security_.warn("bookies",
+                   uses_apache ? "events travel to Apache's bookies in plain text. Set bookkeeper-tls = on" : "");
+}
+
 const telemetry::Health& NodeServer::health() {
     if (health_.state() == telemetry::HealthState::kStopping) return health_;
+    security_.report(health_);
+    health_.degraded("other nodes", agreement_.trouble());
     if (node_) {
         node_->report(health_);
         if (copy_keeper_) health_.degraded("metadata copy", copy_keeper_->trouble());

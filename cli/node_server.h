@@ -14,6 +14,8 @@
 #include "cli/node/disk_guard.h"
 #include "cli/node/join.h"
 #include "cli/node_settings.h"
+#include "cli/security/agreement.h"
+#include "cli/security/security.h"
 #include "common/telemetry/http_server.h"
 #include "common/telemetry/process_metrics.h"
 
@@ -49,16 +51,20 @@ private:
     Task<Result<void>> start_roles(Cluster joined, std::uint32_t id);
     std::uint64_t place() const;
     Task<void> watch_process();
+    void warn_of_plain_bookies();
     const telemetry::Health& health();
 
     const Runtime runtime_;
     const NodeSettings& settings_;
-    const std::unique_ptr<rpc::Rpc> rpc_;
+    Security security_;
+    std::unique_ptr<rpc::Rpc> rpc_;
     telemetry::Health health_;
     telemetry::ProcessMetrics process_metrics_;
     std::unique_ptr<DirectoryLock> lock_;
     std::unique_ptr<telemetry::HttpServer> http_;
+    metadata::ZooKeeperOptions zookeeper_;
     metadata::KeptSessions sessions_;
+    Agreement agreement_{runtime_, sessions_, security_};
     std::uint64_t place_ = 0;
     std::optional<DiskGuard> disk_;
     std::optional<ClusterNode> node_;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/node_settings.h"
 
+#include "cli/security/secret_files.h"
+
 namespace millrace::cli {
 namespace {
 
@@ -22,10 +24,10 @@ NodeSettings::NodeSettings(NodeRoles roles)
     if (is_store) return;
     leave_out(metadata_copy);
     leave_all_out(
-        {&data_dir,      &replace_node,      &trust_disk, &storage_place, &advertise_inside, &segmentstore_port,
-         &send_queue,    &first_frame,       &incomplete, &stall,         &tiering_window,   &tiering_age,
-         &cache,         &admitted,          &received,   &unsent,        &table_memory,     &journal_file,
-         &journal_total, &journal_keep_free, &ledger_port});
+        {&data_dir,      &replace_node,      &trust_disk,  &storage_place, &advertise_inside, &segmentstore_port,
+         &send_queue,    &first_frame,       &incomplete,  &stall,         &tiering_window,   &tiering_age,
+         &cache,         &admitted,          &received,    &unsent,        &table_memory,     &journal_file,
+         &journal_total, &journal_keep_free, &ledger_port, &bookkeeper_tls});
 }
 
 Result<void> NodeSettings::validate() const {
@@ -52,14 +54,24 @@ Result<void> NodeSettings::validate() const {
     if (*replace_node != 0 && *node_id != 0 && *replace_node != *node_id) {
         return conflict(replace_node, node_id, "a replacement keeps the number of the node that it replaces");
     }
+    if (bookkeeper_tls->word == "on" && !security.uses_tls())
+        return wrong(bookkeeper_tls, "needs --security on or --tls on");
     if (*acks > *copies) return conflict(acks, copies, "an event cannot be on more bookies than it is sent to");
     return ok();
 }
 
-metadata::ZooKeeperOptions NodeSettings::zookeeper_options() const {
-    return {.address = metadata::ZooKeeperAddress::parse(*zookeeper).value(),
-            .ledgers = *ledgers,
-            .session_timeout = std::chrono::duration_cast<std::chrono::milliseconds>(*session)};
+Result<metadata::ZooKeeperOptions> NodeSettings::zookeeper_options() const {
+    std::string password;
+    if (!zookeeper_password_file->text.empty()) {
+        Result<std::string> read = secrets::read_password(zookeeper_password_file->text);
+        if (!read) return std::move(read).error().while_doing(zookeeper_password_file.flag());
+        password = std::move(*read);
+    }
+    return metadata::ZooKeeperOptions{
+        .address = metadata::ZooKeeperAddress::parse(*zookeeper).value(),
+        .ledgers = *ledgers,
+        .session_timeout = std::chrono::duration_cast<std::chrono::milliseconds>(*session),
+        .password = std::move(password)};
 }
 
 }  // namespace millrace::cli

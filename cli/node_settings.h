@@ -25,6 +25,12 @@ struct NodeSettings : ServerSettings {
                    "",
                    "The servers of ZooKeeper and the cluster's path there: HOST:PORT[,HOST:PORT...]/PATH",
                    {.required = true, .placeholder = "ADDRESS", .allow_empty = false}};
+    config::Setting<config::Path> zookeeper_password_file{
+        *this,
+        "zookeeper-password-file",
+        {},
+        "File with a password that protects the cluster's nodes in ZooKeeper; give it from the cluster's first start",
+        {.placeholder = "FILE"}};
     Number node_id{*this,
                    "node-id",
                    0,
@@ -60,6 +66,12 @@ struct NodeSettings : ServerSettings {
                  "/ledgers",
                  "Where BookKeeper keeps its ledgers in the same ZooKeeper",
                  {.placeholder = "PATH", .allow_empty = false}};
+    config::Setting<config::Choice> bookkeeper_tls{
+        *this,
+        "bookkeeper-tls",
+        config::Choice{"off"},
+        "Whether connections to Apache's bookies use TLS; tls-ca must have signed their certificates",
+        {.words = {"off", "on"}}};
     Time session{*this,
                  "zookeeper-session-seconds",
                  10 * kSecond,
@@ -92,8 +104,9 @@ struct NodeSettings : ServerSettings {
                 "Bookies that must have an event before it is acknowledged; fixed when the cluster is new",
                 {.min = 2, .max = 7}};
 
-    // REQUIRES: loaded.
-    metadata::ZooKeeperOptions zookeeper_options() const;
+    // Reads the password file, and returns its errors. REQUIRES: loaded.
+    Result<metadata::ZooKeeperOptions> zookeeper_options() const;
+    std::string advertised_inside() const { return advertise_inside->empty() ? advertised() : *advertise_inside; }
     // The setting that gives the node its number; its value is 0 if the user has chosen none.
     const Number& chosen_id() const { return *replace_node != 0 ? replace_node : node_id; }
 

@@ -8,12 +8,25 @@
 #include "cli/command.h"
 #include "cli/machine.h"
 #include "cli/memory_limit.h"
+#include "cli/security/http_guard.h"
+#include "common/auth/auth_service.h"
 #include "common/runtime/asio/thread_pool.h"
 #include "common/telemetry/log_writer.h"
 #include "common/telemetry/metrics.h"
 #include "common/telemetry/probe_pages.h"
 
 namespace millrace::cli {
+namespace {
+
+std::map<std::string, telemetry::HttpServer::Handler> health_pages(
+    const std::function<const telemetry::Health&()>& health) {
+    std::map<std::string, telemetry::HttpServer::Handler> pages;
+    pages["/health"] = [health] { return health().response(); };
+    telemetry::add_probe_pages(pages, health);
+    return pages;
+}
+
+}  // namespace
 
 int run_server_process(const ServerSettings& settings, std::function<Task<int>(AsioRuntime&)> serve) {
     log_line::set_level(settings.level());
@@ -43,21 +56,30 @@ Error port_error(std::string_view what, const config::SettingBase& setting, Erro
     return {told.code(), told.detail() + "; " + setting.flag() + " chooses another (0: any free one)"};
 }
 
-Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Runtime runtime, const ServerSettings& settings,
+Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Security& security, const ServerSettings& settings,
                                                                  std::function<const telemetry::Health&()> health) {
     const auto metrics = [] {
         return telemetry::HttpResponse{.content_type = "text/plain; version=0.0.4; charset=utf-8",
                                        .body = telemetry::render()};
     };
-    std::map<std::string, telemetry::HttpServer::Handler> pages;
-    pages["/health"] = [health] { return health().response(); };
-    telemetry::add_probe_pages(pages, health);
+    auto pages = health_pages(health);
+    telemetry::HttpServerOptions options = settings.http();
+    if (security.auth() != nullptr) {
+        options.hook =
+            guard_pages(security.auth()->authenticator(), std::move(pages), (options.connections_max + 1) / 2);
+        pages = health_pages([health, shown = std::make_shared<telemetry::Health>()]() -> const telemetry::Health& {
+            return *shown = health().without_details();
+        });
+    }
     pages["/metrics"] = metrics;
     // Some scrapers of stream stores expect this path.
     pages["/prometheus"] = metrics;
-    auto http = co_await telemetry::HttpServer::start(
-        runtime, {.host = *settings.bind, .port = port_of(settings.http_port)}, std::move(pages), settings.http());
+    auto http = co_await telemetry::HttpServer::start(security.http_runtime(),
+                                                      {.host = *settings.bind, .port = port_of(settings.http_port)},
+                                                      std::move(pages), std::move(options));
     if (!http) co_return port_error("health and metrics", settings.http_port, std::move(http).error());
+    // All ports listen on the same address, and this one opens first.
+    security.listens_at((*http)->local());
     co_return std::move(http).value();
 }
 

@@ -7,6 +7,7 @@
 #include <functional>
 #include <memory>
 
+#include "cli/security/security.h"
 #include "cli/server_settings.h"
 #include "common/base/result.h"
 #include "common/runtime/asio/asio_runtime.h"
@@ -22,7 +23,7 @@ inline constexpr std::chrono::milliseconds kLogPatience{1000};
 int run_server_process(const ServerSettings& settings, std::function<Task<int>(AsioRuntime&)> serve);
 
 // Serves the health and metrics pages. `health` returns the current state and must outlive the server.
-Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Runtime runtime, const ServerSettings& settings,
+Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Security& security, const ServerSettings& settings,
                                                                  std::function<const telemetry::Health&()> health);
 
 // Describes a failed start, and names the setting if the port is in use.

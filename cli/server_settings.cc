@@ -25,6 +25,7 @@ Result<void> ServerSettings::validate() const {
         return Error{ErrorCode::kInvalidArgument,
                      bind.culprit() + " needs --advertise HOST, the name or address that clients connect to"};
     }
+    MR_TRY_VOID(security.validate());
     std::vector<const Number*> ports{&controller_port, &segmentstore_port, &http_port};
     std::erase_if(ports, [this](const Number* port) { return find(port->name()) == nullptr; });
     for (std::size_t i = 0; i < ports.size(); ++i) {

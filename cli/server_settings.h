@@ -3,6 +3,7 @@
 // The server's settings, from flags, the environment or a file. docs/settings.md lists them.
 #pragma once
 
+#include "cli/security/security_settings.h"
 #include "common/config/settings_set.h"
 #include "common/keyvalue/keyvalue.h"
 #include "common/telemetry/http_server.h"
@@ -46,7 +47,7 @@ struct ServerSettings : config::SettingsSet {
               "bind",
               "127.0.0.1",
               "Address that all ports listen on; 0.0.0.0 means all IPv4 addresses, [::] all IPv4 and IPv6 addresses. "
-              "There is no authentication yet",
+              "Beyond loopback, also turn security on",
               {.placeholder = "ADDRESS", .allow_empty = false}};
     Text advertise{*this,
                    "advertise",
@@ -94,6 +95,8 @@ struct ServerSettings : config::SettingsSet {
                60 * kSecond,
                "How long a client may go without reading any of its pending replies",
                {.min = kSecond, .max = 3600 * kSecond}};
+
+    SecuritySettings security{*this};
 
     config::Section storage{*this, "Storage"};
     Number containers{*this,

@@ -5,11 +5,9 @@
 
 #include "cli/machine.h"
 #include "cli/node/identity.h"
-#include "cli/rpc_metrics.h"
 #include "cli/server_process.h"
 #include "cli/storage_lock.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
-#include "common/rpc/grpc/grpc_rpc.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/server/store_format.h"
 
@@ -25,7 +23,7 @@ StandaloneServer::StandaloneServer(Runtime runtime, const ServerSettings& settin
     : runtime_{runtime},
       settings_{settings},
       parts_{parts},
-      rpc_{count_calls(rpc::make_grpc_rpc(runtime, {.connections = *settings.connections_max}), runtime.clock)},
+      security_{runtime, settings},
       engine_{keyvalue::make_rocksdb_engine(settings.engine())} {}
 
 StandaloneServer::~StandaloneServer() = default;
@@ -39,6 +37,8 @@ Task<Result<void>> StandaloneServer::start() {
     if (!lock) co_return std::move(lock).error().while_doing("data directory");
     lock_ = std::move(lock).value();
     MR_CO_TRY_VOID(co_await refuse_nodes_directory(runtime_.disk, directory));
+    MR_CO_TRY_VOID(co_await security_.start());
+    rpc_ = security_.make_rpc();
 
     // Start HTTP first, so that health checks get an answer during a long replay.
     MR_CO_TRY_VOID(co_await start_http());
@@ -54,7 +54,8 @@ Task<Result<void>> StandaloneServer::start() {
     }
 
     MR_CO_TRY_VOID(co_await claim_storage());
-    auto store = co_await segmentstore::SegmentStore::start(runtime_, settings_.segment_store());
+    auto store = co_await segmentstore::SegmentStore::start(security_.data_runtime(),
+                                                            security_.protect(settings_.segment_store()));
     if (!store) co_return port_error("segment store", settings_.segmentstore_port, std::move(store).error());
     store_ = std::move(store).value();
     MR_CO_TRY_VOID(co_await claim_storage());  // a new storage directory exists only now
@@ -74,24 +75,25 @@ Task<Result<void>> StandaloneServer::claim_storage() {
 }
 
 Task<Result<void>> StandaloneServer::start_controller() {
-    const std::string advertise = settings_.advertised();
+    const std::string advertise = security_.host_for_clients();
     if (advertise.find(':') != std::string::npos) {
         MR_LOG_WARN("clients in Rust and Python cannot use an IPv6 address; --advertise a name",
                     {"advertise", advertise});
     }
     auto controller = co_await controller::Controller::start(
-        runtime_, *rpc_, *metadata_,
-        {.listen = {.host = *settings_.bind, .port = port_of(settings_.controller_port)},
-         .advertise = {.host = advertise, .port = 0},
-         .segment_store = {.host = advertise, .port = store_->local().port},
-         // This machine may not reach the address that clients use.
-         .segment_store_internal = {.host = settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind,
-                                    .port = store_->local().port},
-         .containers = static_cast<std::uint32_t>(*settings_.containers),
-         .retention_period = *settings_.retention_period,
-         .watermark_period = *settings_.watermark_period,
-         .transaction_lease_max = *settings_.transaction_lease_max,
-         .scaling = settings_.scaling_options()});
+        security_.controller_runtime(), *rpc_, *metadata_,
+        security_.protect(controller::ControllerOptions{
+            .listen = {.host = *settings_.bind, .port = port_of(settings_.controller_port)},
+            .advertise = {.host = advertise, .port = 0},
+            .segment_store = {.host = advertise, .port = store_->local().port},
+            // This machine may not reach the address that clients use.
+            .segment_store_internal = {.host = settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind,
+                                       .port = store_->local().port},
+            .containers = static_cast<std::uint32_t>(*settings_.containers),
+            .retention_period = *settings_.retention_period,
+            .watermark_period = *settings_.watermark_period,
+            .transaction_lease_max = *settings_.transaction_lease_max,
+            .scaling = settings_.scaling_options()}));
     if (!controller) co_return port_error("controller", settings_.controller_port, std::move(controller).error());
     controller_ = std::move(controller).value();
     load_reporter_.emplace(runtime_, *store_,
@@ -102,7 +104,7 @@ Task<Result<void>> StandaloneServer::start_controller() {
 Task<Result<void>> StandaloneServer::start_http() {
     gate_.spawn(runtime_.executor, [this]() -> Task<void> { co_await watch_process(); });
     MR_CO_TRY(http_,
-              co_await start_pages(runtime_, settings_, [this]() -> const telemetry::Health& { return health(); }));
+              co_await start_pages(security_, settings_, [this]() -> const telemetry::Health& { return health(); }));
     co_return ok();
 }
 
@@ -113,6 +115,7 @@ Task<void> StandaloneServer::stop() {
     if (store_) co_await store_->close();
     if (metadata_) co_await metadata_->close();
     if (http_) co_await http_->close();
+    co_await security_.close();
     gate_.shut();
     stopping_.notify_all();
     co_await gate_.close();
@@ -143,6 +146,7 @@ Task<void> StandaloneServer::watch_process() {
 
 const telemetry::Health& StandaloneServer::health() {
     using State = telemetry::HealthState;
+    security_.report(health_);
     const State now = health_.state();
     // The components may not exist yet during startup, and may be closed during shutdown.
     if (now != State::kServing && now != State::kDegraded) return health_;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Metadata store, segment store and controller in one process, on one shard, with their page of health and metrics.
-// Layout of the data directory: LOCK, metadata/, journal/, storage/. The segment store may also be alone.
+// Layout of the data directory: LOCK, metadata/, journal/, storage/, secrets/. The segment store may also be alone.
 // Thread rule: the shard's executor. Lifetime: stop() must have completed before destruction.
 #pragma once
 
@@ -9,6 +9,7 @@
 #include <string>
 
 #include "cli/engine_metrics.h"
+#include "cli/security/security.h"
 #include "cli/server_settings.h"
 #include "common/base/result.h"
 #include "common/keyvalue/keyvalue.h"
@@ -58,7 +59,8 @@ private:
     const Runtime runtime_;
     const ServerSettings& settings_;
     const ServerParts parts_;
-    const std::unique_ptr<rpc::Rpc> rpc_;
+    Security security_;
+    std::unique_ptr<rpc::Rpc> rpc_;
     const std::shared_ptr<keyvalue::Engine> engine_;
     telemetry::Health health_;
     telemetry::ProcessMetrics process_metrics_;
