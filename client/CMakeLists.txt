@@ -23,7 +23,7 @@ millrace_library(client
     table/table_core.cc
     table/table_manager.cc
     table/values.cc
-  USES base runtime runtime_asio model wire transport rpc rpc_grpc proto)
+  USES base runtime runtime_asio model wire transport rpc rpc_grpc proto tls)
 target_include_directories(millrace_client PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 if(NOT MILLRACE_SANITIZER)
   add_subdirectory(package)
@@ -31,6 +31,10 @@ endif()
 
 include(writer/build.cmake)
 include(group/build.cmake)
+target_sources(millrace_client PRIVATE access/connector.cc access/login.cc access/tokens.cc)
+millrace_test(client_access
+  SOURCES access/login_test.cc access/tokens_test.cc
+  USES client client_testing sim)
 millrace_test(client_failover
   SOURCES control/controller_list_test.cc failover_test.cc
   USES client client_testing sim)

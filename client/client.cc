@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The client factory. Only this file binds the client to gRPC and to a real event loop with its own thread.
+// The client factory. Only this file binds the client to a real event loop with its own thread.
 #include "millrace/client.h"
 
 #include <utility>
 
+#include "client/access/connector.h"
 #include "client/batch/batch.h"
 #include "client/bytes/byte_streams.h"
 #include "client/client_core.h"
-#include "client/control/controller_list.h"
 #include "client/group/group_manager.h"
 #include "client/reader/event_reader.h"
 #include "client/streams/stream_admin.h"
@@ -16,29 +16,49 @@
 #include "client/table/table_manager.h"
 #include "client/transaction/transactional_writer.h"
 #include "client/writer/event_writer.h"
-#include "common/rpc/grpc/grpc_rpc.h"
 #include "common/runtime/asio/asio_runtime.h"
 
 namespace millrace {
 
 namespace {
 
+// An event loop on a thread of its own. Call stop() before destruction.
+struct ClientThread {
+    ClientThread() { runtime.start_thread("millrace-client"); }
+
+    client::Home find_home() {
+        const client::Home nobody{runtime.executor(), std::thread::id{}};
+        const auto thread = client::block_on<std::thread::id>(
+            nobody, []() -> Task<Result<std::thread::id>> { co_return std::this_thread::get_id(); });
+        return {runtime.executor(), thread.value()};
+    }
+    void stop() {
+        runtime.stop();
+        runtime.join();
+    }
+
+    AsioRuntime runtime{AsioRuntimeOptions{.disk_threads = 1, .blocking_threads = 1, .seed = std::nullopt}};
+};
+
 class ClientOnAThread final : public Client {
 public:
-    ClientOnAThread(const ClientOptions& options, std::vector<Endpoint> controllers)
-        : rpc_{(runtime_.start_thread("millrace-client"), rpc::make_grpc_rpc(runtime_.bundle()))},
-          core_{runtime_.bundle(), find_home(), *rpc_, std::move(controllers),
+    ClientOnAThread(const ClientOptions& options, std::unique_ptr<ClientThread> thread, client::Home home,
+                    std::unique_ptr<client::Connector> connector)
+        : thread_{std::move(thread)},
+          connector_{std::move(connector)},
+          core_{connector_->runtime(), home, connector_->rpc(), connector_->controllers(),
                 client::Timeouts{options.connect_timeout, options.retry_timeout}},
           streams_{client::make_stream_manager(core_)},
-          groups_{client::make_group_manager(core_)} {}
+          groups_{client::make_group_manager(core_)} {
+        core_.tokens.set_policy(connector_->token_policy());
+    }
 
     ~ClientOnAThread() override {
         (void)client::block_on<bool>(core_.home, [this]() -> Task<Result<bool>> {
             co_await core_.close();
             co_return true;
         });
-        runtime_.stop();
-        runtime_.join();
+        thread_->stop();
     }
 
     StreamManager& streams() override { return *streams_; }
@@ -81,15 +101,8 @@ public:
     }
 
 private:
-    client::Home find_home() {
-        const client::Home nobody{runtime_.executor(), std::thread::id{}};
-        const auto thread = client::block_on<std::thread::id>(
-            nobody, []() -> Task<Result<std::thread::id>> { co_return std::this_thread::get_id(); });
-        return {runtime_.executor(), thread.value()};
-    }
-
-    AsioRuntime runtime_{AsioRuntimeOptions{.disk_threads = 1, .blocking_threads = 1, .seed = std::nullopt}};
-    std::unique_ptr<rpc::Rpc> rpc_;
+    std::unique_ptr<ClientThread> thread_;
+    std::unique_ptr<client::Connector> connector_;
     client::ClientCore core_;
     std::unique_ptr<StreamManager> streams_;
     std::unique_ptr<GroupManager> groups_;
@@ -107,11 +120,18 @@ Result<void> check_timeout(std::string_view name, std::chrono::milliseconds valu
 }  // namespace
 
 Result<std::unique_ptr<Client>> Client::create(ClientOptions options) {
-    auto controllers = client::parse_controllers(options.controller);
-    if (!controllers) return std::move(controllers).error().while_doing("ClientOptions::controller");
     MR_TRY_VOID(check_timeout("connect_timeout", options.connect_timeout, false));
     MR_TRY_VOID(check_timeout("retry_timeout", options.retry_timeout, true));
-    return std::unique_ptr<Client>{std::make_unique<ClientOnAThread>(options, std::move(*controllers))};
+    auto thread = std::make_unique<ClientThread>();
+    const client::Home home = thread->find_home();
+    auto connector = client::block_on<std::unique_ptr<client::Connector>>(
+        home, [&] { return client::Connector::open(thread->runtime.bundle(), options); });
+    if (!connector) {
+        thread->stop();
+        return std::move(connector).error();
+    }
+    return std::unique_ptr<Client>{
+        std::make_unique<ClientOnAThread>(options, std::move(thread), home, std::move(*connector))};
 }
 
 }  // namespace millrace

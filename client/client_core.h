@@ -10,6 +10,7 @@
 #include <memory>
 #include <vector>
 
+#include "client/access/tokens.h"
 #include "client/bridge/blocking_call.h"
 #include "client/client_mutations.h"
 #include "client/control/controller_client.h"
@@ -59,6 +60,7 @@ public:
         co_await gate.close();
         co_await controller.close();
         co_await locations.close();
+        co_await tokens.close();
     }
 
     const Runtime runtime;
@@ -67,10 +69,11 @@ public:
     const ClientMutations mutations;
     ControllerClient controller;
     Locations locations{runtime, controller};
+    Tokens tokens{runtime, controller};
     // Needs no memory limit, because writers and readers limit their own bytes in flight. Receive buffers are pooled:
     // the allocator returns large blocks to the kernel, and faulting them in again costs more than filling them.
     transport::ConnectionResources connections{.received = {}, .pool = BufferPool{}, .counters = {}};
-    SegmentPool pool{runtime, locations, connections};
+    SegmentPool pool{runtime, locations, tokens, connections};
     AppendPool appends{runtime, connections};
     // Tracks background work that outlives its owner.
     Gate gate;

@@ -10,7 +10,9 @@
 namespace millrace::client {
 
 ByteSegment::ByteSegment(ClientCore& client, StreamName stream)
-    : client_{client}, stream_{std::move(stream)}, pool_{client.runtime, client.locations, client.connections} {}
+    : client_{client},
+      stream_{std::move(stream)},
+      pool_{client.runtime, client.locations, client.tokens, client.connections} {}
 
 Task<Result<wire::StreamSegmentInfo>> ByteSegment::open() {
     StreamAdmin admin{client_};
@@ -41,13 +43,12 @@ Error ByteSegment::refusal(const wire::Message& reply) const {
     if (const auto* failed = std::get_if<wire::ErrorMessage>(&reply)) return {ErrorCode::kInternal, failed->message};
     if (std::holds_alternative<wire::SegmentIsSealed>(reply)) return {ErrorCode::kSealed, name_ + " is sealed"};
     if (std::holds_alternative<wire::NoSuchSegment>(reply)) return {ErrorCode::kNotFound, name_ + " was deleted"};
-    if (std::holds_alternative<wire::AuthTokenCheckFailed>(reply))
-        return {ErrorCode::kUnauthenticated, "the segment store refused the token"};
     return {ErrorCode::kBadRequest, "the segment store sent an unexpected reply"};
 }
 
 template <class... Expected>
-Task<Result<wire::Message>> ByteSegment::exchange(std::function<wire::Message(wire::RequestId)> make, Retry& retry) {
+Task<Result<wire::Message>> ByteSegment::exchange(std::function<wire::Message(wire::RequestId)> make, Retry& retry,
+                                                  Permission permission) {
     while (true) {
         retry.trying();
         std::optional<MonotonicTime> sent;
@@ -55,7 +56,7 @@ Task<Result<wire::Message>> ByteSegment::exchange(std::function<wire::Message(wi
             sent = client_.runtime.clock.now();
             return make(id);
         };
-        auto reply = co_await pool_.call(stream_, id_, timed, retry, std::nullopt);
+        auto reply = co_await pool_.call(stream_, id_, timed, retry, std::nullopt, permission);
         // Waiting at the tail, or for a throttling store, restarts the retry timeout.
         if (sent && client_.runtime.clock.now() - *sent > std::chrono::seconds{1} && answered_) retry.rested();
         answered_ = reply && (std::holds_alternative<Expected>(*reply) || ...);
@@ -78,7 +79,8 @@ Task<Result<Bytes>> ByteSegment::read(std::int64_t offset) {
     };
     Retry retry = client_.segment_retry(true);
     while (true) {
-        const auto reply = co_await exchange<wire::SegmentRead, wire::StreamSegmentInfo>(make, retry);
+        const auto reply =
+            co_await exchange<wire::SegmentRead, wire::StreamSegmentInfo>(make, retry, Permission::kRead);
         if (!reply && reply.error().is(ErrorCode::kSealed)) co_return Bytes{};
         if (!reply) co_return reply.error();
         if (const auto* piece = std::get_if<wire::SegmentRead>(&*reply)) {
@@ -97,16 +99,18 @@ Task<Result<Bytes>> ByteSegment::read(std::int64_t offset) {
 
 Task<Result<void>> ByteSegment::append(std::int64_t offset, Bytes data) {
     const std::int64_t number = ++blocks_;
+    bool sent = false;
     const auto make = [&](wire::RequestId id) -> wire::Message {
         if (std::exchange(set_up_at_, disruptions()) != disruptions()) return wire::SetupAppend{id, writer_, name_, ""};
+        sent = true;
         return wire::ConditionalBlockEnd{writer_, number, offset, data, id};
     };
     // A store that accepts set-ups but refuses appends, as a full one does, must not reset the back-off.
     Retry retry = client_.segment_retry(true);
     for (bool conflict = false;;) {
-        auto reply =
-            co_await exchange<wire::DataAppended, wire::AppendSetup, wire::ConditionalCheckFailed>(make, retry);
-        if (!reply) co_return std::move(reply).error().with_unknown_fate();
+        auto reply = co_await exchange<wire::DataAppended, wire::AppendSetup, wire::ConditionalCheckFailed>(
+            make, retry, Permission::kReadUpdate);
+        if (!reply) co_return sent ? std::move(reply).error().with_unknown_fate() : reply.error();
         if (const auto* set_up = std::get_if<wire::AppendSetup>(&*reply)) {
             if (set_up->last_event_number >= number) co_return ok();
             if (conflict) break;

@@ -34,10 +34,11 @@ public:
 private:
     // Repeats the request until the store gives one of the `Expected` replies or a permanent refusal.
     template <class... Expected>
-    Task<Result<wire::Message>> exchange(std::function<wire::Message(wire::RequestId)> make, Retry& retry);
+    Task<Result<wire::Message>> exchange(std::function<wire::Message(wire::RequestId)> make, Retry& retry,
+                                         Permission permission);
     Error refusal(const wire::Message& reply) const;
     // Changes whenever the store may have restarted or forgotten the writer.
-    std::uint64_t disruptions() const { return pool_.broken() + failures_; }
+    std::uint64_t disruptions() const { return pool_.setups_outdated() + failures_; }
     Task<void> pause(std::chrono::nanoseconds duration);
 
     ClientCore& client_;

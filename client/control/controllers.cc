@@ -113,11 +113,13 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
     Fate fate = Fate::kNotApplied;  // covers all attempts so far
     std::map<std::string, std::string> failures;
     std::vector<MemberPtr> tried;  // the controllers tried since the last pause
+    std::optional<Error> refusal;
     for (int attempts = 1;; ++attempts) {
         const MemberPtr member = first_except(tried);
         const std::string address = member->address.to_string();
         auto reply = co_await attempt(member, method, body, reply_by, patience);
-        if (is_answer(reply)) begin_discovery();
+        const bool refused = !reply && reply.error().is(ErrorCode::kUnauthenticated);
+        if (is_answer(reply) && !refused) begin_discovery();
         if (reply) {
             answered_last_ = address;
             co_return Answer{std::move(reply).value(), fate};
@@ -126,7 +128,9 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
         if (fate == Fate::kUnknown) reply = std::move(reply).error().with_unknown_fate();
         Error error = std::move(reply).error();
         if (error.is(ErrorCode::kUnsupported)) co_return not_offered(address, method, error);
-        if (!may_pass(error) || gate_.closed()) co_return error;
+        // A discovered controller's certificate may lack the listed name, so its refusal is not final.
+        if (refused) refusal = error;
+        if ((!may_pass(error) && (!refused || member->given || !several())) || gate_.closed()) co_return error;
         // Retrying is useless until an operator intervenes, for example to free a full disk.
         if (patience.changes && error.is(ErrorCode::kFailedPrecondition)) co_return error;
         // A controller that stops cancels the calls that it has not finished.
@@ -140,6 +144,7 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
 
         // Try every controller once, even if the first one failed late in a long workflow.
         if (!overdue && first_except(tried)) continue;
+        if (refusal) co_return fate == Fate::kUnknown ? std::move(*refusal).with_unknown_fate() : *refusal;
         tried.clear();
         const auto pause = backoff.next();
         if (runtime_.clock.now() + pause >= end || (!unreachable && attempts >= kAttemptsMax)) {
@@ -240,8 +245,14 @@ Task<Controllers::Health> Controllers::probe(MemberPtr member) {
     // A controller serves the list from memory. This call needs the metadata store, whether or not the scope exists.
     pb::ScopeInfo scope;
     scope.set_scope("probe");
-    const auto exists =
-        co_await send(member, proto::controller_method("checkScopeExists"), scope.SerializeAsString(), deadline);
+    Result<std::string> exists = std::string{};
+    if (may_check_scopes_) {
+        exists =
+            co_await send(member, proto::controller_method("checkScopeExists"), scope.SerializeAsString(), deadline);
+        if (!exists && exists.error().is(ErrorCode::kPermissionDenied)) may_check_scopes_ = false;
+    }
+    // Every user may list scopes, which costs the controller more.
+    if (!may_check_scopes_) exists = co_await send(member, proto::controller_method("listScopes"), "", deadline);
     if (!exists) member->probe_failure = exists.error().detail();
     co_return exists || (is_answer(exists) && !may_pass(exists.error())) ? Health::kServing : Health::kWithoutMetadata;
 }

@@ -32,6 +32,7 @@ set(public_headers
   client/include/millrace/event_reader.h
   client/include/millrace/event_writer.h
   client/include/millrace/reader_group.h
+  client/include/millrace/security.h
   client/include/millrace/state_synchronizer.h
   client/include/millrace/stream_config.h
   client/include/millrace/stream_manager.h

@@ -153,9 +153,6 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
         co_return Fetched{.truncated = Error{ErrorCode::kTruncated,
                                              where + ": truncated away up to offset " + std::to_string(offset_)}};
     }
-    if (const auto* check = std::get_if<wire::AuthTokenCheckFailed>(&reply); check && check->error_code != 1) {
-        co_return Error{ErrorCode::kUnauthenticated, where + ": the segment store refused the token"};
-    }
     if (const auto* unsupported = std::get_if<wire::OperationUnsupported>(&reply)) {
         co_return Error{ErrorCode::kUnsupported,
                         where + ": the segment store does not offer " + unsupported->operation_name};

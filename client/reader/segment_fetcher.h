@@ -24,7 +24,7 @@ std::size_t read_ahead_share(std::size_t memory_bytes, std::size_t segments);
 class FetchContext {
 public:
     explicit FetchContext(ClientCore& client)
-        : client_{client}, pool_{client.runtime, client.locations, client.connections} {}
+        : client_{client}, pool_{client.runtime, client.locations, client.tokens, client.connections} {}
 
     // Retries for the client's retry timeout.
     Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment);

@@ -70,12 +70,13 @@ Task<void> AppendConnection::receive_replies() {
     }
 }
 
-wire::RequestId AppendConnection::attach(AppendFlow& flow, const WriterId& writer, std::string segment) {
+wire::RequestId AppendConnection::attach(AppendFlow& flow, const WriterId& writer, std::string segment,
+                                         std::string token) {
     MR_CHECK(takes(writer));
     writers_.insert(writer);
     flows_.emplace(++last_flow_, &flow);
     idle_seconds_ = 0;
-    wire::SetupAppend setup{last_flow_, writer, std::move(segment), ""};
+    wire::SetupAppend setup{last_flow_, writer, std::move(segment), std::move(token)};
     if (link_) {
         link_->send(std::move(setup));
     } else {

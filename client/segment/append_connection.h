@@ -51,7 +51,7 @@ public:
 
     // Sends a SetupAppend as soon as the connection is up. Returns the request id for all frames of the flow.
     // REQUIRES: takes(writer).
-    wire::RequestId attach(AppendFlow& flow, const WriterId& writer, std::string segment);
+    wire::RequestId attach(AppendFlow& flow, const WriterId& writer, std::string segment, std::string token);
     void detach(wire::RequestId flow) { flows_.erase(flow); }
 
     // The next three methods require connected().

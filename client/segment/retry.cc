@@ -7,8 +7,18 @@
 
 namespace millrace::client {
 
+// Tells a store's limit from the other causes of kNoSpace, such as a busy controller.
+constexpr std::string_view kLimitRefusal = "the segment store refused: ";
+
+std::optional<Error> limit_refusal(std::string_view message) {
+    if (!message.starts_with("limit exceeded: ")) return std::nullopt;
+    return Error{ErrorCode::kNoSpace, std::string{kLimitRefusal} + std::string{message}};
+}
+
 bool may_pass(const Error& error) {
     switch (error.code()) {
+        case ErrorCode::kNoSpace:
+            return error.detail().find(kLimitRefusal) == std::string::npos;
         case ErrorCode::kInvalidArgument:
         case ErrorCode::kNotFound:
         case ErrorCode::kAlreadyExists:

@@ -15,6 +15,9 @@
 
 namespace millrace::client {
 
+// Returns the error for a store's message if it says that the scope has reached a limit. Such an error is permanent.
+std::optional<Error> limit_refusal(std::string_view message);
+
 // Whether an error may be transient.
 bool may_pass(const Error& error);
 

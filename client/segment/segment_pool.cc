@@ -14,6 +14,11 @@ namespace {
 
 constexpr std::chrono::seconds kConnectAttempt{5};
 
+bool is_empty_read(const wire::Message& reply) {
+    const auto* const read = std::get_if<wire::SegmentRead>(&reply);
+    return read != nullptr && read->data.empty() && !read->end_of_segment;
+}
+
 }  // namespace
 
 SegmentPool::Lane& SegmentPool::lane_to(const std::string& address) {
@@ -51,7 +56,8 @@ Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane
 
 Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segment,
                                               std::function<wire::Message(wire::RequestId)> make, Retry& retry,
-                                              std::optional<std::chrono::nanoseconds> reply_within) {
+                                              std::optional<std::chrono::nanoseconds> reply_within,
+                                              Permission permission) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     const std::string name = segment_name(stream, segment);
     const bool refresh = suspect_.erase(name) != 0;
@@ -61,6 +67,11 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     };
     MR_CO_TRY(const Endpoint endpoint, co_await locations_.find(stream, segment, refresh, retry, closing));
     const std::string address = endpoint.to_string();
+    const Tokens::Need need{stream, permission, endpoint};
+    TokenPtr token = tokens_.at_hand(need);
+    if (!token) {
+        MR_CO_TRY(token, co_await tokens_.get(need, closing));
+    }
     Lane& lane = lane_to(address);
     const Seat seat{lane};
     auto connection = co_await connect(lane, endpoint, within(kConnectAttempt));
@@ -70,8 +81,26 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     }
     const wire::RequestId id = ++last_id_;
     const auto moved = [&] { return locations_.moved(stream, segment, endpoint); };
-    auto reply =
-        co_await (*connection)->call(make(id), id, reply_within ? within(*reply_within) : Deadline::never(), moved);
+    const Deadline reply_by = reply_within ? within(*reply_within) : Deadline::never();
+    if (permission == Permission::kReadUpdate && std::exchange(write_token_, token) != token) ++write_tokens_;
+    wire::Message request = make(id);
+    std::optional<wire::Message> copy;
+    if (!token->text.empty() && put_token(request, *token)) copy = request;
+    auto reply = co_await (*connection)->call(std::move(request), id, reply_by, moved);
+    // A refused request had no effect, so it goes out again with a new token. So does a read whose token has expired
+    // during the wait, which the store answers without bytes. If a young token is refused twice, the caller backs off.
+    for (int surprises = 0; reply;) {
+        if (const auto* refusal = std::get_if<wire::AuthTokenCheckFailed>(&*reply)) {
+            Error error = tokens_.refused(need, token, *refusal);
+            if (runtime_.clock.now() < token->renew_at) ++surprises;
+            if (!copy || !may_pass(error) || surprises > 1) co_return error;
+        } else if (!copy || !is_empty_read(*reply) || runtime_.clock.now() < token->expires_at) {
+            break;
+        }
+        MR_CO_TRY(token, co_await tokens_.get(need, closing));
+        put_token(*copy, *token);
+        reply = co_await (*connection)->call(*copy, id, reply_by, moved);
+    }
     if (!reply) {
         if (reply.error().is(ErrorCode::kTimedOut) && locations_.in_cluster()) retry.failover_seen();
         suspect_.insert(name);
@@ -80,6 +109,9 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     if (std::holds_alternative<wire::WrongHost>(*reply)) {
         suspect_.insert(name);
         co_return Error{ErrorCode::kWrongHost, "segment store " + address + " does not serve " + name};
+    }
+    if (const auto* refused = std::get_if<wire::ErrorMessage>(&*reply)) {
+        if (auto limit = limit_refusal(refused->message)) co_return std::move(*limit);
     }
     co_return std::move(*reply);
 }
@@ -97,6 +129,7 @@ std::uint64_t SegmentPool::broken() const {
 Task<void> SegmentPool::close() {
     gate_.shut();
     locations_.interrupt();
+    tokens_.interrupt();
     // Copy the connections first, because calls that end meanwhile may still change the map.
     std::vector<std::shared_ptr<RequestConnection>> connections;
     for (auto& [address, lanes] : lanes_) {

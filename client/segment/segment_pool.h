@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "client/access/tokens.h"
 #include "client/segment/locations.h"
 #include "client/segment/request_connection.h"
 #include "common/model/segment_name.h"
@@ -24,18 +25,22 @@ public:
     // The most calls in flight on one connection. A reader keeps one call waiting for each segment.
     static constexpr std::size_t kCallsMax = 4000;
 
-    SegmentPool(Runtime runtime, Locations& locations, transport::ConnectionResources& resources)
-        : runtime_{runtime}, locations_{locations}, resources_{resources} {}
+    SegmentPool(Runtime runtime, Locations& locations, Tokens& tokens, transport::ConnectionResources& resources)
+        : runtime_{runtime}, locations_{locations}, tokens_{tokens}, resources_{resources} {}
 
     // Makes one attempt: locates the segment's store, connects if needed, sends the request that `make` builds, and
     // waits for the reply. `retry` outlives the call and limits each step; without `reply_within`, the reply may take
     // any time. After kWrongHost or a connection error, the next call looks the segment up again.
+    // The pool puts a token for `permission` into the request, and sends the request again if that token expires.
     Task<Result<wire::Message>> call(StreamName stream, SegmentId segment,
                                      std::function<wire::Message(wire::RequestId)> make, Retry& retry,
-                                     std::optional<std::chrono::nanoseconds> reply_within);
+                                     std::optional<std::chrono::nanoseconds> reply_within,
+                                     Permission permission = Permission::kRead);
 
     // The number of connections that have broken, even while idle. A change means that a store may have restarted.
     std::uint64_t broken() const;
+    // Changes whenever a writer must set up again: a connection has broken, or there is a new token for writing.
+    std::uint64_t setups_outdated() const { return broken() + write_tokens_; }
 
     // Ends all calls.
     Task<void> close();
@@ -66,11 +71,14 @@ private:
 
     Runtime runtime_;
     Locations& locations_;
+    Tokens& tokens_;
     transport::ConnectionResources& resources_;
     std::map<std::string, std::vector<std::unique_ptr<Lane>>> lanes_;  // by address
     std::set<std::string> suspect_;  // the segments to look up again, because their last call failed
     wire::RequestId last_id_ = 0;
     std::uint64_t replaced_ = 0;  // the number of broken connections that were replaced
+    TokenPtr write_token_;        // the last one used
+    std::uint64_t write_tokens_ = 0;
     Gate gate_;
 };
 

@@ -21,7 +21,9 @@ Error unexpected_store_reply() {
 }  // namespace
 
 RevisionedSegment::RevisionedSegment(ClientCore& client, StreamName stream)
-    : client_{client}, stream_{std::move(stream)}, pool_{client.runtime, client.locations, client.connections} {
+    : client_{client},
+      stream_{std::move(stream)},
+      pool_{client.runtime, client.locations, client.tokens, client.connections} {
     client.runtime.random.fill(writer_.bytes);
 }
 
@@ -29,7 +31,7 @@ Retry RevisionedSegment::new_retry() const {
     return {client_.runtime.clock, client_.timeouts.connect, client_.timeouts.connect, kFailoverAllowance};
 }
 
-Task<Result<wire::Message>> RevisionedSegment::attempt(MakeRequest make, Retry& retry) {
+Task<Result<wire::Message>> RevisionedSegment::attempt(MakeRequest make, Retry& retry, Permission permission) {
     retry.trying();
     if (!segment_) {
         MR_CO_TRY(const auto current,
@@ -38,7 +40,7 @@ Task<Result<wire::Message>> RevisionedSegment::attempt(MakeRequest make, Retry& 
         if (!segment_) segment_ = current.front().id;
         name_ = segment_name(stream_, *segment_);
     }
-    auto reply = co_await pool_.call(stream_, *segment_, std::move(make), retry, kRevisionedReplyMax);
+    auto reply = co_await pool_.call(stream_, *segment_, std::move(make), retry, kRevisionedReplyMax, permission);
     if (!reply) co_return reply;
     if (std::holds_alternative<wire::NoSuchSegment>(*reply))
         co_return Error{ErrorCode::kNotFound, "the stream was deleted"};
@@ -46,9 +48,6 @@ Task<Result<wire::Message>> RevisionedSegment::attempt(MakeRequest make, Retry& 
         co_return Error{ErrorCode::kSealed, "the stream was sealed or scaled"};
     if (std::holds_alternative<wire::SegmentIsTruncated>(*reply))
         co_return Error{ErrorCode::kTruncated, "the revision was truncated"};
-    if (std::holds_alternative<wire::AuthTokenCheckFailed>(*reply)) {
-        co_return Error{ErrorCode::kUnauthenticated, "the segment store refused the token"};
-    }
     if (const auto* refused = std::get_if<wire::ErrorMessage>(&*reply))
         co_return Error{ErrorCode::kInternal, refused->message};
     co_return reply;
@@ -63,11 +62,11 @@ Task<Result<void>> RevisionedSegment::back_off(Retry& retry, Error error) {
 }
 
 template <class Reply>
-Task<Result<Reply>> RevisionedSegment::ask(MakeRequest make) {
+Task<Result<Reply>> RevisionedSegment::ask(MakeRequest make, Permission permission) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     Retry retry = new_retry();
     while (true) {
-        auto reply = co_await attempt(make, retry);
+        auto reply = co_await attempt(make, retry, permission);
         const auto* const read = reply ? std::get_if<wire::SegmentRead>(&*reply) : nullptr;
         if (read != nullptr && read->data.empty() && !read->end_of_segment) {
             // A store answers without bytes while it shuts down or cannot reach its bookies.
@@ -131,16 +130,16 @@ Task<Result<std::optional<std::int64_t>>> RevisionedSegment::append_at(std::int6
     const std::int64_t number = ++event_number_;
     int sent = 0;
     bool refused = false;
-    // The pool calls this when it has a connection. Every new connection needs a set-up first.
+    // The pool calls this when it has a connection. Every new connection or token needs a set-up first.
     const auto make = [&](wire::RequestId id) -> wire::Message {
-        if (std::exchange(set_up_on_, pool_.broken()) != pool_.broken())
+        if (std::exchange(set_up_on_, pool_.setups_outdated()) != pool_.setups_outdated())
             return wire::SetupAppend{id, writer_, name_, ""};
         ++sent;
         return wire::ConditionalAppend{writer_, number, revision, event, id};
     };
     Retry retry = new_retry();
     while (true) {
-        const auto reply = co_await attempt(make, retry);
+        const auto reply = co_await attempt(make, retry, Permission::kReadUpdate);
         if (reply && std::holds_alternative<wire::DataAppended>(*reply)) co_return end;
         if (reply && std::holds_alternative<wire::AppendSetup>(*reply)) {
             if (std::get<wire::AppendSetup>(*reply).last_event_number >= number) co_return end;
@@ -179,7 +178,7 @@ Task<Result<bool>> RevisionedSegment::compare_and_set_mark(std::optional<std::in
         return wire::UpdateSegmentAttribute{
             id, name_, mark_attribute(), revision, expected.value_or(wire::kNoAttributeValue), ""};
     };
-    MR_CO_TRY(const auto updated, co_await ask<wire::SegmentAttributeUpdated>(make));
+    MR_CO_TRY(const auto updated, co_await ask<wire::SegmentAttributeUpdated>(make, Permission::kReadUpdate));
     if (updated.success) co_return true;
     // An attempt whose reply was lost may have set the mark.
     MR_CO_TRY(const auto now, co_await mark());
@@ -188,7 +187,7 @@ Task<Result<bool>> RevisionedSegment::compare_and_set_mark(std::optional<std::in
 
 Task<Result<void>> RevisionedSegment::truncate(std::int64_t revision) {
     const auto make = [&](wire::RequestId id) { return wire::TruncateSegment{id, name_, revision, ""}; };
-    const auto done = co_await ask<wire::SegmentTruncated>(make);
+    const auto done = co_await ask<wire::SegmentTruncated>(make, Permission::kReadUpdate);
     if (!done && !done.error().is(ErrorCode::kTruncated)) co_return done.error();
     co_return ok();
 }

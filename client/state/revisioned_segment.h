@@ -64,11 +64,11 @@ private:
 
     Retry new_retry() const;
     // Sends one request, and turns refusals into errors.
-    Task<Result<wire::Message>> attempt(MakeRequest make, Retry& retry);
+    Task<Result<wire::Message>> attempt(MakeRequest make, Retry& retry, Permission permission);
     Task<Result<void>> back_off(Retry& retry, Error error);
     // Repeats an idempotent request until the store answers it.
     template <class Reply>
-    Task<Result<Reply>> ask(MakeRequest make);
+    Task<Result<Reply>> ask(MakeRequest make, Permission permission = Permission::kRead);
     Task<void> watch(std::int64_t revision);
 
     ClientCore& client_;
@@ -78,7 +78,7 @@ private:
     SegmentPool pool_;  // not shared, because closing the connection is the only way to cancel a waiting read
     WriterId writer_;
     std::int64_t event_number_ = 0;
-    std::optional<std::uint64_t> set_up_on_;  // pool_.broken() when the writer was set up
+    std::optional<std::uint64_t> set_up_on_;  // pool_.setups_outdated() when the writer was set up
     Permits appending_{1};
     bool watching_ = false;
     std::int64_t news_after_ = -1;  // the revision of the watch that completed last

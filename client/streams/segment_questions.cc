@@ -24,8 +24,6 @@ Task<Result<wire::Message>> SegmentQuestions::ask(StreamName stream, SegmentId s
             co_return Error{ErrorCode::kNotFound, "segment " + segment_name(stream, segment) + " does not exist"};
         } else if (const auto* refused = std::get_if<wire::ErrorMessage>(&*reply)) {
             error = Error{ErrorCode::kInternal, refused->message};
-        } else if (std::holds_alternative<wire::AuthTokenCheckFailed>(*reply)) {
-            error = Error{ErrorCode::kUnauthenticated, "the segment store refused the token"};
         } else if (const auto* read = std::get_if<wire::SegmentRead>(&*reply);
                    read != nullptr && read->data.empty() && !read->end_of_segment) {
             // A store answers without bytes while it shuts down or cannot reach its bookies.

@@ -41,17 +41,20 @@ Task<Result<wire::Message>> TableCore::send(Call call) {
         if (call.update_bytes > 0) ++updates_sent;
         return call.make(id);
     };
+    const Permission permission = call.update_bytes > 0 ? Permission::kReadUpdate : Permission::kRead;
     for (;;) {
         if (!window_.try_take(call.update_bytes)) co_await window_.take(call.update_bytes);
         retry.trying();
-        auto reply = co_await client_.pool.call(stream_, call.partition, make, retry, options_.timeout);
+        auto reply = co_await client_.pool.call(stream_, call.partition, make, retry, options_.timeout, permission);
         window_.give_back(call.update_bytes);
         if (reply && wire::type_of(*reply) == call.success) co_return reply;
         if (reply) co_return refusal(*reply, updates_sent > 1);
+        // The store has refused this attempt, so only earlier ones may have taken effect.
+        if (reply.error().is(ErrorCode::kNoSpace) && !may_pass(reply.error())) --updates_sent;
         const auto pause = retry.failed(std::move(reply).error(), subject());
         if (!pause) {
             const Error& last = pause.error();
-            if (updates_sent == 0) co_return Error{last.code(), last.detail()};
+            if (updates_sent <= 0) co_return Error{last.code(), last.detail()};
             co_return Error{last.code(), last.detail() + ". The update may have taken effect", Fate::kUnknown};
         }
         co_await sleep_for(client_.runtime.clock, *pause);

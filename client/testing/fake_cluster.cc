@@ -16,6 +16,7 @@ struct FakeCluster::Peer {
     struct Writer {
         std::int64_t last_acknowledged = kNoEventNumber;
         bool failed = false;
+        std::string token{};
     };
     transport::Connection connection;
     std::size_t store = 0;
@@ -168,6 +169,16 @@ bool FakeCluster::turned_away(Peer& peer, wire::RequestId request, const std::st
     return true;
 }
 
+bool FakeCluster::refuses(Peer& peer, wire::RequestId request, const std::string& token, Permission needed) {
+    if (token_life.count() == 0) return false;
+    const auto found = tokens.find(token);
+    const bool valid = found != tokens.end() && found->second.permission >= needed && !store_has_other_key;
+    if (valid && runtime_.clock.now() < found->second.expires_at) return false;
+    ++token_refusals;
+    peer.send(wire::AuthTokenCheckFailed{request, valid ? "it has expired" : "it is not valid", valid ? 1 : 0});
+    return true;
+}
+
 bool FakeCluster::handle(Peer& peer, wire::Message message) {
     if (mute || frozen.contains(peer.store)) return true;
     if (std::holds_alternative<wire::Hello>(message)) {
@@ -180,8 +191,10 @@ bool FakeCluster::handle(Peer& peer, wire::Message message) {
         return append(peer, std::move(*block));
     } else if (const auto* read = std::get_if<wire::ReadSegment>(&message)) {
         if (break_read && break_read()) return false;
+        if (refuses(peer, read->request_id, read->delegation_token, Permission::kRead)) return true;
         if (!try_read(peer, *read)) peer.reads.push_back(*read);
     } else if (const auto* ask = std::get_if<wire::GetStreamSegmentInfo>(&message)) {
+        if (refuses(peer, ask->request_id, ask->delegation_token, Permission::kRead)) return true;
         if (turned_away(peer, ask->request_id, ask->segment)) return true;
         FakeSegment* const segment = find(ask->segment);
         if (segment == nullptr) {
@@ -201,6 +214,11 @@ bool FakeCluster::set_up(Peer& peer, const wire::SetupAppend& setup) {
     if (!peer.assembler.setup_append(setup)) return false;
     std::erase_if(peer.silent, [&](const wire::DataAppended& ack) { return ack.writer_id == setup.writer_id; });
     peer.writers[setup.writer_id].failed = true;
+    if (refuses(peer, setup.request_id, setup.delegation_token, Permission::kReadUpdate)) return true;
+    if (!setup_refusal.empty()) {
+        peer.send(wire::ErrorMessage{setup.request_id, setup.segment, setup_refusal, 0});
+        return true;
+    }
     if (turned_away(peer, setup.request_id, setup.segment)) return true;
     FakeSegment* const segment = find(setup.segment);
     if (segment == nullptr) {
@@ -214,7 +232,7 @@ bool FakeCluster::set_up(Peer& peer, const wire::SetupAppend& setup) {
     }
     const auto last = segment->last_number.find(setup.writer_id);
     const std::int64_t number = last == segment->last_number.end() ? kNoEventNumber : last->second;
-    peer.writers[setup.writer_id] = {number, false};
+    peer.writers[setup.writer_id] = {number, false, setup.delegation_token};
     peer.send(wire::AppendSetup{setup.request_id, setup.segment, setup.writer_id, number});
     return true;
 }
@@ -226,7 +244,8 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
     const WriterId id = append->writer->id;
     Peer::Writer& writer = peer.writers.at(id);
     if (writer.failed) return true;
-    writer.failed = turned_away(peer, append->request_id, append->writer->segment);
+    writer.failed = refuses(peer, append->request_id, writer.token, Permission::kReadUpdate) ||
+                    turned_away(peer, append->request_id, append->writer->segment);
     if (writer.failed) return true;
     FakeSegment* const segment = find(append->writer->segment);
     if (segment == nullptr) {
@@ -294,6 +313,10 @@ bool FakeCluster::try_read(Peer& peer, const wire::ReadSegment& read) {
         return true;
     }
     if (read.offset >= length && !segment->sealed) return false;
+    if (token_life.count() > 0 && runtime_.clock.now() >= tokens[read.delegation_token].expires_at) {
+        peer.send(wire::SegmentRead{read.segment, read.offset, false, false, {}, read.request_id});
+        return true;
+    }
     if (read.offset > length) {
         peer.send(wire::ErrorMessage{read.request_id, read.segment, "offset beyond the end", 0});
         return true;

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "client/control/controller_client.h"
+#include "common/model/permission.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
 #include "common/transport/connection.h"
@@ -89,6 +90,22 @@ public:
     // Segments whose container has halted. A set-up gets WrongHost, or ends the connection if no other writer uses it.
     std::set<SegmentId> halted;
 
+    // If not zero, the store demands tokens, and the controller issues them for this long.
+    std::chrono::seconds token_life{0};
+    // The most that the controller grants.
+    Permission granted = Permission::kReadUpdate;
+    struct Issued {
+        MonotonicTime expires_at;
+        Permission permission;
+    };
+    // The tokens that the store accepts.
+    std::map<std::string, Issued> tokens;
+    bool store_has_other_key = false;
+    std::size_t token_calls = 0;
+    std::size_t token_refusals = 0;
+    // If not empty, a set-up gets an ErrorMessage with this text.
+    std::string setup_refusal;
+
     // Maps each segment to its store; the default is store 0. The other stores answer WrongHost.
     std::map<SegmentId, std::size_t> owners;
     // Like `mute`, but for individual stores.
@@ -143,6 +160,9 @@ private:
     bool try_read(Peer& peer, const wire::ReadSegment& read);
     void wake_reads();
     FakeSegment* find(const std::string& name);
+    Result<std::string> issue_token(Permission permission);
+    // Answers AuthTokenCheckFailed unless the token is good.
+    bool refuses(Peer& peer, wire::RequestId request, const std::string& token, Permission needed);
     // Answers WrongHost if another store has the segment.
     bool turned_away(Peer& peer, wire::RequestId request, const std::string& name);
 

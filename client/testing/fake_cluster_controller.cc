@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/testing/fake_cluster.h"
+#include "common/base/base64.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 
@@ -50,10 +51,28 @@ bool FakeCluster::lacks_store(const std::string& body) {
     return killed_.contains(owners[SegmentId{parsed<pb::SegmentId>(body).segmentid()}]);
 }
 
+Result<std::string> FakeCluster::issue_token(Permission permission) {
+    ++token_calls;
+    pb::DelegationToken reply;
+    if (token_life.count() == 0) return reply.SerializeAsString();
+    if (granted < permission) return Error{ErrorCode::kPermissionDenied, "the user lacks the permission"};
+    // These times have nothing to do with the client's wall clock.
+    const auto issued = std::chrono::floor<std::chrono::seconds>(runtime_.clock.now());
+    const std::string claims = "{\"exp\":" + std::to_string((issued + token_life).time_since_epoch().count()) +
+                               ",\"iat\":" + std::to_string(issued.time_since_epoch().count()) + "}";
+    reply.set_delegationtoken("head." + to_base64(claims, Base64::kUrl) + "." + std::to_string(token_calls));
+    tokens[reply.delegationtoken()] = {issued + token_life, permission};
+    return reply.SerializeAsString();
+}
+
 Result<std::string> FakeCluster::answer(std::string method, std::string body) {
     if (!reachable) return Error{ErrorCode::kUnavailable, "connection refused"};
     const auto is = [&](std::string_view name) { return method == proto::controller_method(name); };
     const Error not_found{ErrorCode::kNotFound, "stream not found"};
+    if (is("getDelegationToken")) {
+        const bool reads = parsed<pb::StreamInfo>(body).accessoperation() == pb::StreamInfo::READ;
+        return issue_token(reads ? Permission::kRead : Permission::kReadUpdate);
+    }
     if (is("getURI")) {
         ++uri_calls;
         pb::NodeUri reply;

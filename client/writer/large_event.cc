@@ -23,10 +23,8 @@ Error upload_refusal(const wire::Message& reply) {
     if (std::holds_alternative<wire::OperationUnsupported>(reply)) {
         return {ErrorCode::kUnsupported, "the segment store takes no events above 8 MiB; upgrade it"};
     }
-    if (const auto* check = std::get_if<wire::AuthTokenCheckFailed>(&reply); check && check->error_code != 1) {
-        return {ErrorCode::kUnauthenticated, "the segment store refused the token"};
-    }
     if (const auto* refused = std::get_if<wire::ErrorMessage>(&reply)) {
+        if (auto limit = limit_refusal(refused->message)) return std::move(*limit);
         return {refused->error_code == 0 ? ErrorCode::kInvalidArgument : ErrorCode::kUnavailable,
                 "the segment store refused a large event: " + refused->message};
     }
@@ -44,9 +42,11 @@ Result<Reply> upload_reply(Result<wire::Message> reply) {
 
 }  // namespace
 
-LargeEvent::LargeEvent(Runtime runtime, Retry& retry, BlockPtr block, std::string target, WriterId writer,
-                       std::int64_t number)
+LargeEvent::LargeEvent(Runtime runtime, Tokens& tokens, StreamName stream, Retry& retry, BlockPtr block,
+                       std::string target, WriterId writer, std::int64_t number)
     : runtime_{runtime},
+      tokens_{tokens},
+      stream_{std::move(stream)},
       retry_{retry},
       block_{std::move(block)},
       target_{std::move(target)},
@@ -62,7 +62,9 @@ void LargeEvent::interrupt() {
 }
 
 Task<Result<void>> LargeEvent::attempt(Endpoint store, Deadline connect_by, std::function<bool()> moved) {
-    auto link = co_await SegmentLink::open(runtime_, std::move(store), connect_by);
+    store_ = std::move(store);
+    auto link = co_await SegmentLink::open(runtime_, store_, connect_by);
+    if (!link && link.error().is(ErrorCode::kUnauthenticated)) co_return link.error();
     if (!link) co_return Error{ErrorCode::kUnavailable, link.error().detail()};
     link_ = link->get();
     connection_ = std::make_unique<RequestConnection>(runtime_, std::move(*link));
@@ -75,8 +77,18 @@ Task<Result<void>> LargeEvent::attempt(Endpoint store, Deadline connect_by, std:
     co_return stored;
 }
 
+Task<Result<bool>> LargeEvent::renew_token() {
+    const auto stopping = [this] { return interrupted_; };
+    MR_CO_TRY(const TokenPtr token, co_await tokens_.get(token_need(), stopping));
+    co_return std::exchange(token_, token) != token;
+}
+
 Task<Result<wire::Message>> LargeEvent::call(wire::Message request, Deadline deadline) {
-    return connection_->call(std::move(request), last_request_, deadline, moved_);
+    put_token(request, *token_);
+    auto reply = co_await connection_->call(std::move(request), last_request_, deadline, moved_);
+    const auto* const refusal = reply ? std::get_if<wire::AuthTokenCheckFailed>(&*reply) : nullptr;
+    if (refusal != nullptr) co_return tokens_.refused(token_need(), token_, *refusal);
+    co_return reply;
 }
 
 Task<Result<void>> LargeEvent::store_once() {
@@ -97,6 +109,7 @@ Task<Result<void>> LargeEvent::store_once() {
 }
 
 Task<Result<bool>> LargeEvent::is_stored() {
+    MR_CO_TRY_VOID(co_await renew_token());
     const Deadline deadline{std::min(runtime_.clock.now() + kCounterReplyMax, retry_.give_up_at())};
     MR_CO_TRY(const auto counter, upload_reply<wire::SegmentAttribute>(co_await call(
                                       wire::GetSegmentAttribute{++last_request_, target_, counter_, ""}, deadline)));
@@ -113,12 +126,16 @@ Task<Result<void>> LargeEvent::upload_and_merge() {
     runtime_.random.fill(uploader.bytes);
     MR_CO_TRY(const auto transient, upload_reply<wire::SegmentCreated>(co_await call(
                                         wire::CreateTransientSegment{++last_request_, uploader, target_, ""})));
-    MR_CO_TRY_VOID(upload_reply<wire::AppendSetup>(
-        co_await call(wire::SetupAppend{++last_request_, uploader, transient.segment, ""})));
 
     const Bytes event{block_, block_->frame().subspan(Block::kHeadBytes, block_->event_bytes())};
     std::int64_t pieces = 0;
     for (std::size_t at = 0; at < event.size(); at += kLargeEventPieceBytes) {
+        // An upload may outlast a token.
+        MR_CO_TRY(const bool renewed, co_await renew_token());
+        if (at == 0 || renewed) {
+            MR_CO_TRY_VOID(upload_reply<wire::AppendSetup>(
+                co_await call(wire::SetupAppend{++last_request_, uploader, transient.segment, ""})));
+        }
         const MonotonicTime begin = runtime_.clock.now();
         wire::ConditionalBlockEnd piece{uploader, pieces++, static_cast<std::int64_t>(at),
                                         event.slice(at, std::min(kLargeEventPieceBytes, event.size() - at)),
@@ -127,6 +144,7 @@ Task<Result<void>> LargeEvent::upload_and_merge() {
         retry_.waited(begin);
     }
 
+    MR_CO_TRY_VOID(co_await renew_token());
     const wire::AttributeUpdate advance{counter_, kReplaceIfEqual, number_,
                                         number_ == 1 ? wire::kNoAttributeValue : number_ - 1};
     wire::MergeSegments merge{++last_request_, target_, transient.segment, "", {advance}};

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 
+#include "client/access/tokens.h"
 #include "client/segment/request_connection.h"
 #include "client/segment/retry.h"
 #include "client/writer/staging.h"
@@ -19,8 +20,9 @@ namespace millrace::client {
 
 class LargeEvent {
 public:
-    // `number` counts the large events of `writer` in `target`, from 1. `retry` outlives this object.
-    LargeEvent(Runtime runtime, Retry& retry, BlockPtr block, std::string target, WriterId writer, std::int64_t number);
+    // `number` counts the large events of `writer` in `target`, from 1. `tokens` and `retry` outlive this object.
+    LargeEvent(Runtime runtime, Tokens& tokens, StreamName stream, Retry& retry, BlockPtr block, std::string target,
+               WriterId writer, std::int64_t number);
 
     // `moved`: as for RequestConnection::call(). Errors: kSealed (the target is sealed and does not have the event),
     // kNotFound (the target is gone; see in_doubt()), and others, which may_pass() classifies as transient or
@@ -38,9 +40,15 @@ private:
     Task<Result<void>> store_once();
     Task<Result<bool>> is_stored();
     Task<Result<void>> upload_and_merge();
+    Tokens::Need token_need() const { return {stream_, Permission::kReadUpdate, store_}; }
+    // Makes token_ the current token. Returns whether it has changed.
+    Task<Result<bool>> renew_token();
+    // Puts token_ into the request.
     Task<Result<wire::Message>> call(wire::Message request, Deadline deadline = Deadline::never());
 
     Runtime runtime_;
+    Tokens& tokens_;
+    const StreamName stream_;
     Retry& retry_;
     const BlockPtr block_;
     const std::string target_;
@@ -48,6 +56,8 @@ private:
     const std::int64_t number_;
 
     // Set only during an attempt.
+    Endpoint store_;
+    TokenPtr token_;
     std::unique_ptr<RequestConnection> connection_;
     SegmentLink* link_ = nullptr;
     std::function<bool()> moved_;

@@ -108,6 +108,9 @@ Task<SegmentWriter::Ending> SegmentWriter::attempt() {
     if (!store) co_return Ending{End::kBroken, std::move(store).error()};
     // The location is confirmed only once a store accepts the writer.
     refresh_location_ = true;
+    auto token = co_await client.tokens.get(token_need(*store), stopping);
+    if (!token) co_return Ending{End::kBroken, std::move(token).error()};
+    token_ = std::move(*token);
     if (stopping()) co_return Ending{End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}};
 
     const Deadline connect_by{std::min(client.runtime.clock.now() + kAppendConnectAttempt, retry_.give_up_at())};
@@ -124,7 +127,9 @@ Task<SegmentWriter::Ending> SegmentWriter::attempt() {
 
 Task<SegmentWriter::Ending> SegmentWriter::upload(Endpoint store, Deadline connect_by) {
     ClientCore& client = owner_.client_;
-    if (!upload_) upload_ = std::make_unique<LargeEvent>(client.runtime, retry_, large_, name_, id_, ++large_events_);
+    if (!upload_)
+        upload_ = std::make_unique<LargeEvent>(client.runtime, client.tokens, owner_.stream_, retry_, large_, name_,
+                                               id_, ++large_events_);
     const auto moved = [&] { return client.locations.moved(owner_.stream_, segment_.id, store); };
     const auto stored = co_await upload_->attempt(store, connect_by, moved);
     if (owner_.stopping()) co_return Ending{End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}};
@@ -143,7 +148,26 @@ Task<SegmentWriter::Ending> SegmentWriter::upload(Endpoint store, Deadline conne
 
 void SegmentWriter::set_up() {
     ready_ = waits_for_room_ = false;
-    flow_ = connection_->attach(*this, id_, name_);
+    flow_ = connection_->attach(*this, id_, name_, token_->text);
+}
+
+Tokens::Need SegmentWriter::token_need(const Endpoint& store) const {
+    return {owner_.stream_, Permission::kReadUpdate, store};
+}
+
+void SegmentWriter::renew_token() {
+    if (!ready_ || token_->text.empty() || owner_.client_.runtime.clock.now() < token_->renew_at) return;
+    TokenPtr next = owner_.client_.tokens.at_hand(token_need(connection_->store()));
+    if (next == token_) return;
+    if (next && connection_->takes(id_)) {
+        // Appends must wait for the reply: if the store has dropped earlier ones, they would be stored after a gap.
+        token_ = std::move(next);
+        connection_->detach(flow_);
+        return set_up();
+    }
+    // The controller is away or has refused the user, and the next attempt finds out which.
+    was_ready_ = false;
+    end_attempt({End::kSwitch, Error{ErrorCode::kCancelled, "the token has ended"}});
 }
 
 Task<void> SegmentWriter::wait_for_setup() {
@@ -183,6 +207,8 @@ void SegmentWriter::on_room() {
 }
 
 void SegmentWriter::on_second() {
+    renew_token();
+    if (connection_ == nullptr) return;
     const bool idle = ready_ && unacknowledged_.empty() && !waits_for_room_;
     silent_seconds_ = idle ? 0 : silent_seconds_ + 1;
     if (silent_seconds_ < kSilentSeconds) return;
@@ -229,11 +255,12 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle(const wire::Message& 
         return broken("has another event number for this writer");
     }
     if (const auto* check = std::get_if<wire::AuthTokenCheckFailed>(&message)) {
-        const bool expired = check->error_code == 1;
-        if (expired) return broken("says that the token has expired");
-        return Ending{End::kFatal, broken("refused the token", ErrorCode::kUnauthenticated).error};
+        return Ending{End::kBroken, owner_.client_.tokens.refused(token_need(connection_->store()), token_, *check)};
     }
-    if (const auto* refused = std::get_if<wire::ErrorMessage>(&message)) return broken("reports: " + refused->message);
+    if (const auto* refused = std::get_if<wire::ErrorMessage>(&message)) {
+        if (auto limit = limit_refusal(refused->message)) return Ending{End::kFatal, std::move(*limit)};
+        return broken("reports: " + refused->message);
+    }
     if (const auto* refused = std::get_if<wire::OperationUnsupported>(&message)) {
         return broken("does not support " + refused->operation_name);
     }
@@ -326,6 +353,7 @@ void SegmentWriter::split_front(std::int64_t last_stored) {
 }
 
 void SegmentWriter::pump() {
+    renew_token();
     while (ready_ && !waits_for_room_ && !owner_.stopping()) {
         if (!connection_->has_room(flow_)) {
             // Events that arrive meanwhile fill larger blocks.

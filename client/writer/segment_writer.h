@@ -45,7 +45,7 @@ private:
     // The reason why an attempt ended.
     enum class End : std::uint8_t {
         kBroken,  // the attempt failed; the next one sets the writer up again
-        kSwitch,  // not a failure: the next attempt switches between appends and a large event
+        kSwitch,  // not a failure: the next attempt switches to or from a large event, or waits for a token
         kSealed,  // the segment is sealed and has stored none of the unacknowledged blocks
         kGone,    // the segment was deleted and may have stored some unacknowledged blocks
         kFatal,   // the writer cannot continue
@@ -63,6 +63,9 @@ private:
     Task<Ending> upload(Endpoint store, Deadline connect_by);
     Task<void> wait_for_setup();
     void set_up();
+    Tokens::Need token_need(const Endpoint& store) const;
+    // Sets up again, behind the appends in flight, as soon as the token of the set-up has a successor.
+    void renew_token();
     void end_attempt(Ending ending);
 
     void on_reply(const wire::Message& reply) override;
@@ -101,6 +104,7 @@ private:
 
     AppendConnection* connection_ = nullptr;  // set while the flow is attached
     wire::RequestId flow_ = 0;
+    TokenPtr token_;  // the token of the latest set-up
     std::optional<Ending> ending_;
     bool accepted_ = false;  // the store has answered a set-up of this attempt
     bool ready_ = false;     // the store has answered the latest set-up

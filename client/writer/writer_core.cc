@@ -225,6 +225,7 @@ void WriterCore::end(const Error& error) {
     }
     stop_.notify_all();
     client_.locations.interrupt();
+    client_.tokens.interrupt();
     for (auto& [id, writer] : segments_) writer->interrupt();
     finish(std::move(sent), Error{error}.with_unknown_fate());
     finish(std::move(lost), error);

@@ -16,6 +16,7 @@
 #include "millrace/event_reader.h"
 #include "millrace/event_writer.h"
 #include "millrace/reader_group.h"
+#include "millrace/security.h"
 #include "millrace/state_synchronizer.h"
 #include "millrace/stream_manager.h"
 #include "millrace/table.h"
@@ -25,7 +26,8 @@ namespace millrace {
 
 struct ClientOptions {
     // "HOST:PORT" of a controller, or a comma-separated list of up to 32 controllers of one cluster. The client
-    // discovers the cluster's other controllers and fails over between all of them.
+    // discovers the cluster's other controllers and fails over between all of them. "tls://" before the list turns TLS
+    // on.
     std::string controller = "127.0.0.1:9090";
     // How long the client retries a controller call, or the first connection to a segment store, before it fails with
     // kUnavailable. The error names the addresses and this timeout. 1 ms .. 1 h. A first connection gets 60 s more when
@@ -33,11 +35,13 @@ struct ClientOptions {
     std::chrono::milliseconds connect_timeout{10'000};
     // How long a writer or reader keeps reconnecting after it loses a working connection. 0 means no limit.
     std::chrono::milliseconds retry_timeout{0};
+    TlsOptions tls{};
+    ClientCredentials credentials{};
 };
 
 class Client {
 public:
-    // Checks the options (kInvalidArgument); connects only when first used.
+    // Checks the options and reads the TLS files (kInvalidArgument); connects only when first used.
     static Result<std::unique_ptr<Client>> create(ClientOptions options);
 
     // Destroy all writers, transactions, readers and synchronizers first.
