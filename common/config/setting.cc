@@ -111,6 +111,7 @@ std::string SettingBase::origin_text() const {
     switch (origin_) {
         case Origin::kDefault:
             return "default";
+        case Origin::kProfile:
         case Origin::kFile:
             return where_;
         case Origin::kVariable:
@@ -122,10 +123,11 @@ std::string SettingBase::origin_text() const {
 }
 
 std::string SettingBase::culprit() const {
-    const std::string said = secret_ ? std::string{"(secret)"} : shown(given_text_);
+    const std::string said = conceals(given_text_) ? std::string{"(secret)"} : shown(given_text_);
     switch (origin_) {
         case Origin::kDefault:
             return name_ + " = " + text() + " (default)";
+        case Origin::kProfile:
         case Origin::kFile:
             return where_ + ": " + name_ + " = " + said;
         case Origin::kVariable:

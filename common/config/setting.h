@@ -51,7 +51,7 @@ private:
 };
 
 // In order of increasing precedence.
-enum class Origin : std::uint8_t { kDefault, kFile, kVariable, kFlag };
+enum class Origin : std::uint8_t { kDefault, kProfile, kFile, kVariable, kFlag };
 
 class SettingBase {
 public:
@@ -92,6 +92,8 @@ private:
     friend class SettingsSet;
     // Parses and stores a value. An error says what was expected, but does not name the value's source.
     virtual Result<void> assign(std::string_view text) = 0;
+    // Whether messages must not quote this value.
+    virtual bool conceals(std::string_view /*text*/) const { return secret_; }
 
     const std::string name_;
     const std::string about_;

@@ -65,6 +65,12 @@ Result<void> SettingsSet::give(SettingBase& setting, Origin origin, const std::s
 
 Result<void> SettingsSet::load(const Sources& sources) {
     // Load in order of increasing precedence, so that each source overrides the previous one.
+    for (const FileEntry& entry : sources.profile) {
+        SettingBase* const setting = find(entry.name);
+        MR_CHECK(setting != nullptr);
+        const std::string where = sources.profile_path + ":" + std::to_string(entry.line);
+        MR_TRY_VOID(give(*setting, Origin::kProfile, entry.value, where));
+    }
     MR_TRY(const std::string path, config_path(sources));
     if (!path.empty()) MR_TRY_VOID(load_file(sources, path));
     MR_TRY_VOID(load_environment(sources));
@@ -101,6 +107,7 @@ Result<void> SettingsSet::load_file(const Sources& sources, const std::string& p
         if (entry.name == kConfigSetting) {
             return wrong_setting(where + ": config: a config file cannot name another one; remove this line");
         }
+        if (std::ranges::count(sources.not_shared, entry.name) > 0) continue;
         if (SettingBase* setting = find(entry.name)) {
             MR_TRY_VOID(give(*setting, Origin::kFile, entry.value, where));
         } else if (std::ranges::find(sources.other_names, entry.name) == sources.other_names.end()) {
@@ -117,6 +124,7 @@ Result<void> SettingsSet::load_environment(const Sources& sources) {
     for (const auto& [name, value] : sources.environment) {
         if (!name.starts_with(kVariablePrefix)) continue;
         const auto is_it = [&name = name](const std::string& setting) { return variable_name(setting) == name; };
+        if (std::ranges::any_of(sources.not_shared, is_it)) continue;
         const auto mine = std::ranges::find_if(settings_, [&](const SettingBase* s) { return is_it(s->name()); });
         if (mine != settings_.end()) {
             if (!value.empty()) MR_TRY_VOID(give(**mine, Origin::kVariable, value));

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/base/result.h"
+#include "common/config/config_file.h"
 #include "common/config/setting.h"
 
 namespace millrace::config {
@@ -38,6 +39,11 @@ struct Sources {
     std::vector<std::string> other_variables = {};
     // Allows required settings to be missing, for commands that only display settings.
     bool allow_missing = false;
+    // The weakest source: the entries of a client's profile. Each must name a setting of the set.
+    std::string profile_path = {};
+    std::vector<FileEntry> profile = {};
+    // Settings that belong to another command where the config file or the environment gives them.
+    std::vector<std::string> not_shared = {};
 };
 
 class SettingsSet {
