@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Settings of all client commands, from flags, the environment or a file.
+// Settings of all client commands, from flags, the environment, a config file or a profile.
 #pragma once
 
 #include <string>
@@ -9,6 +9,7 @@
 
 #include "client/control/controller_list.h"
 #include "common/config/settings_set.h"
+#include "millrace/client.h"
 
 namespace millrace::cli {
 
@@ -24,16 +25,19 @@ public:
     std::string type() const override { return "list of host:port"; }
     std::string allowed() const override { return {}; }
     std::string default_text() const override { return initial_.to_string(); }
-    std::string text() const override { return client::spell_controllers(value_); }
+    std::string text() const override { return (tls_ ? "tls://" : "") + client::spell_controllers(value_); }
 
 private:
     Result<void> assign(std::string_view text) override {
         MR_TRY(value_, client::parse_controllers(text));
+        tls_ = client::asks_for_tls(text);
         return ok();
     }
+    bool conceals(std::string_view text) const override { return client::may_hold_password(text); }
 
     const Endpoint initial_;
     std::vector<Endpoint> value_;
+    bool tls_ = false;
 };
 
 struct ClientSettings : config::SettingsSet {
@@ -43,8 +47,9 @@ struct ClientSettings : config::SettingsSet {
     config::Section section{*this, "Client commands"};
     config::Setting<config::Path> config_file{
         *this, "config", {}, "Config file with one 'name = value' per line", {.placeholder = "FILE"}};
-    ControllersSetting controller{*this, "controller", Endpoint{"127.0.0.1", 9090},
-                                  "Address of the controller; for a cluster, up to 32 comma-separated addresses"};
+    ControllersSetting controller{
+        *this, "controller", Endpoint{"127.0.0.1", 9090},
+        "Address of the controller, after tls:// for TLS; for a cluster, up to 32 comma-separated addresses"};
     config::Setting<Duration> timeout{*this,
                                       "timeout",
                                       10 * kSecond,
@@ -64,7 +69,45 @@ struct ClientSettings : config::SettingsSet {
     config::Setting<config::Choice> output{
         *this, "output", config::Choice{"table"}, "Output format", {.words = {"table", "json"}}};
 
-    std::vector<Endpoint> controllers() const { return controller.get(); }
+    config::Section security_section{*this, "Client security"};
+    config::Setting<config::Path> profile{
+        *this,
+        "profile",
+        {},
+        "File with the controller, credentials and TLS settings; the default is ~/.config/millrace/profile",
+        {.placeholder = "FILE"}};
+    config::Setting<std::string> user{
+        *this, "user", {}, "User to log in as", {.placeholder = "NAME", .allow_empty = false}};
+    config::Setting<config::Secret> password{
+        *this, "password", {}, "The user's password; only in MILLRACE_PASSWORD or a profile"};
+    config::Setting<config::Path> password_file{
+        *this, "password-file", {}, "File whose first line is the user's password", {.placeholder = "FILE"}};
+    config::Setting<config::Path> token_file{
+        *this, "token-file", {}, "File with a bearer token, instead of a user and a password", {.placeholder = "FILE"}};
+    // Servers have settings with the next three names, and there an empty value means none.
+    config::Setting<std::string> tls_ca{*this,
+                                        "tls-ca",
+                                        {},
+                                        "Certificate authorities to trust instead of the system's; turns TLS on",
+                                        {.placeholder = "FILE"}};
+    config::Setting<std::string> tls_cert{
+        *this, "tls-cert", {}, "Client certificate; turns TLS on", {.placeholder = "FILE"}};
+    config::Setting<std::string> tls_key{
+        *this, "tls-key", {}, "Key of the client certificate, unless that file holds it", {.placeholder = "FILE"}};
+    config::Setting<std::string> tls_server_name{
+        *this,
+        "tls-server-name",
+        {},
+        "Name to expect in the certificates of the servers, instead of their hosts; turns TLS on",
+        {.placeholder = "NAME"}};
+    config::Setting<bool> allow_plaintext{*this, "allow-plaintext-credentials", false,
+                                          "Send passwords and tokens to other machines without TLS"};
+
+    // What load_client_settings() has decided about the profile.
+    bool profile_needs_tls = false;
+    std::string profile_passed_over;  // a sentence that says why the profile's credentials are not in use
+    // Made by prepare_connection(), once, because a pipe or a person gives a password only once.
+    ClientOptions options;
 };
 
 }  // namespace millrace::cli

@@ -13,8 +13,6 @@
 #include "cli/controller_call.h"
 #include "cli/node/cluster_operator.h"
 #include "client/control/controller_client.h"
-#include "common/rpc/grpc/grpc_rpc.h"
-#include "common/runtime/asio/asio_runtime.h"
 
 namespace millrace::cli {
 namespace {
@@ -37,20 +35,17 @@ using ClusterWork = std::function<Task<Result<cluster::Status>>(ClusterOperator&
 int operate_cluster(const CommandLine& line, const ClusterArguments& arguments, const std::string& done,
                     const ClusterWork& work) {
     Result<cluster::Status> status = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
-    AsioRuntime asio;
-    asio.run_main([&]() -> Task<int> {
-        const Runtime runtime = asio.bundle();
-        const auto rpc = rpc::make_grpc_rpc(runtime);
-        client::ControllerClient controllers{runtime, *rpc, line.client.controllers(), *line.client.timeout};
-        ClusterOperator remote{runtime.clock,
-                               [&](std::string method, std::string request) {
-                                   return controllers.call(std::move(method), std::move(request));
-                               },
-                               [&](const std::string& reasons) { remark(line, "waiting: " + reasons); }};
-        status = co_await work(remote, Deadline::after(runtime.clock, std::chrono::seconds{arguments.timeout_seconds}));
-        co_await controllers.close();
-        co_return kDone;
-    });
+    const auto begun =
+        with_controllers(line, [&](Runtime runtime, client::ControllerClient& controllers) -> Task<void> {
+            ClusterOperator remote{runtime.clock,
+                                   [&](std::string method, std::string request) {
+                                       return controllers.call(std::move(method), std::move(request));
+                                   },
+                                   [&](const std::string& reasons) { remark(line, "waiting: " + reasons); }};
+            status =
+                co_await work(remote, Deadline::after(runtime.clock, std::chrono::seconds{arguments.timeout_seconds}));
+        });
+    if (!begun) return fail(line, begun.error());
     if (!status) return fail(line, status.error());
     if (!line.json()) return report_done(line, done);
     return print_line(line, status_as_json(*status)) ? kDone : kFailed;

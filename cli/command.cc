@@ -8,6 +8,7 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/client_login.h"
 #include "cli/machine.h"
 #include "cli/settings_options.h"
 #include "common/runtime/network.h"
@@ -59,6 +60,7 @@ void add_client_options(CLI::App& command, CommandLine& line) {
     add_output_option(command, line);
     add_setting_flag(command, line, line.client.timeout);
     add_setting_flag(command, line, line.client.config_file);
+    add_login_options(command, line);
 }
 
 CLI::Option* add_text_option(CLI::App& command, const char* name, std::optional<std::string>& value,
@@ -79,6 +81,7 @@ int fail(const CommandLine& line, const Error& error) {
                      "another one is."
                   << std::endl;
     }
+    if (const std::string advice = login_advice(line, error); !advice.empty()) std::cerr << advice << std::endl;
     return kFailed;
 }
 
@@ -92,13 +95,7 @@ void remark(const CommandLine& line, const std::string& sentence) {
     std::cerr << "millrace " + line.command + ": " + sentence + "\n" << std::flush;
 }
 
-Result<std::unique_ptr<Client>> connect(const CommandLine& line) {
-    using std::chrono::ceil;
-    using std::chrono::milliseconds;
-    return Client::create({.controller = line.client.controller.text(),
-                           .connect_timeout = ceil<milliseconds>(*line.client.timeout),
-                           .retry_timeout = ceil<milliseconds>(*line.client.retry_timeout)});
-}
+Result<std::unique_ptr<Client>> connect(const CommandLine& line) { return Client::create(line.client.options); }
 
 bool print_line(const CommandLine& line, std::string_view text) {
     auto written = write_all(kStandardOutput, std::string{text} + "\n");

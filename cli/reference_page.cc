@@ -6,6 +6,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "cli/client_login.h"
 #include "cli/client_settings.h"
 #include "cli/command_tree.h"
 #include "cli/node_settings.h"
@@ -22,7 +23,8 @@ std::string cell(const std::string& text) {
 
 bool is_setting(const CLI::App& command, const CLI::Option& option) {
     const std::string name = option.get_lnames().front();
-    if (ClientSettings{}.find(name) != nullptr) return true;
+    // Other commands have options of their own with such names as --user.
+    if (ClientSettings{}.find(name) != nullptr && (!is_login_setting(name) || takes_profile(command))) return true;
     // A client command may have an option with the name of a server's setting, such as --scaling.
     if (command.get_option_no_throw("--controller") != nullptr) return false;
     return ServerSettings{}.find(name) != nullptr || NodeSettings{}.find(name) != nullptr;
@@ -61,6 +63,7 @@ std::string settings_of(const CLI::App& command) {
     constexpr std::size_t kNamed = 6;
     std::vector<std::string> names;
     for (const CLI::Option* option : flags_of(command)) {
+        if (option->get_group() == kLoginGroup) continue;
         if (is_setting(command, *option)) names.push_back("`--" + option->get_lnames().front() + "`");
     }
     if (names.empty()) return "";
@@ -74,6 +77,9 @@ std::string settings_of(const CLI::App& command) {
     if (is_node && command.get_option_no_throw("--data-dir") != nullptr)
         return "Takes the [settings of a node](settings.md#node).\n\n";
     if (!is_node && names.size() > kNamed) return "Takes every [setting of a server](settings.md#server).\n\n";
+    if (takes_profile(command) && command.get_option_no_throw("--controller") != nullptr) {
+        names.emplace_back("and those for [security](settings.md#client-security)");
+    }
     return "[Settings](settings.md): " + join(names, ", ") + ".\n\n";
 }
 

@@ -8,6 +8,8 @@
 
 #include <CLI/CLI.hpp>
 
+#include "cli/client_login.h"
+#include "cli/client_profile.h"
 #include "cli/command.h"
 #include "cli/command_tree.h"
 #include "cli/machine.h"
@@ -28,7 +30,8 @@ std::optional<std::string> check_command_words(const CLI::App& root, const std::
         if (word.starts_with('-')) {
             const std::vector<std::string> options = option_names(*app);
             if (word == "-h" || std::ranges::find(options, word) != options.end()) return std::nullopt;
-            return "unknown option '" + word + "'; options follow the command." + config::hint_for(word, options);
+            const std::string name = word.substr(0, word.find('='));
+            return "unknown option '" + name + "'; options follow the command." + config::hint_for(name, options);
         }
         if (std::ranges::find(known, word) == known.end()) {
             return "unknown command '" + word + "'." + config::hint_for(word, known) +
@@ -93,6 +96,8 @@ int run(const std::vector<std::string>& given) {
         if (text.ends_with('\n')) text.pop_back();  // print_line() adds the newline
         return code == 0 && print_line(line, text) ? kDone : kFailed;
     } catch (const CLI::ParseError& error) {
+        // The messages below might quote the secret.
+        if (auto problem = secret_among(arguments)) return complain(line.command, *problem);
         const std::vector<std::string> extras = chosen(app).remaining();
         const auto option = std::ranges::find_if(extras, [](const std::string& e) { return e.starts_with('-'); });
         if (option != extras.end()) {
@@ -109,7 +114,12 @@ int run(const std::vector<std::string>& given) {
     }
     // Avoid CLI11's environment handling. It applies to the options of all commands, which share some names, and would
     // override the flags of the running command.
-    if (line.settings != nullptr) {
+    if (line.settings == &line.client && takes_profile(chosen(app))) {
+        Result<void> ready = load_client_settings(line);
+        if (ready && chosen(app).get_option_no_throw("--controller") != nullptr)
+            ready = prepare_connection(line.client);
+        if (!ready) return complain(line.command, ready.error().detail());
+    } else if (line.settings != nullptr) {
         if (auto loaded = load_settings(line, *line.settings, line.settings_may_be_missing); !loaded) {
             const std::string hint = line.settings_hint.empty() ? "" : "\n" + line.settings_hint;
             return complain(line.command, loaded.error().detail() + hint);

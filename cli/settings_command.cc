@@ -46,7 +46,7 @@ std::string settings_page() {
         "takes the same, and "
         "`millrace controller` those that a controller needs. They have these besides:\n\n" +
         node.substr(node.find("### Cluster"));
-    page += "\n## Client\n\n";
+    page += "\n## Client\n\nA [profile](use/cli.md#log-in) is a fourth source, and the weakest.\n\n";
     page += config::to_markdown(ClientSettings{});
     return page;
 }
@@ -75,11 +75,12 @@ int show_settings(const CommandLine& line, bool markdown) {
 void add_settings_command(CLI::App& root, CommandLine& line) {
     CLI::App* command = root.add_subcommand("settings", "Show every setting with its value and source");
     add_setting_flag(*command, line, line.client.config_file);
+    add_setting_flag(*command, line, line.client.profile);
     add_output_option(*command, line);
     const auto markdown = std::make_shared<bool>(false);
     command->add_flag("--markdown", *markdown, "Print the settings reference page instead (docs/settings.md)");
     command->footer(
-        "Reads the environment and the config file, as other commands do; --markdown ignores both.\n"
+        "Reads the environment, the config file and the profile, as other commands do; --markdown ignores them.\n"
         "Examples:\n"
         "  millrace settings --config /etc/millrace.conf\n"
         "  MILLRACE_CACHE_BYTES=1GiB millrace settings --output json");

@@ -29,7 +29,7 @@ bool is_service_link(std::string_view variable, std::string_view value) {
            variable.find("_TCP_") != std::string_view::npos || variable.find("_UDP_") != std::string_view::npos;
 }
 
-Result<void> load_settings(const CommandLine& line, config::SettingsSet& settings, bool allow_missing) {
+config::Sources sources_for(const CommandLine& line, const config::SettingsSet& settings, bool allow_missing) {
     config::Sources sources;
     for (const auto& [name, text] : line.flags) {
         if (settings.find(name) != nullptr) sources.flags.emplace_back(name, text);
@@ -52,7 +52,11 @@ Result<void> load_settings(const CommandLine& line, config::SettingsSet& setting
     sources.other_variables = {"MILLRACE_SEED", "MILLRACE_SEEDS", "MILLRACE_FIRST_SEED", "MILLRACE_PROBES",
                                "MILLRACE_SIM_TRACE"};
     sources.allow_missing = allow_missing;
-    return settings.load(sources);
+    return sources;
+}
+
+Result<void> load_settings(const CommandLine& line, config::SettingsSet& settings, bool allow_missing) {
+    return settings.load(sources_for(line, settings, allow_missing));
 }
 
 std::string format_settings(const config::SettingsSet& settings, bool json) {

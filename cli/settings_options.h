@@ -15,6 +15,9 @@ namespace millrace::cli {
 // Adds --NAME for a setting. line.flags keeps the value until the command is known and load_settings() reads it.
 void add_setting_flag(CLI::App& command, CommandLine& line, const config::SettingBase& setting);
 
+// The flags, the environment and the names of other commands' settings, for loading `settings`.
+config::Sources sources_for(const CommandLine& line, const config::SettingsSet& settings, bool allow_missing);
+
 // Loads `settings` from the flags, the environment and the config file, and ignores the settings of other commands.
 // Returns the errors of SettingsSet::load.
 Result<void> load_settings(const CommandLine& line, config::SettingsSet& settings, bool allow_missing = false);

@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/client_profile.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <initializer_list>
+
+#include "cli/client_login.h"
+#include "cli/machine.h"
+#include "cli/secret_file.h"
+#include "cli/settings_options.h"
+#include "client/access/loopback.h"
+#include "common/config/nearest.h"
+
+namespace millrace::cli {
+namespace {
+
+using ProfileEntries = std::vector<config::FileEntry>;
+
+bool is_one_of(std::string_view name, std::initializer_list<std::string_view> names) {
+    return std::ranges::find(names, name) != names.end();
+}
+
+const std::string* profile_value(const ProfileEntries& entries, std::string_view name) {
+    const auto found = std::ranges::find(entries, name, &config::FileEntry::name);
+    return found == entries.end() || found->value.empty() ? nullptr : &found->value;
+}
+
+// Empty if the user has no profile.
+std::string default_profile(const config::Sources& sources) {
+    std::string directory;
+    for (const auto& [name, value] : sources.environment) {
+        if (name == "XDG_CONFIG_HOME" && value.starts_with('/')) directory = value;
+        if (name == "HOME" && directory.empty() && !value.empty()) directory = value + "/.config";
+    }
+    const std::string path = directory + "/millrace/profile";
+    std::error_code ignored;
+    return !directory.empty() && std::filesystem::exists(path, ignored) ? path : "";
+}
+
+Result<ProfileEntries> read_profile(const std::string& path) {
+    MR_TRY(const std::string text, read_small_file(path));
+    MR_TRY(ProfileEntries entries, config::parse_config_file(path, text));
+    MR_TRY_VOID(check_private(path, profile_value(entries, "password") != nullptr));
+    // A link to a profile must find the files beside the real one.
+    std::error_code ignored;
+    const std::filesystem::path directory = std::filesystem::canonical(path, ignored).parent_path();
+    std::vector<std::string> known = ClientSettings{}.names();
+    std::erase_if(known, [](const std::string& name) { return name == "config" || name == "profile"; });
+    for (config::FileEntry& entry : entries) {
+        if (std::ranges::count(known, entry.name) == 0) {
+            return Error{ErrorCode::kInvalidArgument, path + ":" + std::to_string(entry.line) +
+                                                          ": a profile has no setting '" + config::shown(entry.name) +
+                                                          "'." + config::hint_for(entry.name, known)};
+        }
+        const bool is_path = is_one_of(entry.name, {"password-file", "token-file", "tls-ca", "tls-cert", "tls-key"});
+        if (is_path && !entry.value.empty()) entry.value = (directory / entry.value).string();
+    }
+    return entries;
+}
+
+bool covers_controllers(const std::string& listed, const std::vector<Endpoint>& wanted) {
+    const auto known = client::parse_controllers(listed);
+    // Loading the entry reports what is wrong with it.
+    if (!known) return true;
+    return std::ranges::all_of(wanted, [&](const Endpoint& one) {
+        return std::ranges::any_of(*known, [&](const Endpoint& other) {
+            const bool both_local = client::names_this_machine(one.host) && client::names_this_machine(other.host);
+            return one.port == other.port && (one.host == other.host || both_local);
+        });
+    });
+}
+
+// Whether the environment or the config file also configures a server.
+bool describes_a_server(const config::Sources& sources, const ClientSettings& given) {
+    ProfileEntries file;
+    if (given.config_file.given()) {
+        file = config::parse_config_file("", sources.read_file(given.config_file->text).value()).value();
+    }
+    for (const char* name : {"data-dir", "secrets-dir", "security", "tls", "zookeeper"}) {
+        const auto is_set = [&](const auto& entry) {
+            return entry.first == config::variable_name(name) && !entry.second.empty();
+        };
+        if (profile_value(file, name) != nullptr || std::ranges::any_of(sources.environment, is_set)) return true;
+    }
+    return false;
+}
+
+// Removes the entries of the profile that do not apply to the controller and the user that the other sources name.
+Result<void> fit_profile(config::Sources& sources, const ClientSettings& given, ClientSettings& client) {
+    ProfileEntries& profile = sources.profile;
+    if (const std::string* listed = profile_value(profile, "controller")) {
+        // Whoever names a profile with a CA means the servers that this CA vouches for, at any address.
+        const bool vouched = given.profile.given() && profile_value(profile, "tls-ca") != nullptr;
+        if (given.controller.given() && !vouched && !covers_controllers(*listed, given.controller.get())) {
+            client.profile_passed_over = "The profile '" + sources.profile_path + "' is for " + config::shown(*listed) +
+                                         ", not for " + given.controller.text();
+            if (given.profile.given()) {
+                return Error{ErrorCode::kInvalidArgument,
+                             client.profile_passed_over + "; change its controller, or give it a tls-ca"};
+            }
+            std::erase_if(profile, [](const auto& entry) { return is_login_setting(entry.name); });
+            return ok();
+        }
+        client.profile_needs_tls = client::asks_for_tls(*listed);
+    }
+    const std::string* const user = profile_value(profile, "user");
+    const bool other_user =
+        given.user.given() && (user != nullptr ? *user != *given.user : profile_value(profile, "tls-cert") != nullptr);
+    const bool own_certificate =
+        !given.tls_cert->empty() && (given.tls_cert.origin() == config::Origin::kFlag || sources.not_shared.empty());
+    if (other_user || given.token_file.given() || own_certificate) {
+        if (profile_value(profile, "tls-cert") != nullptr) client.profile_needs_tls = true;
+        std::erase_if(profile, [](const auto& entry) {
+            return is_one_of(entry.name, {"user", "password", "password-file", "token-file", "tls-cert", "tls-key"});
+        });
+    }
+    return ok();
+}
+
+}  // namespace
+
+Result<void> load_client_settings(CommandLine& line) {
+    config::Sources sources = sources_for(line, line.client, false);
+    // The config file may be a pipe.
+    sources.read_file = [text = std::optional<Result<std::string>>{}](const std::string& path) mutable {
+        if (!text) text = read_small_file(path);
+        return *text;
+    };
+    ClientSettings given;
+    MR_TRY_VOID(given.load(sources));
+    if (given.password.origin() == config::Origin::kFile) {
+        return Error{
+            ErrorCode::kInvalidArgument,
+            given.password.origin_text() + ": a config file holds no password; use password-file or a profile"};
+    }
+
+    sources.profile_path = given.profile.given() ? given.profile->text : default_profile(sources);
+    if (!sources.profile_path.empty()) {
+        auto entries = read_profile(sources.profile_path);
+        if (!entries) return std::move(entries).error().while_doing("profile");
+        sources.profile = std::move(*entries);
+    }
+    // A server's certificate must not replace the credentials that are meant for the client.
+    const bool has_login =
+        given.user.given() || given.token_file.given() || std::ranges::any_of(sources.profile, [](const auto& entry) {
+            return is_one_of(entry.name, {"user", "token-file", "tls-cert"});
+        });
+    const bool by_flag = given.tls_cert.origin() == config::Origin::kFlag;
+    if ((has_login || by_flag) && describes_a_server(sources, given)) sources.not_shared = {"tls-cert", "tls-key"};
+    MR_TRY_VOID(fit_profile(sources, given, line.client));
+
+    MR_TRY_VOID(line.client.load(sources));
+    if (line.client.user->find(':') != std::string::npos) {
+        return Error{ErrorCode::kInvalidArgument, "the user's name (" + line.client.user.origin_text() +
+                                                      ") has a ':'; give the password with --password-file"};
+    }
+    return ok();
+}
+
+}  // namespace millrace::cli
