@@ -6,6 +6,8 @@
 
 #include "cli/node/disk_guard.h"
 #include "common/cluster/status.h"
+#include "common/limits/limits.h"
+#include "common/limits/stored_bytes.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::cli {
@@ -30,6 +32,10 @@ Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions op
     bookie.collector.logs = options_.containers;
     bookie_.emplace(runtime_, sessions_, view_, options_.id, options_.advertise_inside, std::move(bookie));
     options.store.logs_lack_room = [this] { return bookie_->lacks_room(); };
+    if (options.store.limits != nullptr) {
+        options.store.limits->stored_bytes().share_through(
+            [this](std::string request) { return load_sender_.share_usage(std::move(request)); });
+    }
     store_.emplace(runtime_, sessions_, view_, bookie_->bookies(), options_.id);
     MR_CO_TRY_VOID(co_await store_->start(std::move(options)));
     const std::uint16_t port = store_->store().local().port;

@@ -4,4 +4,4 @@
 # and reports their load to the controllers.
 millrace_library(cluster_store
   SOURCES assignments.cc cluster_store.cc load_reporter.cc load_sender.cc hand_overs.cc
-  USES segmentstore container ledger ledger_records cluster storage metadata rpc telemetry model runtime base)
+  USES segmentstore container ledger ledger_records limits cluster storage metadata rpc telemetry model runtime base)

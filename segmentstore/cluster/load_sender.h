@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Sends each controller of a cluster its part of a load report. It never retries: the next report follows in a second.
+// It also carries the reports on the bytes that scopes store.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction; rpc and view outlive it.
 #pragma once
 
@@ -23,6 +24,8 @@ public:
     LoadSender(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view) : runtime_{runtime}, rpc_{rpc}, view_{view} {}
 
     void send(cluster::LoadReport report);
+    // See limits::StoredBytes::Exchange. Errors: kUnavailable, kClosed, and those of the call.
+    Task<Result<std::string>> share_usage(std::string request);
     Task<void> close();
 
 private:
@@ -32,6 +35,8 @@ private:
         std::uint64_t failures = 0;
     };
 
+    void drop_old_links();
+    std::shared_ptr<Link> link_to(const cluster::Member& controller);
     Task<void> call(std::shared_ptr<Link> link, std::string body);
 
     const Runtime runtime_;
