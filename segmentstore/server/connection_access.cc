@@ -50,14 +50,17 @@ Result<ConnectionAccess::Granted> ConnectionAccess::check(Permission needed, std
     const Clock& clock = shared_.runtime.clock;
     const WallTime now = clock.wall_now();
     if (principal->expires() <= now) return expired();
+    // A denied request leaves the connection a stranger, for it counts against no scope's connections.
+    if (!principal->may(needed, segment)) {
+        const std::string verb = needed == Permission::kRead ? "reading " : "changing ";
+        return refuse(
+            Refusal::kDenied,
+            {ErrorCode::kPermissionDenied, "the delegation token does not allow " + verb + wire::quoted(segment)},
+            principal->user());
+    }
     const MonotonicTime until = clock.now() + (std::min(principal->expires(), now + kPermitLifeMax) - now);
     welcome(until);
-    if (principal->may(needed, segment)) return Granted{until, principal->is_node()};
-    const char* const verb = needed == Permission::kRead ? "read " : "change ";
-    return refuse(Refusal::kDenied,
-                  {ErrorCode::kPermissionDenied,
-                   std::string{"the delegation token does not allow to "} + verb + wire::quoted(segment)},
-                  principal->user());
+    return Granted{until, principal->is_node()};
 }
 
 Result<std::shared_ptr<const Principal>> ConnectionAccess::authenticate(std::string_view token) {

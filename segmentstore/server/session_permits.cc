@@ -44,20 +44,22 @@ Result<Permit> Session::permit_for(wire::FrameType type, const std::string& segm
                                    std::span<const std::string> sources) {
     Permit permit;
     bool is_limited = shared_.tenants != nullptr;
+    const Permission needed = access_of(type).permission;
     if (shared_.tokens != nullptr) {
-        const Permission needed = access_of(type).permission;
         MR_TRY(const ConnectionAccess::Granted granted, access_.check(needed, segment, token));
-        for (const std::string& source : sources) {
-            if (auto checked = access_.check(needed, source, token); !checked) return std::move(checked).error();
-        }
         permit.until = granted.until;
         is_limited = is_limited && !granted.is_node;
     } else {
         is_limited = is_limited && only_clients_send(type, segment);
     }
-    if (!is_limited) return permit;
-    MR_TRY(permit.tenant, limits_.join(segment));
-    permit.is_state = limits::holds_state(segment);
+    if (is_limited) {
+        MR_TRY(permit.tenant, limits_.join(segment));
+        permit.is_state = limits::holds_state(segment);
+    }
+    if (shared_.tokens == nullptr) return permit;
+    for (const std::string& source : sources) {
+        if (auto checked = access_.check(needed, source, token); !checked) return std::move(checked).error();
+    }
     return permit;
 }
 

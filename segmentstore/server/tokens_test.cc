@@ -199,6 +199,7 @@ TEST_F(TokensTest, StrangersGetLittle) {
     start_secure();
     create(table_, true);
     Peer& idle = connect();
+    call<wire::AuthTokenCheckFailed>(idle, wire::GetStreamSegmentInfo{1, stream_, token("other", "t")});
     Peer& known = connect();
     // A large first frame is judged by its token, and the connection survives a refusal.
     EXPECT_EQ(call<wire::AuthTokenCheckFailed>(known, put(table_, "", "k", 900'000)).error_code, 0);
