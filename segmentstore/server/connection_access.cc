@@ -110,7 +110,7 @@ bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
         }
         return granted.ok();
     }
-    // The token is this frame's last field. Without TLS, nothing else shows that a controller sends it.
+    // The token is this frame's last field. Without nodes' certificates, nothing else shows that a controller sends it.
     if (head.type == kMergeSegmentsBatch && !shared_.is_node &&
         (sends_large_merge_ || shared_.access.large_merges < kLargeMergesMax)) {
         if (!std::exchange(sends_large_merge_, true)) ++shared_.access.large_merges;
