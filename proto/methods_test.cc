@@ -7,6 +7,7 @@
 #include <gtest/gtest.h>
 
 #include <set>
+#include <type_traits>
 
 #include "proto/controller/controller.pb.h"
 #include "proto/testing/page_tables.h"
@@ -35,6 +36,13 @@ TEST(ControllerMethods, AreThoseOfTheService) {
             << service->method(i)->name() << " has no row in the table";
     }
 }
+
+// A handler for a call without a row does not compile.
+template <const std::string_view& call>
+concept CanBeListed = requires { typename std::bool_constant<Listed{call}.row.name.empty()>; };
+constexpr std::string_view kKnownCall = "/millrace.Cluster/change";
+constexpr std::string_view kNewCall = "/millrace.Cluster/somethingNew";
+static_assert(CanBeListed<kKnownCall> && !CanBeListed<kNewCall>);
 
 TEST(ControllerMethods, TravelUnderTheirFullNames) {
     EXPECT_EQ(controller_method("scale"), "/io.pravega.controller.stream.api.grpc.v1.ControllerService/scale");
