@@ -28,9 +28,7 @@ class PermissionsTest(SecureTest):
         self.may("writer", "write shop/orders", stdin=b"one\n")
 
     def attempt(self, user, command, **options):
-        return self.secrets.run(
-            self.running.controller, *command.split(), user=user, **options
-        )
+        return self.secrets.run(self.running.controller, *command.split(), user=user, **options)
 
     def may(self, user, command, **options):
         result = self.attempt(user, command, **options)
@@ -63,21 +61,15 @@ class PermissionsTest(SecureTest):
                 f"user 'viewer' needs READ_UPDATE on {ORDERS}",
                 stdin=b"no\n",
             )
-        self.may_not(
-            "writer", "stream create shop/more", f"needs READ_UPDATE on {SCOPE}"
-        )
+        self.may_not("writer", "stream create shop/more", f"needs READ_UPDATE on {SCOPE}")
 
         missing = self.may_not("viewer", "read shop/wages", "needs READ on")
         self.may("owner", "stream create shop/wages")
-        self.assertEqual(
-            self.may_not("viewer", "read shop/wages", "needs READ on"), missing
-        )
+        self.assertEqual(self.may_not("viewer", "read shop/wages", "needs READ on"), missing)
 
         self.may("owner", "table create shop/prices")
         self.may("writer", "table put shop/prices apple 0.50")
-        self.assertEqual(
-            self.may("viewer", "table get shop/prices apple").strip(), "0.50"
-        )
+        self.assertEqual(self.may("viewer", "table get shop/prices apple").strip(), "0.50")
         self.assertIn("apple", self.may("viewer", "table list shop/prices"))
         self.may_not("viewer", "table put shop/prices apple 0.01", "READ_UPDATE")
         self.may_not("reader", "table get shop/prices apple", f"needs READ on {PRICES}")
@@ -92,15 +84,11 @@ class PermissionsTest(SecureTest):
         self.may("writer", "stream delete shop/orders")
         self.running.terminate()
         log = Path(self.running.log_path).read_text()
-        self.assertIn(
-            "user=writer call=deleteStream object=shop/orders outcome=SUCCESS", log
-        )
+        self.assertIn("user=writer call=deleteStream object=shop/orders outcome=SUCCESS", log)
 
     def test_reader_groups(self):
         self.start()
-        self.assertEqual(
-            self.may("reader", "read shop/orders --group billing --count 1"), "one\n"
-        )
+        self.assertEqual(self.may("reader", "read shop/orders --group billing --count 1"), "one\n")
         for command in (
             "describe shop/billing",
             "checkpoint shop/billing",
@@ -109,9 +97,7 @@ class PermissionsTest(SecureTest):
             self.may("reader", f"group {command}")
         self.assertEqual(self.may("reader", "group list shop"), "billing\n")
         self.may("reader", "group delete shop/billing")
-        self.may_not(
-            "viewer", "read shop/orders --group billing --count 1", "needs READ on"
-        )
+        self.may_not("viewer", "read shop/orders --group billing --count 1", "needs READ on")
 
         self.may_not(
             "reader",
@@ -119,13 +105,9 @@ class PermissionsTest(SecureTest):
             f"needs READ_UPDATE on {ORDERS}",
         )
         self.may("archiver", "group create shop/archive orders --subscriber")
-        self.assertEqual(
-            self.may("archiver", "read shop/orders --group archive --count 1"), "one\n"
-        )
+        self.assertEqual(self.may("archiver", "read shop/orders --group archive --count 1"), "one\n")
         self.may("archiver", "group checkpoint shop/archive")
-        self.may_not(
-            "reader", "group delete shop/archive", "on every stream of the reader group"
-        )
+        self.may_not("reader", "group delete shop/archive", "on every stream of the reader group")
 
         self.may("owner", "stream create shop/wages")
         self.may("owner", "group create shop/payroll wages")
