@@ -23,7 +23,7 @@ class StandaloneLimitsTest(SystemTest):
         limits = write_limits(self.path("limits"), "* write=1MB/s\ns stored=much\n")
         self.refused(
             run("standalone", "--data-dir", self.path("data"), "--limits-file", limits),
-            2,
+            1,
             limits,
             "line 2",
         )
