@@ -37,7 +37,7 @@ std::string PasswordChecker::digest_of(const Attempt& attempt) const {
 
 bool PasswordChecker::is_known_right(const Attempt& attempt, const std::string& digest) const {
     const auto found = right_.find(attempt.name);
-    return found != right_.end() && equal_in_constant_time(found->second, digest);
+    return found != right_.end() && equal_in_constant_time(found->second.digest, digest);
 }
 
 PasswordChecker::Outcome PasswordChecker::accept(const Attempt& attempt, const std::string& digest) {
@@ -112,10 +112,15 @@ Task<void> PasswordChecker::take_turn(std::string source, Queue& queue) {
             attempt->outcome.set(accept(*attempt, digest));
         } else {
             if (std::exchange(hashed, true)) co_return;
+            const auto user = users_.find(attempt->name);
             const bool right = co_await hash_matches(*attempt);
             // The next pass of the loop answers, from the users of that moment.
             if (right) {
-                right_[attempt->name] = digest;
+                // HMAC pads short keys and hashes long ones, so a password has several spellings. Without a charge, a
+                // user who alternates them would get a slow hash for every call.
+                RightPassword& known = right_[attempt->name];
+                if (known.stored_key == user->password->key) budget_.charge(source);
+                known = {digest, user->password->key};
             } else {
                 wrong_.put(digest + attempt->network, true);
                 budget_.charge(source);

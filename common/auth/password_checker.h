@@ -48,6 +48,10 @@ private:
         std::string network;
         OneShot<Outcome> outcome;
     };
+    struct RightPassword {
+        std::string digest;
+        std::string stored_key;  // of the hash that it matched
+    };
     using Queue = std::deque<std::shared_ptr<Attempt>>;
 
     std::string digest_of(const Attempt& attempt) const;
@@ -63,7 +67,7 @@ private:
     // The key of all digests. A digest stands for a name, a password and the user's stored hash.
     const std::string digest_key_;
 
-    std::map<std::string, std::string> right_;         // digests by user
+    std::map<std::string, RightPassword> right_;       // by user
     Recent<bool> wrong_{kRememberedMax};               // by digest and network
     Recent<std::string> connections_{kRememberedMax};  // right digests by user and peer
     Recent<bool> familiar_{kRememberedMax};            // by user and network, after a right password
