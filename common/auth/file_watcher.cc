@@ -9,6 +9,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kPollInterval{1000};
 constexpr std::chrono::milliseconds kSettleTime{100};
+constexpr std::chrono::seconds kHungReadTime{10};
 
 }  // namespace
 
@@ -53,7 +54,15 @@ Task<bool> FileWatcher::pause(std::chrono::milliseconds duration) {
 Task<void> FileWatcher::watch() {
     for (;;) {
         if (!co_await pause(kPollInterval)) co_return;
+        // Long-term storage that hangs can hold all threads of remote_disk. The operator must learn that a removed user
+        // still has access.
+        const Clock::TimerId alarm =
+            runtime_.clock.schedule(runtime_.clock.now() + kHungReadTime, runtime_.executor, [this] {
+                seen_.reset();
+                report({ErrorCode::kTimedOut, "a read has not ended after 10 seconds; a file system may hang"});
+            });
         const auto first = co_await read();
+        runtime_.clock.cancel(alarm);
         if (first && *first == seen_) continue;
 
         // An editor may empty or remove the file before it writes it. So a change counts only if a second look agrees.
