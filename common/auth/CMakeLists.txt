@@ -5,5 +5,7 @@ millrace_library(auth
   SOURCES bearer.cc crypto.cc jwt.cc tokens.cc
     file_watcher.cc password.cc rules.cc users.cc
     attempts.cc auth_service.cc authenticator.cc password_checker.cc
+    roles.cc
   USES telemetry model runtime base
   LIBRARIES OpenSSL::Crypto nlohmann_json::nlohmann_json)
+millrace_test(auth SOURCES authenticator_test.cc formats_test.cc USES auth telemetry sim)

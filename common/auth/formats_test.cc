@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Rules, roles and the users file.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "common/auth/attempts.h"
+#include "common/auth/crypto.h"
+#include "common/auth/roles.h"
+#include "common/auth/users.h"
+
+namespace millrace::auth {
+namespace {
+
+using enum Permission;
+using ::testing::HasSubstr;
+
+Rules rules_of(const std::string& text) { return Users::parse("u::" + text)->find("u")->rules; }
+Permission under(const std::string& rules, const std::string& resource) {
+    return permission_on(rules_of(rules), resource);
+}
+
+TEST(Rules, MatchAsInPravega) {
+    const std::vector<std::string> resources{root_resource(),
+                                             scope_resource("ab"),
+                                             scope_resource("abc"),
+                                             stream_resource("ab", "x"),
+                                             reader_group_resource("ab", "x"),
+                                             table_resource("abc", "x")};
+    for (const auto& [pattern, expected] : std::map<std::string, std::string>{{"prn::*", "111111"},
+                                                                              {"prn::/", "100000"},
+                                                                              {"prn::/*", "111111"},
+                                                                              {"prn::/scope:*", "011111"},
+                                                                              {"prn::/scope:ab", "010000"},
+                                                                              {"prn::/scope:abc*", "001001"},
+                                                                              {"prn::/scope:ab/*", "000110"},
+                                                                              {"prn::/scope:ab/.*", "000110"},
+                                                                              {"prn::/scope:*/stream:x", "000100"},
+                                                                              {"prn::/scope:AB", "000000"}}) {
+        std::string found;
+        for (const std::string& resource : resources) found += under(pattern + ",READ", resource) == kRead ? '1' : '0';
+        EXPECT_EQ(found, expected) << pattern;
+    }
+}
+
+TEST(Rules, FirstMatchWins) {
+    EXPECT_EQ(under("prn::/scope:a,NONE;prn::*,READ_UPDATE", scope_resource("a")), kNone);
+    EXPECT_EQ(under("prn::*,READ;prn::/scope:a,READ_UPDATE", scope_resource("a")), kRead);
+}
+
+TEST(Rules, DotOpensNoOtherScopeButStillRestricts) {
+    EXPECT_EQ(under("prn::/scope:a.b,READ", scope_resource("a.b")), kRead);
+    EXPECT_EQ(under("prn::/scope:a.b,READ", scope_resource("a-b")), kNone);
+    EXPECT_EQ(under("prn::/scope:a.*,READ", scope_resource("ab")), kNone);
+    EXPECT_EQ(under("prn::/scope:a.*,NONE;prn::*,READ", scope_resource("ab")), kNone);
+}
+
+TEST(Rules, ManyStarsEnd) {
+    std::string pattern = "prn::";
+    for (int i = 0; i < 200; ++i) pattern += "*a";
+    EXPECT_EQ(under(pattern + "b,READ", stream_resource(std::string(250, 'a'), std::string(250, 'a'))), kNone);
+}
+
+TEST(Roles, TakeEffectInEveryOrderAndKeepExceptions) {
+    const std::vector<Role> roles{*Role::on_streams("s", kRead), *Role::on_streams("s/x", kReadUpdate),
+                                  *Role::on_streams("t/x", kRead), *Role::on_streams("t", kReadUpdate),
+                                  Role{{stream_resource("t", "secret"), kNone}, {}}};
+    std::vector<std::size_t> order{0, 1, 2, 3, 4};
+    do {
+        Rules rules;
+        for (const std::size_t i : order) grant(rules, roles[i]);
+        const Rules once = rules;
+        for (const std::size_t i : order) grant(rules, roles[i]);
+        ASSERT_EQ(rules, once);
+        ASSERT_EQ(permission_on(rules, stream_resource("s", "x")), kReadUpdate);
+        ASSERT_EQ(permission_on(rules, stream_resource("s", "y")), kRead);
+        ASSERT_EQ(permission_on(rules, stream_resource("t", "x")), kReadUpdate);
+        ASSERT_EQ(permission_on(rules, scope_resource("t")), kReadUpdate);
+        ASSERT_EQ(permission_on(rules, stream_resource("t", "secret")), kNone);
+        for (const std::size_t i : order) ASSERT_TRUE(revoke(rules, roles[i]));
+        ASSERT_EQ(rules, Rules{});
+    } while (std::ranges::next_permutation(order).found);
+}
+
+TEST(Roles, RevokeKeepsWhatAnotherReaderNeeds) {
+    Rules rules;
+    grant(rules, *Role::on_streams("s/x", kRead));
+    const Rules only_x = rules;
+    for (const char* other : {"s/y", "s"}) {
+        grant(rules, *Role::on_streams(other, kRead));
+        EXPECT_TRUE(revoke(rules, *Role::on_streams(other, kRead)));
+        EXPECT_EQ(rules, only_x);
+    }
+    EXPECT_FALSE(revoke(rules, *Role::on_streams("s/y", kRead)));
+    EXPECT_FALSE(Role::on_streams("s/", kRead));
+    EXPECT_FALSE(Role::on_streams("s,READ;prn::*", kRead));
+}
+
+TEST(UsersFile, AcceptsPravegasDefaultAdministrator) {
+    const std::string hash = encode_hex(
+        "5000:c12fa57b35975e4a40840799489373adc643ae2628e904b030596fd9a1bdafa9:"
+        "697c0b6c9f448dd2bf352dce0ba9e3d9a8d0bd289c07baff5ca1f373e6187251"
+        "4d9a045a27e10563c01e3d6ee1d4be4eeecc5f6f0def0d7ae17edbcef877d9ca");
+    const auto users = Users::parse("admin:" + hash + ":prn::*,READ_UPDATE;\n");
+    ASSERT_TRUE(users) << users.error().detail();
+    const auto admin = users->find("admin");
+    EXPECT_TRUE(admin->password->matches("1111_aaaa"));
+    EXPECT_FALSE(admin->password->matches("1111_aaab"));
+    EXPECT_FALSE(admin->password->matches(""));
+    EXPECT_EQ(admin->to_line(), "admin:" + hash + ":prn::*,READ_UPDATE;");
+}
+
+TEST(UsersFile, AcceptsFilesAsPeopleSaveThem) {
+    const auto users =
+        Users::parse("\xEF\xBB\xBF# staff\r\n\r\nAnn Lee:\r\n  bob:: *,READ_UPDATE; prn::/ , READ ;prn::/scope:x\r\n");
+    ASSERT_TRUE(users);
+    EXPECT_FALSE(users->find("Ann Lee")->password);
+    EXPECT_EQ(users->find("bob")->rules, rules_of("prn::/,READ"));
+    EXPECT_THAT(users->warnings(), ::testing::ElementsAre(HasSubstr("line 4: rule 1"), HasSubstr("line 4: rule 3")));
+}
+
+TEST(UsersFile, ErrorsNameTheLineAndShowNoHash) {
+    const std::string hash = PasswordHash::of("p", 1).to_string();
+    for (const std::string& line : {hash, ":" + hash, "a:" + hash + "0:", "a:" + hash + ":prn::*,WRITE",
+                                    std::string{"a::prn::/scope:(a|b),READ"}, "a::prn::/ " + hash + ",READ"}) {
+        const auto users = Users::parse("# comment\nb::\n" + line);
+        ASSERT_FALSE(users) << line;
+        EXPECT_THAT(users.error().detail(), ::testing::StartsWith("line 3: "));
+        EXPECT_THAT(users.error().detail(), ::testing::Not(HasSubstr(hash.substr(0, 8))));
+    }
+    EXPECT_FALSE(PasswordHash::parse(PasswordHash{kMaxHashRounds + 1, "salt", std::string(64, 'k')}.to_string()));
+}
+
+TEST(UsersFile, HoldsTenThousandUsers) {
+    const std::string rest = ":" + PasswordHash::of("p", 1).to_string() + ":prn::/scope:s/*,READ\n";
+    std::string text;
+    for (int i = 0; i < 10'000; ++i) text += "user" + std::to_string(i) + rest;
+    EXPECT_EQ(Users::parse(text)->all().size(), 10'000u);
+}
+
+TEST(UsersFile, EditsKeepOtherLinesAndRemoveRepeatedOnes) {
+    const std::string text =
+        "\xEF\xBB\xBF"
+        "a::\r\n# a: note\r\nab::\r\na::prn::*,READ";
+    EXPECT_EQ(Users::parse(text)->find("a")->rules.size(), 1u);
+    EXPECT_EQ(without_user(text, "a"), "\xEF\xBB\xBF# a: note\r\nab::\r\n");
+    EXPECT_EQ(with_user(text, User{"ab", {}, rules_of("prn::/,READ")}),
+              "\xEF\xBB\xBF"
+              "a::\r\n# a: note\r\nab::prn::/,READ;\r\na::prn::*,READ");
+    EXPECT_EQ(with_user(text, User{"c", {}, {}}), text + "\r\nc::\r\n");
+}
+
+TEST(Networks, AreAddressesOrSlash64) {
+    for (const char* peer : {"ipv4:192.0.2.1:5", "192.0.2.1:6", "192.0.2.1", "ipv6:%5B::ffff:192.0.2.1%5D:7"})
+        EXPECT_EQ(network_of(peer), "192.0.2.1");
+    for (const char* peer : {"ipv6:%5B2001:db8::1%5D:5", "[2001:db8::a:b:c:d]:6", "[2001:db8:0:0:1::%eth0]:7"})
+        EXPECT_EQ(network_of(peer), "2001:db8:0:0::/64");
+    EXPECT_EQ(network_of("[2001:db8::1:a:b:c:d]:6"), "2001:db8:0:1::/64");
+}
+
+TEST(Recent, ForgetsTheEntryUsedLongestAgo) {
+    Recent<int> recent{2};
+    recent.put("a", 1);
+    recent.put("b", 2);
+    EXPECT_EQ(*recent.find("a"), 1);
+    recent.put("c", 3);
+    EXPECT_EQ(recent.find("b"), nullptr);
+    EXPECT_NE(recent.find("a"), nullptr);
+}
+
+}  // namespace
+}  // namespace millrace::auth

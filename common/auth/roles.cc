@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/auth/roles.h"
+
+#include <algorithm>
+
+#include "common/auth/text.h"
+#include "common/model/segment_name.h"
+
+namespace millrace::auth {
+namespace {
+
+Result<void> check_name_pattern(std::string_view what, std::string_view pattern) {
+    std::string name{pattern};
+    std::ranges::replace(name, '*', 'x');
+    return check_user_name(what, name);
+}
+
+// Whether `wide` matches every resource that `narrow` matches.
+bool covers(const Rule& wide, const Rule& narrow) {
+    return permission_on({Rule{wide.pattern, Permission::kRead}}, narrow.pattern) == Permission::kRead;
+}
+
+void insert_rule(Rules& rules, const Rule& rule) {
+    if (rule.permission == Permission::kNone) {
+        std::erase(rules, rule);
+        rules.insert(rules.begin(), rule);
+        return;
+    }
+    if (std::ranges::find(rules, rule) != rules.end() && permission_on(rules, rule.pattern) >= rule.permission) return;
+    std::erase(rules, rule);
+    const auto is_weaker = [&rule](const Rule& other) { return other.permission < rule.permission; };
+    const auto hiding =
+        std::ranges::find_if(rules, [&](const Rule& other) { return is_weaker(other) && covers(other, rule); });
+    // A narrower READ rule would hide a part of the new rule, so it moves behind it.
+    Rules before;
+    Rules behind{rule};
+    for (auto other = rules.begin(); other != rules.end(); ++other) {
+        const bool moves = other->permission == Permission::kRead && is_weaker(*other) && covers(rule, *other);
+        (other >= hiding || moves ? behind : before).push_back(*other);
+    }
+    before.insert(before.end(), behind.begin(), behind.end());
+    rules = std::move(before);
+}
+
+}  // namespace
+
+Result<Role> Role::on_streams(std::string_view target, Permission permission) {
+    const bool whole_scope = target.find('/') == std::string_view::npos;
+    const std::string_view scope = take_until(target, '/');
+    MR_TRY_VOID(check_name_pattern("scope", scope));
+    if (whole_scope) return Role{{scope_resource(scope) + "/*", permission}, {{scope_resource(scope), permission}}};
+
+    MR_TRY_VOID(check_name_pattern("stream", target));
+    Role role{{stream_resource(scope, target), permission}, {}};
+    // A reader creates or joins a reader group. The stream's own rule also covers its watermarks.
+    if (permission == Permission::kRead)
+        role.supporting = {{scope_resource(scope), permission}, {reader_group_resource(scope, "*"), permission}};
+    return role;
+}
+
+Result<Role> Role::on_table(std::string_view target, Permission permission) {
+    if (target.find('/') == std::string_view::npos) return malformed("a table is written SCOPE/TABLE");
+    const std::string_view scope = take_until(target, '/');
+    MR_TRY_VOID(check_name_pattern("scope", scope));
+    MR_TRY_VOID(check_name_pattern("table", target));
+    return Role{{table_resource(scope, target), permission}, {}};
+}
+
+void grant(Rules& rules, const Role& role) {
+    for (const Rule& rule : role.supporting) insert_rule(rules, rule);
+    insert_rule(rules, role.main);
+}
+
+bool revoke(Rules& rules, const Role& role) {
+    if (std::erase(rules, role.main) == 0) return false;
+    if (role.supporting.empty()) return true;
+    const std::string& scope = role.supporting.front().pattern;
+    const auto has = [&](auto&& fits) {
+        return std::ranges::any_of(
+            rules, [&](const Rule& rule) { return rule.permission == role.main.permission && fits(rule.pattern); });
+    };
+    const bool reads_a_stream = role.main.permission == Permission::kRead && has([&](const std::string& pattern) {
+                                    return pattern.starts_with(scope + "/stream:");
+                                });
+    const bool has_whole_scope = has([&](const std::string& pattern) { return pattern == scope + "/*"; });
+    for (const Rule& rule : role.supporting)
+        if (!reads_a_stream && !(has_whole_scope && rule.pattern == scope)) std::erase(rules, rule);
+    return true;
+}
+
+}  // namespace millrace::auth

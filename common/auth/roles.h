@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Turns a job, such as "read this stream", into the rules that clients need for it, and edits a user's rules
+// (docs/operate/users.md). Pure functions; any thread.
+#pragma once
+
+#include <string_view>
+
+#include "common/auth/rules.h"
+
+namespace millrace::auth {
+
+struct Role {
+    Rule main;
+    Rules supporting;  // other roles in the same scope may need these too
+
+    // `target` is "SCOPE" or "SCOPE/STREAM", and for a table "SCOPE/TABLE". A name may contain '*'.
+    // Errors: kInvalidArgument.
+    static Result<Role> on_streams(std::string_view target, Permission permission);
+    static Result<Role> on_table(std::string_view target, Permission permission);
+    static Role administrator() { return {{"prn::*", Permission::kReadUpdate}, {}}; }
+};
+
+// The first matching rule wins, so grant() puts each rule where it takes effect. It never lowers a permission, and
+// keeps narrower NONE rules in force. A NONE rule goes first.
+void grant(Rules& rules, const Role& role);
+// Removes the role's rules, except supporting ones that another role needs. Returns false if the main rule is absent.
+bool revoke(Rules& rules, const Role& role);
+
+}  // namespace millrace::auth
