@@ -31,6 +31,17 @@ void bookkeeper_nodes(ByteView input);
 // A request to the controller: which call, and its message.
 void controller_requests(ByteView input);
 
+// Credentials, and the files that the server checks them against:
+
+// The header `authorization`, and a peer's address.
+void authorization_header(ByteView input);
+// A delegation token, the claims of a signed one, and a key file.
+void delegation_token(ByteView input);
+// A bearer token on the first line, and then a file of public keys.
+void bearer_token(ByteView input);
+// Parses a users file, and edits it.
+void users_file(ByteView input);
+
 // Input from a disk. Mutations almost never produce a valid checksum, so each entry runs its input twice: unchanged,
 // and with checksums and lengths repaired. Accepted input is encoded and decoded again.
 

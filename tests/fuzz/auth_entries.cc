@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Fuzzes the parsers of credentials, and of the files that the server checks them against.
+#include "common/auth/attempts.h"
+#include "common/auth/bearer.h"
+#include "common/auth/crypto.h"
+#include "common/auth/text.h"
+#include "common/auth/tokens.h"
+#include "common/auth/users.h"
+#include "tests/fuzz/entries.h"
+#include "tests/fuzz/input.h"
+#include "tests/fuzz/stopped_clock.h"
+
+namespace millrace::fuzz {
+
+void authorization_header(ByteView input) {
+    const ByteBuffer own = own_buffer(input);
+    const std::string_view text = as_text(own.view());
+    MR_CHECK(auth::network_of(text).size() <= text.size() + 12);
+    const auto header = auth::AuthorizationHeader::parse(text);
+    if (!header) {
+        MR_CHECK(header.error().is(ErrorCode::kUnauthenticated));
+    } else if (header->scheme == auth::AuthorizationHeader::Scheme::kBasic) {
+        const auto again = auth::AuthorizationHeader::parse("Basic " + to_base64(header->user + ":" + header->secret));
+        MR_CHECK(again.ok() && again->user == header->user && again->secret == header->secret);
+    }
+}
+
+void delegation_token(ByteView input) {
+    const ByteBuffer own = own_buffer(input);
+    const std::string_view text = as_text(own.view());
+    const StoppedClock clock;
+    auth::TokenAuthority tokens{clock};
+    (void)tokens.load_keys(text);
+    const std::string key(64, 'k');
+    tokens.load_keys(key).value();
+    MR_CHECK(tokens.verify(text).error().is(ErrorCode::kUnauthenticated));
+
+    // Only a right signature leads to the parser of the claims.
+    const std::string body = auth::encode_base64url(R"({"alg":"HS512"})") + "." + auth::encode_base64url(text);
+    const auto token = tokens.verify(body + "." + auth::encode_base64url(auth::hmac_sha512(key, body)));
+    if (!token || token->node) return;
+    const auto reissued = tokens.issue(token->user, token->grants);
+    if (reissued.value().size() > auth::kMaxTokenBytes) return;
+    const auto again = tokens.verify(*reissued);
+    MR_CHECK(again.ok() && !again->node && again->user == token->user && again->grants.size() == token->grants.size());
+}
+
+void bearer_token(ByteView input) {
+    const ByteBuffer own = own_buffer(input);
+    std::string_view text = as_text(own.view());
+    const std::string_view token = auth::take_until(text, '\n');
+    const auto keys = auth::BearerKeys::parse(text);
+    if (!keys) {
+        MR_CHECK(keys.error().is(ErrorCode::kInvalidArgument));
+        return;
+    }
+    const auto claims = keys->verify(token, {"issuer", "millrace"});
+    MR_CHECK(claims ? claims->subject == "ann" : claims.error().is(ErrorCode::kUnauthenticated));
+}
+
+void users_file(ByteView input) {
+    const ByteBuffer own = own_buffer(input);
+    const std::string_view text = as_text(own.view());
+    const auto users = auth::Users::parse(text);
+    if (!users) {
+        MR_CHECK(users.error().is(ErrorCode::kInvalidArgument) || users.error().is(ErrorCode::kTooLarge));
+        return;
+    }
+    if (users->all().empty()) return;
+    const auth::User& user = *users->all().begin()->second;
+    (void)auth::permission_on(user.rules, auth::stream_resource("a.b", user.name));
+    const auto rewritten = auth::Users::parse(auth::with_user(text, user));
+    MR_CHECK(rewritten.ok() && rewritten->all().size() == users->all().size() &&
+             rewritten->find(user.name)->to_line() == user.to_line());
+    const auto fewer = auth::Users::parse(auth::without_user(text, user.name));
+    MR_CHECK(fewer.ok() && fewer->all().size() + 1 == users->all().size() && !fewer->find(user.name));
+}
+
+}  // namespace millrace::fuzz
