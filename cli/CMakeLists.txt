@@ -19,6 +19,7 @@ millrace_library(cli
   USES access auth limits tls migrate backup node disk_guard cluster client controller inspect segmentstore tables container bookie ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
 target_sources(millrace_cli PRIVATE client_login.cc client_profile.cc secret_file.cc)
+target_sources(millrace_cli PRIVATE user_command.cc user_command_io.cc)
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
 # Only one small file is compiled again when the commit is another.
 set(commit_header ${CMAKE_CURRENT_BINARY_DIR}/include/cli/commit.h)

@@ -6,6 +6,7 @@
 #include "cli/command.h"
 #include "cli/migrate_commands.h"
 #include "cli/security/secrets_command.h"
+#include "cli/user_command.h"
 #include "cli/version.h"
 
 namespace millrace::cli {
@@ -31,6 +32,7 @@ void add_commands(CLI::App& root, CommandLine& line) {
     add_group_commands(root, line);
     add_transaction_commands(root, line);
     add_table_commands(root, line);
+    add_user_commands(root, line);
     add_bench_commands(root, line);
     add_admin_commands(root, line);
     add_secrets_commands(root, line);
