@@ -17,22 +17,11 @@ from nodes import ClusterCase
 from secure import Authority, Secrets, SecureNodes, SecureTest, owner_of, write_private
 
 FREE_PORTS = ("--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0")
-FIRST_FILES = {
-    "ca.pem",
-    "ca.key",
-    "token.key",
-    "users",
-    "admin.password",
-    "admin.profile",
-}
+FIRST_FILES = {"ca.pem", "ca.key", "token.key", "users", "admin.password", "admin.profile"}
 
 
 def contents(directory):
-    return {
-        path.name: path.read_text()
-        for path in Path(directory).iterdir()
-        if not path.name.startswith(".")
-    }
+    return {path.name: path.read_text() for path in Path(directory).iterdir() if not path.name.startswith(".")}
 
 
 def certificate_at(address, ca, name="localhost"):
@@ -40,9 +29,7 @@ def certificate_at(address, ca, name="localhost"):
     host, port = address.rsplit(":", 1)
     with socket.create_connection((host, int(port)), timeout=PATIENCE_S) as plain:
         try:
-            with ssl.create_default_context(cafile=ca).wrap_socket(
-                plain, server_hostname=name
-            ) as secured:
+            with ssl.create_default_context(cafile=ca).wrap_socket(plain, server_hostname=name) as secured:
                 return secured.getpeercert()
         except ssl.SSLCertVerificationError:
             return None
@@ -54,33 +41,21 @@ def failed_start(directory, *options):
 
 class FirstSecretsTest(SystemTest):
     def test_one_setting_protects_a_new_server(self):
-        server = self.server(
-            "--security", "on", "--tls-names", "stream.example.org, 192.0.2.7"
-        )
+        server = self.server("--security", "on", "--tls-names", "stream.example.org, 192.0.2.7")
         directory = Path(server.directory) / "secrets"
         made = contents(directory)
         self.assertEqual(set(made), FIRST_FILES)
         self.assertEqual(stat.S_IMODE(directory.stat().st_mode), 0o700)
         for name in FIRST_FILES - {"ca.pem"}:
-            self.assertEqual(
-                stat.S_IMODE((directory / name).stat().st_mode), 0o600, name
-            )
+            self.assertEqual(stat.S_IMODE((directory / name).stat().st_mode), 0o600, name)
         admin = ("--profile", str(directory / "admin.profile"))
         self.done(run("scope", "create", "s", *admin))
         self.done(run("stream", "create", "s/t", *admin))
         self.done(run("write", "s/t", *admin, stdin=b"one\n"))
-        self.assertEqual(
-            run("scope", "list", "--timeout", "1", controller=server.controller).code, 1
-        )
+        self.assertEqual(run("scope", "list", "--timeout", "1", controller=server.controller).code, 1)
         for name in ("localhost", "127.0.0.1", "stream.example.org", "192.0.2.7"):
-            self.assertTrue(
-                certificate_at(server.segmentstore, directory / "ca.pem", name), name
-            )
-        self.assertIsNone(
-            certificate_at(
-                server.segmentstore, directory / "ca.pem", "other.example.org"
-            )
-        )
+            self.assertTrue(certificate_at(server.segmentstore, directory / "ca.pem", name), name)
+        self.assertIsNone(certificate_at(server.segmentstore, directory / "ca.pem", "other.example.org"))
         self.assertEqual(server.terminate(), 0)
 
         log = Path(server.log_path).read_text()
@@ -94,20 +69,12 @@ class FirstSecretsTest(SystemTest):
         self.assertEqual(server.terminate(), 0)
 
         (directory / "users").unlink()
-        self.refused(
-            failed_start(server.directory, "--security", "on"),
-            1,
-            "users' is missing",
-            "secrets init",
-        )
+        self.refused(failed_start(server.directory, "--security", "on"), 1, "users' is missing", "secrets init")
         self.assertFalse((directory / "users").exists())
 
     def test_processes_that_start_together_make_one_set(self):
         directory = self.path("a/b")
-        processes = [
-            spawn("secrets", "init", directory, controller="", stdout=subprocess.PIPE)
-            for _ in range(4)
-        ]
+        processes = [spawn("secrets", "init", directory, controller="", stdout=subprocess.PIPE) for _ in range(4)]
         said = [process.communicate(timeout=PATIENCE_S)[0] for process in processes]
         self.assertEqual([process.returncode for process in processes], [0] * 4)
         self.assertEqual(sum(text.startswith(b"made") for text in said), 1, said)
@@ -129,10 +96,7 @@ class FirstSecretsTest(SystemTest):
     def test_settings_that_would_protect_nothing(self):
         for options, cause in (
             (("--users-file", "u"), "has no effect without --security on"),
-            (
-                ("--tls-cert", "c", "--tls-key", "k"),
-                "has no effect without --security on or --tls on",
-            ),
+            (("--tls-cert", "c", "--tls-key", "k"), "has no effect without --security on or --tls on"),
             (("--security", "on", "--tls-cert", "c"), "needs --tls-key"),
             (("--security", "on", "--jwt-issuer", "i"), "needs --jwt-keys-file"),
         ):
@@ -146,33 +110,23 @@ class WarningTest(SystemTest):
         health = json.loads(text)
         self.assertEqual((status, health["status"]), (200, "serving"))
         self.assertIn("security = on", health["warnings"][0])
-        wait_for(
-            lambda: "security = on" in Path(server.log_path).read_text(), "the warning"
-        )
+        wait_for(lambda: "security = on" in Path(server.log_path).read_text(), "the warning")
 
 
 class CertificatesTest(SecureTest):
     def health(self, server):
-        return json.loads(
-            self.secrets.get(server.http, "/health", self.secrets.basic("admin"))[1]
-        )
+        return json.loads(self.secrets.get(server.http, "/health", self.secrets.basic("admin"))[1])
 
     def test_the_http_port(self):
         secrets = self.secrets
         secrets.add_user("ann", owner_of("s"))
         secrets.add_user("watcher", "prn::/,READ")
         server = self.secure_server()
-        self.assertEqual(
-            secrets.get(server.http, "/health"), (200, '{"status":"serving"}\n')
-        )
-        self.assertEqual(
-            secrets.get(server.http, "/v1/health/readiness"), (200, "true")
-        )
+        self.assertEqual(secrets.get(server.http, "/health"), (200, '{"status":"serving"}\n'))
+        self.assertEqual(secrets.get(server.http, "/v1/health/readiness"), (200, "true"))
         for path in ("/metrics", "/prometheus", "/other"):
             self.assertEqual(secrets.get(server.http, path)[0], 401)
-        self.assertEqual(
-            secrets.get(server.http, "/metrics", secrets.basic("ann"))[0], 403
-        )
+        self.assertEqual(secrets.get(server.http, "/metrics", secrets.basic("ann"))[0], 403)
         for credentials in (
             {"authorization": secrets.basic("watcher")},
             {"authorization": f"Bearer {secrets.bearer('watcher')}"},
@@ -180,23 +134,15 @@ class CertificatesTest(SecureTest):
         ):
             status, text = secrets.get(server.http, "/metrics", **credentials)
             self.assertEqual(status, 200)
-            self.assertIn(
-                'millrace_tls_certificate_expiry_seconds{certificate="server"}', text
-            )
-        connection = http.client.HTTPSConnection(
-            server.http, timeout=PATIENCE_S, context=secrets.tls()
-        )
+            self.assertIn('millrace_tls_certificate_expiry_seconds{certificate="server"}', text)
+        connection = http.client.HTTPSConnection(server.http, timeout=PATIENCE_S, context=secrets.tls())
         self.addCleanup(connection.close)
         connection.request("GET", "/metrics")
-        self.assertIn(
-            "Basic realm", connection.getresponse().getheader("WWW-Authenticate")
-        )
+        self.assertIn("Basic realm", connection.getresponse().getheader("WWW-Authenticate"))
 
         write_private(secrets.pem + ".kept", Path(secrets.key).read_text())
         write_private(secrets.key, "no key")
-        (reason,) = wait_for(
-            lambda: self.health(server).get("reasons"), "the bad file", pause_s=0.2
-        )
+        (reason,) = wait_for(lambda: self.health(server).get("reasons"), "the bad file", pause_s=0.2)
         self.assertIn(secrets.key, reason)
         for path in ("/health", "/v1/health", "/v1/health/details"):
             for authorization in (None, secrets.basic("ann")):
@@ -204,11 +150,7 @@ class CertificatesTest(SecureTest):
                 self.assertIn("certificates", text)
                 self.assertNotIn(secrets.key, text)
         os.replace(secrets.pem + ".kept", secrets.key)
-        wait_for(
-            lambda: self.health(server) == {"status": "serving"},
-            "the good file",
-            pause_s=0.2,
-        )
+        wait_for(lambda: self.health(server) == {"status": "serving"}, "the good file", pause_s=0.2)
 
     def test_a_given_certificate_changes_under_a_writer(self):
         # Like a public authority: it signs neither users nor nodes, and its certificates name no address.
@@ -218,9 +160,7 @@ class CertificatesTest(SecureTest):
         client = ("--tls-ca", public.pem, "--profile", self.secrets.profile())
         self.done(run("scope", "create", "s", *client, controller=server.controller))
         self.done(run("stream", "create", "s/t", *client, controller=server.controller))
-        writer = spawn(
-            "write", "s/t", *client, controller=server.controller, stdin=subprocess.PIPE
-        )
+        writer = spawn("write", "s/t", *client, controller=server.controller, stdin=subprocess.PIPE)
         self.addCleanup(writer.kill)
         ports = (server.controller, server.segmentstore, server.http)
         (old,) = {certificate_at(port, public.pem)["serialNumber"] for port in ports}
@@ -230,213 +170,104 @@ class CertificatesTest(SecureTest):
             lines.append(b"%d\n" % len(lines))
             writer.stdin.write(lines[-1])
             writer.stdin.flush()
-            return old not in {
-                certificate_at(port, public.pem)["serialNumber"] for port in ports
-            }
+            return old not in {certificate_at(port, public.pem)["serialNumber"] for port in ports}
 
         write_and_look()
-        for new, path in zip(
-            public.issue("stream", "DNS:localhost", days=90), (pem, key), strict=True
-        ):
+        for new, path in zip(public.issue("stream", "DNS:localhost", days=90), (pem, key), strict=True):
             os.replace(new, path)
         wait_for(write_and_look, "the new certificate", pause_s=0.1)
         write_and_look()
         writer.communicate(timeout=PATIENCE_S)
         self.assertEqual(writer.returncode, 0)
-        self.assertEqual(
-            self.done(run("read", "s/t", *client, controller=server.controller)).out,
-            b"".join(lines),
-        )
+        self.assertEqual(self.done(run("read", "s/t", *client, controller=server.controller)).out, b"".join(lines))
 
     def test_keys_that_other_users_reach(self):
         self.secrets.directory.chmod(0o755)
         os.chmod(self.secrets.key, 0o666)
-        self.refused(
-            failed_start(self.path("data"), *self.secrets.options),
-            1,
-            "can change",
-            self.secrets.key,
-        )
+        self.refused(failed_start(self.path("data"), *self.secrets.options), 1, "can change", self.secrets.key)
         os.chmod(self.secrets.key, 0o644)
-        self.assertIn(
-            self.secrets.key, self.health(self.secure_server())["warnings"][0]
-        )
+        self.assertIn(self.secrets.key, self.health(self.secure_server())["warnings"][0])
 
     def test_no_user_gets_the_name_of_a_node(self):
-        issue = (
-            "secrets",
-            "issue",
-            "--secrets-dir",
-            str(self.secrets.directory),
-            "--out",
-            self.path("out"),
-        )
-        self.refused(
-            run(*issue, "--user", "millrace-node"), 2, "marks the certificates of nodes"
-        )
-        self.refused(
-            run(*issue, "--user", "db", "--tls-node-names", "a,db"),
-            2,
-            "marks the certificates of nodes",
-        )
+        issue = ("secrets", "issue", "--secrets-dir", str(self.secrets.directory), "--out", self.path("out"))
+        self.refused(run(*issue, "--user", "millrace-node"), 2, "marks the certificates of nodes")
+        self.refused(run(*issue, "--user", "db", "--tls-node-names", "a,db"), 2, "marks the certificates of nodes")
         self.assertFalse(os.path.exists(self.path("out")))
 
 
 class PageTest(SystemTest):
     def follow(self, heading):
         """Runs the commands of a section of the page, one block at each step of the iteration."""
-        page = (
-            Path(__file__).resolve().parents[2] / "docs/operate/certificates.md"
-        ).read_text()
+        page = (Path(__file__).resolve().parents[2] / "docs/operate/certificates.md").read_text()
         section = page.split(f"\n## {heading}\n")[1].split("\n## ")[0]
         for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL):
             script = f'millrace() {{ "{os.path.abspath(MILLRACE)}" "$@"; }}\n{block}'
-            subprocess.run(
-                ["sh", "-ec", script],
-                cwd=self.directory,
-                check=True,
-                stdout=subprocess.DEVNULL,
-            )
+            subprocess.run(["sh", "-ec", script], cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
             yield block
 
     def test_the_commands_of_the_page(self):
         for heading in ("A cluster", "A certificate for a user"):
             self.assertTrue(list(self.follow(heading)))
-        self.assertEqual(
-            set(contents(self.path("node1"))),
-            {"ca.pem", "node.pem", "node.key", "token.key", "users"},
-        )
+        self.assertEqual(set(contents(self.path("node1"))), {"ca.pem", "node.pem", "node.key", "token.key", "users"})
         with open(self.path("node1/users"), "a") as users:
             users.write(f"ann::{owner_of('s')}\n")
         server = self.server("--security", "on", "--secrets-dir", self.path("node1"))
         admin = ("--profile", self.path("secrets/admin.profile"))
         self.done(run("scope", "create", "s", *admin, controller=server.controller))
-        self.done(
-            run(
-                "stream",
-                "create",
-                "s/t",
-                "--profile",
-                self.path("ann/profile"),
-                controller=server.controller,
-            )
-        )
+        self.done(run("stream", "create", "s/t", "--profile", self.path("ann/profile"), controller=server.controller))
 
         ca = self.path("ann/ca.pem")
         old = certificate_at(server.http, ca, "node1.example.org")
         self.assertTrue(list(self.follow("Renew a certificate")))
-        wait_for(
-            lambda: certificate_at(server.http, ca) != old,
-            "the new certificate",
-            pause_s=0.2,
-        )
+        wait_for(lambda: certificate_at(server.http, ca) != old, "the new certificate", pause_s=0.2)
         self.assertEqual(server.terminate(), 0)
 
         server = self.server("--security", "on", "--secrets-dir", self.path("secrets"))
         for block in self.follow("Replace the authority"):
             if "ca.key" in block:
-                wait_for(
-                    lambda: not certificate_at(server.http, ca),
-                    "the new authority to sign",
-                    pause_s=0.2,
-                )
-            self.done(
-                run("stream", "describe", "s/t", *admin, controller=server.controller)
-            )
+                wait_for(lambda: not certificate_at(server.http, ca), "the new authority to sign", pause_s=0.2)
+            self.done(run("stream", "describe", "s/t", *admin, controller=server.controller))
 
 
 class NodesTest(ClusterCase):
     def test_nodes_with_other_secrets_are_refused(self):
         secrets = Secrets(self.path("secrets"))
-        password = (
-            "--zookeeper-password-file",
-            write_private(self.path("zookeeper.password"), "a password\r\n"),
-        )
-        nodes = SecureNodes(self.path("cluster"), secrets, *password, count=2)
+        password = ("--zookeeper-password-file", write_private(self.path("zookeeper.password"), "a password\r\n"))
+        nodes = SecureNodes(self.path("cluster"), secrets, *password, "--copies", "2", count=2)
         self.addCleanup(nodes.close)
         nodes.start()
         self.done(nodes.run("scope", "create", "s"))
+        self.done(nodes.run("stream", "create", "s/t"))
+        self.done(nodes.run("write", "s/t", stdin=b"one\n"))
 
         foreign = Secrets(self.path("foreign"))
         joiners = []
         for options, cause in (
             (password, "runs with security = on, and this node with off"),
             ((*password, *foreign.options), "has a certificate that this node refuses"),
-            (
-                (
-                    *password,
-                    *secrets.options,
-                    "--token-key-file",
-                    str(foreign.directory / "token.key"),
-                ),
-                "signs tokens",
-            ),
+            ((*password, *secrets.options, "--token-key-file", str(foreign.directory / "token.key")), "signs tokens"),
             (secrets.options, "Check zookeeper-password-file"),
         ):
             place = ("--zookeeper", nodes.zookeeper, "--zookeeper-session-seconds", "4")
-            arguments = (
-                "controller",
-                *place,
-                "--controller-port",
-                "0",
-                "--http-port",
-                "0",
-                *options,
-            )
-            joiners.append(
-                (
-                    spawn(*arguments, controller="", stderr=subprocess.PIPE, text=True),
-                    cause,
-                )
-            )
+            arguments = ("controller", *place, "--controller-port", "0", "--http-port", "0", *options)
+            joiners.append((spawn(*arguments, controller="", stderr=subprocess.PIPE, text=True), cause))
             self.addCleanup(joiners[-1][0].kill)
         for process, cause in joiners:
-            self.assertIn(
-                cause, process.communicate(timeout=PATIENCE_S)[1].splitlines()[-1]
-            )
+            self.assertIn(cause, process.communicate(timeout=PATIENCE_S)[1].splitlines()[-1])
             self.assertEqual(process.returncode, 1)
-        self.assertEqual(
-            secrets.get(nodes[1].http, "/health"), (200, '{"status":"serving"}\n')
-        )
+        serving = (200, '{"status":"serving"}\n')
+        wait_for(lambda: secrets.get(nodes[1].http, "/health") == serving, "both copies", pause_s=0.2)
 
     def test_a_wildcard_opens_the_same_addresses_on_all_ports(self):
         nodes = self.cluster(count=0)
-        place = (
-            "--zookeeper",
-            nodes.zookeeper,
-            "--storage",
-            nodes.storage,
-            "--data-dir",
-            self.path("node"),
-        )
-        arguments = (
-            "node",
-            *place,
-            *FREE_PORTS,
-            "--ledger-port",
-            "0",
-            "--bind",
-            "0.0.0.0",
-            "--advertise",
-            "localhost",
-        )
-        node = spawn(
-            *arguments,
-            controller="",
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            text=True,
-        )
+        place = ("--zookeeper", nodes.zookeeper, "--storage", nodes.storage, "--data-dir", self.path("node"))
+        arguments = ("node", *place, *FREE_PORTS, "--ledger-port", "0", "--bind", "0.0.0.0", "--advertise", "localhost")
+        node = spawn(*arguments, controller="", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
         self.addCleanup(node.communicate)
         self.addCleanup(node.kill)
-        ports = [
-            int(port) for port in re.findall(r"localhost:(\d+)", node.stdout.readline())
-        ]
+        ports = [int(port) for port in re.findall(r"localhost:(\d+)", node.stdout.readline())]
         self.assertEqual(len(ports), 4)
-        listening = [
-            line.split()[1]
-            for line in Path("/proc/net/tcp").read_text().splitlines()[1:]
-        ]
+        listening = [line.split()[1] for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
         for port in ports:
             self.assertIn(f"00000000:{port:04X}", listening)
 
