@@ -125,6 +125,11 @@ Task<Result<void>> Security::check_modes() {
                   co_await run_blocking(runtime_.blocking, [&path] { return secrets::is_exposed(path); }));
         if (is_exposed) exposed += (exposed.empty() ? "'" : ", '") + path + "'";
     }
+    // These files are public, but a user who can change one can log in as anybody.
+    for (const std::string& path : {*settings_.tls_ca, settings_.jwt_keys_file->text,
+                                    directory_.empty() ? "" : secrets::path_in(directory_, secrets::kCa)}) {
+        MR_CO_TRY_VOID(co_await run_blocking(runtime_.blocking, [&path] { return secrets::is_exposed(path); }));
+    }
     // Only a warning: Kubernetes mounts secrets with mode 0644 by default, where no other user exists.
     if (!exposed.empty()) {
         warn("secrets", "every user of this machine can read " + exposed + ". Run chmod o-r, and restart the server");
