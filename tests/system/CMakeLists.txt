@@ -99,7 +99,7 @@ millrace_system_test(cluster_script cluster_script_test.py)
 millrace_system_test(compose compose_test.py)
 # The first run builds an image.
 set_tests_properties(system.compose PROPERTIES SKIP_REGULAR_EXPRESSION "compose_test.py: skipped" TIMEOUT 1200)
-set_property(TEST system.bookies system.cluster_script system.cluster system.cluster_log APPEND PROPERTY ENVIRONMENT
+set_property(TEST system.bookies system.cluster_script system.cluster system.cluster_log system.secrets APPEND PROPERTY ENVIRONMENT
   "REAL_BOOKIES=$<TARGET_FILE:millrace_real_bookies>" "BOOKIES_BUILD=${CMAKE_BINARY_DIR}/bookies")
 millrace_system_test(python python_test.py)
 set_tests_properties(system.python PROPERTIES SKIP_REGULAR_EXPRESSION "OK .skipped=")

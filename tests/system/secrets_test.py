@@ -12,11 +12,13 @@ import subprocess
 import unittest
 from pathlib import Path
 
+from bookies import Ensemble
 from harness import MILLRACE, PATIENCE_S, SystemTest, run, spawn, wait_for
-from nodes import ClusterCase
+from nodes import ClusterCase, needs_apache_bookies
 from secure import Authority, Secrets, SecureNodes, SecureTest, owner_of, write_private
 
 FREE_PORTS = ("--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0")
+PAGES = Path(__file__).resolve().parents[2] / "docs/operate"
 FIRST_FILES = {"ca.pem", "ca.key", "token.key", "users", "admin.password", "admin.profile"}
 
 
@@ -183,9 +185,10 @@ class CertificatesTest(SecureTest):
 
     def test_keys_that_other_users_reach(self):
         self.secrets.directory.chmod(0o755)
-        os.chmod(self.secrets.key, 0o666)
-        self.refused(failed_start(self.path("data"), *self.secrets.options), 1, "can change", self.secrets.key)
-        os.chmod(self.secrets.key, 0o644)
+        for path in (self.secrets.key, self.secrets.pem):
+            os.chmod(path, 0o666)
+            self.refused(failed_start(self.path("data"), *self.secrets.options), 1, "can change", path)
+            os.chmod(path, 0o644)
         self.assertIn(self.secrets.key, self.health(self.secure_server())["warnings"][0])
 
     def test_no_user_gets_the_name_of_a_node(self):
@@ -198,7 +201,7 @@ class CertificatesTest(SecureTest):
 class PageTest(SystemTest):
     def follow(self, heading):
         """Runs the commands of a section of the page, one block at each step of the iteration."""
-        page = (Path(__file__).resolve().parents[2] / "docs/operate/certificates.md").read_text()
+        page = (PAGES / "certificates.md").read_text()
         section = page.split(f"\n## {heading}\n")[1].split("\n## ")[0]
         for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL):
             script = f'millrace() {{ "{os.path.abspath(MILLRACE)}" "$@"; }}\n{block}'
@@ -257,6 +260,27 @@ class NodesTest(ClusterCase):
             self.assertEqual(process.returncode, 1)
         serving = (200, '{"status":"serving"}\n')
         wait_for(lambda: secrets.get(nodes[1].http, "/health") == serving, "both copies", pause_s=0.2)
+
+    @needs_apache_bookies
+    def test_apache_bookies_that_insist_on_tls(self):
+        secrets = Secrets(self.path("secrets"))
+        ensemble = Ensemble(self.path("ensemble"), count=2)
+        self.addCleanup(ensemble.close)
+        settings = (PAGES / "security.md").read_text().split("```ini\n")[1].split("```")[0]
+        issue = ("secrets", "issue", "--secrets-dir", str(secrets.directory), "--tls-node-names", "bookie")
+        for number, host in ensemble.hosts.items():
+            self.done(run(*issue, "--node", host, "--out", self.path(host)))
+            ensemble.configure(number, *settings.replace("/etc/bookkeeper/secrets", self.path(host)).split())
+        password = write_private(self.path("zookeeper.password"), "a password")
+        options = ("--bookkeeper-tls", "on", "--copies", "2", "--zookeeper-password-file", password)
+        nodes = SecureNodes(
+            self.path("cluster"), secrets, *options, count=1, log="bookkeeper", ensemble=ensemble.start()
+        )
+        self.addCleanup(nodes.close)
+        nodes.start()
+        self.done(nodes.run("scope", "create", "s"))
+        self.done(nodes.run("stream", "create", "s/t"))
+        self.done(nodes.run("write", "s/t", stdin=b"one\n"))
 
     def test_a_wildcard_opens_the_same_addresses_on_all_ports(self):
         nodes = self.cluster(count=0)
