@@ -9,6 +9,7 @@ namespace millrace::client {
 namespace {
 
 constexpr std::size_t kLargeEventPieceBytes = 4 * 1024 * 1024;
+constexpr int kLargeEventRefusalsMax = 5;
 constexpr std::int8_t kReplaceIfEqual = 4;
 // A store that has just started answers only after it has recovered the container.
 constexpr std::chrono::seconds kCounterReplyMax{40};
@@ -77,18 +78,31 @@ Task<Result<void>> LargeEvent::attempt(Endpoint store, Deadline connect_by, std:
     co_return stored;
 }
 
-Task<Result<bool>> LargeEvent::renew_token() {
+Task<Result<wire::Message>> LargeEvent::call(wire::Message request, Deadline deadline) {
+    const Tokens::Need need{stream_, Permission::kReadUpdate, store_};
     const auto stopping = [this] { return interrupted_; };
-    MR_CO_TRY(const TokenPtr token, co_await tokens_.get(token_need(), stopping));
-    co_return std::exchange(token_, token) != token;
+    for (int refusals = 1;; ++refusals) {
+        MR_CO_TRY(const TokenPtr token, co_await tokens_.get(need, stopping));
+        MR_CO_TRY(wire::Message reply, co_await call_with(token, request, deadline));
+        const auto* const refusal = std::get_if<wire::AuthTokenCheckFailed>(&reply);
+        if (refusal == nullptr) co_return reply;
+        Error error = tokens_.refused(need, token, *refusal);
+        if (!may_pass(error) || refusals == kLargeEventRefusalsMax) co_return error;
+    }
 }
 
-Task<Result<wire::Message>> LargeEvent::call(wire::Message request, Deadline deadline) {
-    put_token(request, *token_);
-    auto reply = co_await connection_->call(std::move(request), last_request_, deadline, moved_);
-    const auto* const refusal = reply ? std::get_if<wire::AuthTokenCheckFailed>(&*reply) : nullptr;
-    if (refusal != nullptr) co_return tokens_.refused(token_need(), token_, *refusal);
-    co_return reply;
+Task<Result<wire::Message>> LargeEvent::call_with(TokenPtr token, wire::Message request, Deadline deadline) {
+    // A piece has the token of its set-up.
+    if (const auto* piece = std::get_if<wire::ConditionalBlockEnd>(&request); piece && set_up_with_ != token) {
+        const wire::RequestId id = ++last_request_;
+        wire::Message setup = wire::SetupAppend{id, piece->writer_id, transient_, token->text};
+        MR_CO_TRY(wire::Message reply, co_await connection_->call(std::move(setup), id, deadline, moved_));
+        if (!std::holds_alternative<wire::AppendSetup>(reply)) co_return reply;
+        set_up_with_ = token;
+    }
+    put_token(request, *token);
+    const wire::RequestId id = request_id_of(request);
+    co_return co_await connection_->call(std::move(request), id, deadline, moved_);
 }
 
 Task<Result<void>> LargeEvent::store_once() {
@@ -109,7 +123,6 @@ Task<Result<void>> LargeEvent::store_once() {
 }
 
 Task<Result<bool>> LargeEvent::is_stored() {
-    MR_CO_TRY_VOID(co_await renew_token());
     const Deadline deadline{std::min(runtime_.clock.now() + kCounterReplyMax, retry_.give_up_at())};
     MR_CO_TRY(const auto counter, upload_reply<wire::SegmentAttribute>(co_await call(
                                       wire::GetSegmentAttribute{++last_request_, target_, counter_, ""}, deadline)));
@@ -126,16 +139,12 @@ Task<Result<void>> LargeEvent::upload_and_merge() {
     runtime_.random.fill(uploader.bytes);
     MR_CO_TRY(const auto transient, upload_reply<wire::SegmentCreated>(co_await call(
                                         wire::CreateTransientSegment{++last_request_, uploader, target_, ""})));
+    transient_ = transient.segment;
+    set_up_with_ = nullptr;
 
     const Bytes event{block_, block_->frame().subspan(Block::kHeadBytes, block_->event_bytes())};
     std::int64_t pieces = 0;
     for (std::size_t at = 0; at < event.size(); at += kLargeEventPieceBytes) {
-        // An upload may outlast a token.
-        MR_CO_TRY(const bool renewed, co_await renew_token());
-        if (at == 0 || renewed) {
-            MR_CO_TRY_VOID(upload_reply<wire::AppendSetup>(
-                co_await call(wire::SetupAppend{++last_request_, uploader, transient.segment, ""})));
-        }
         const MonotonicTime begin = runtime_.clock.now();
         wire::ConditionalBlockEnd piece{uploader, pieces++, static_cast<std::int64_t>(at),
                                         event.slice(at, std::min(kLargeEventPieceBytes, event.size() - at)),
@@ -144,7 +153,6 @@ Task<Result<void>> LargeEvent::upload_and_merge() {
         retry_.waited(begin);
     }
 
-    MR_CO_TRY_VOID(co_await renew_token());
     const wire::AttributeUpdate advance{counter_, kReplaceIfEqual, number_,
                                         number_ == 1 ? wire::kNoAttributeValue : number_ - 1};
     wire::MergeSegments merge{++last_request_, target_, transient.segment, "", {advance}};

@@ -40,11 +40,9 @@ private:
     Task<Result<void>> store_once();
     Task<Result<bool>> is_stored();
     Task<Result<void>> upload_and_merge();
-    Tokens::Need token_need() const { return {stream_, Permission::kReadUpdate, store_}; }
-    // Makes token_ the current token. Returns whether it has changed.
-    Task<Result<bool>> renew_token();
-    // Puts token_ into the request.
+    // Repeats the request if its token expires. An upload that began again instead might never end.
     Task<Result<wire::Message>> call(wire::Message request, Deadline deadline = Deadline::never());
+    Task<Result<wire::Message>> call_with(TokenPtr token, wire::Message request, Deadline deadline);
 
     Runtime runtime_;
     Tokens& tokens_;
@@ -57,11 +55,12 @@ private:
 
     // Set only during an attempt.
     Endpoint store_;
-    TokenPtr token_;
+    std::string transient_;
+    TokenPtr set_up_with_;
     std::unique_ptr<RequestConnection> connection_;
     SegmentLink* link_ = nullptr;
     std::function<bool()> moved_;
-    wire::RequestId last_request_ = 0;  // the id of the only request in flight
+    wire::RequestId last_request_ = 0;
 
     bool interrupted_ = false;
     bool in_doubt_ = false;
