@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+#include "client/bytes/byte_segment.h"
 #include "client/reader/consumer.h"
 #include "client/reader/reader_core.h"
 #include "client/writer/testing/writer_fixture.h"
@@ -148,6 +149,29 @@ TEST(Tokens, ANewKeyCostsOneFetchAndAWrongKeyIsFinal) {
     w.write_round(8);
     EXPECT_EQ(w.flush().error().code(), ErrorCode::kUnauthenticated);
     EXPECT_EQ(w.cluster.token_calls, 3u);
+}
+
+TEST(Tokens, AByteWriterSetsUpAgainForEachNewToken) {
+    WriterWorld w{1, 1};
+    w.cluster.token_life = 3s;
+    w.client.tokens.set_policy({.expected = true});
+    ByteSegment bytes{w.client, kStream};
+    EXPECT_TRUE(w.world.run([&] { return bytes.open(); }).ok());
+    std::int64_t end = 0;
+    const auto append = [&] { return w.world.run([&] { return bytes.append(end++, Bytes::copy_of("x")); }); };
+    for (int i = 0; i < 50; ++i) {
+        EXPECT_TRUE(append().ok());
+        w.world.run_for(i % 10 == 0 ? 10s : 300ms);
+    }
+    EXPECT_EQ(w.world.run([&] { return bytes.read(0); }).value().size(), 50u);
+    EXPECT_EQ(w.cluster.token_refusals, 0u);
+
+    w.cluster.granted = Permission::kRead;
+    w.world.run_for(3s);
+    const auto refused = append();
+    EXPECT_EQ(refused.error().code(), ErrorCode::kPermissionDenied);
+    EXPECT_EQ(refused.error().fate(), Fate::kNotApplied);
+    w.world.run([&] { return bytes.close(); });
 }
 
 TEST(Tokens, StayOnThisMachineWithoutTls) {

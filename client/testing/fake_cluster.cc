@@ -17,6 +17,7 @@ struct FakeCluster::Peer {
         std::int64_t last_acknowledged = kNoEventNumber;
         bool failed = false;
         std::string token{};
+        SegmentId segment{};
     };
     transport::Connection connection;
     std::size_t store = 0;
@@ -189,6 +190,8 @@ bool FakeCluster::handle(Peer& peer, wire::Message message) {
         return set_up(peer, *setup);
     } else if (auto* block = std::get_if<wire::AppendBlockEnd>(&message)) {
         return append(peer, std::move(*block));
+    } else if (const auto* bytes = std::get_if<wire::ConditionalBlockEnd>(&message)) {
+        append_at(peer, *bytes);
     } else if (const auto* read = std::get_if<wire::ReadSegment>(&message)) {
         if (break_read && break_read()) return false;
         if (refuses(peer, read->request_id, read->delegation_token, Permission::kRead)) return true;
@@ -232,7 +235,7 @@ bool FakeCluster::set_up(Peer& peer, const wire::SetupAppend& setup) {
     }
     const auto last = segment->last_number.find(setup.writer_id);
     const std::int64_t number = last == segment->last_number.end() ? kNoEventNumber : last->second;
-    peer.writers[setup.writer_id] = {number, false, setup.delegation_token};
+    peer.writers[setup.writer_id] = {number, false, setup.delegation_token, segment->id};
     peer.send(wire::AppendSetup{setup.request_id, setup.segment, setup.writer_id, number});
     return true;
 }
@@ -291,6 +294,17 @@ bool FakeCluster::append(Peer& peer, wire::AppendBlockEnd block) {
     else
         peer.acknowledge(ack);
     return true;
+}
+
+void FakeCluster::append_at(Peer& peer, const wire::ConditionalBlockEnd& block) {
+    const Peer::Writer& writer = peer.writers.at(block.writer_id);
+    if (refuses(peer, block.request_id, writer.token, Permission::kReadUpdate)) return;
+    FakeSegment& segment = segments_.at(writer.segment);
+    MR_CHECK(block.expected_offset == static_cast<std::int64_t>(segment.data.size()));
+    segment.data.append(block.data.view());
+    segment.last_number[block.writer_id] = block.event_number;
+    peer.acknowledge({block.writer_id, block.event_number, kNoEventNumber, block.request_id,
+                      static_cast<std::int64_t>(segment.data.size())});
 }
 
 void FakeCluster::release() {

@@ -156,6 +156,8 @@ private:
     bool handle(Peer& peer, wire::Message message);  // returns false to end the connection
     bool set_up(Peer& peer, const wire::SetupAppend& setup);
     bool append(Peer& peer, wire::AppendBlockEnd block);
+    // Supports only appends at the end of a segment that exists.
+    void append_at(Peer& peer, const wire::ConditionalBlockEnd& block);
     // Answers a read now if possible; otherwise the read keeps waiting.
     bool try_read(Peer& peer, const wire::ReadSegment& read);
     void wake_reads();
