@@ -118,6 +118,9 @@ std::string login_advice(const CommandLine& line, const Error& error) {
     if (!line.client.profile_passed_over.empty()) {
         return line.client.profile_passed_over + ", so its credentials were not used.";
     }
+    // Credentials would not help with a server that has no TLS, or a bad certificate.
+    if (error.detail().find("plain text") != std::string::npos || error.detail().starts_with("the certificate"))
+        return {};
     if (!client::has_secret(options.credentials) && options.tls.certificate_file.empty()) {
         return "To log in, give --profile FILE, or --user NAME and --tls-ca FILE. A server with 'security = on' has "
                "written admin.profile into its secrets-dir.";
