@@ -15,7 +15,7 @@ from pathlib import Path
 from bookies import Ensemble
 from harness import MILLRACE, PATIENCE_S, SystemTest, run, spawn, wait_for
 from nodes import ClusterCase, needs_apache_bookies
-from secure import Authority, Secrets, SecureNodes, SecureTest, owner_of, write_private
+from secure import Authority, Secrets, SecureNodes, SecureTest, owner_of, secure_server, write_private
 
 FREE_PORTS = ("--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0")
 PAGES = Path(__file__).resolve().parents[2] / "docs/operate"
@@ -182,6 +182,21 @@ class CertificatesTest(SecureTest):
         writer.communicate(timeout=PATIENCE_S)
         self.assertEqual(writer.returncode, 0)
         self.assertEqual(self.done(run("read", "s/t", *client, controller=server.controller)).out, b"".join(lines))
+
+    @unittest.skipUnless("SHIFTED_CLOCK" in os.environ, "needs the library that shifts the clock")
+    def test_an_issued_certificate_follows_the_clock(self):
+        shift = write_private(self.path("shift"), "0")
+        server = secure_server(self.path("data"), self.secrets)
+        server.environment = {"LD_PRELOAD": os.environ["SHIFTED_CLOCK"], "WALL_SHIFT": shift}
+        self.addCleanup(server.close)
+        old = certificate_at(server.start().http, self.secrets.pem)
+        self.assertTrue(old)
+        # This process keeps the true time, so it refuses a certificate from the future.
+        write_private(shift, str(46 * 86400))
+        wait_for(lambda: not certificate_at(server.http, self.secrets.pem), "the renewal", pause_s=0.2)
+        write_private(shift, "0")
+        new = wait_for(lambda: certificate_at(server.http, self.secrets.pem), "a valid certificate", pause_s=0.2)
+        self.assertNotEqual(new["serialNumber"], old["serialNumber"])
 
     def test_keys_that_other_users_reach(self):
         self.secrets.directory.chmod(0o755)
