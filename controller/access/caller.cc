@@ -13,10 +13,6 @@ using proto::Rule;
 // The segments of the table x are named like those of a stream "x_kvtable".
 constexpr std::string_view kTableSuffix = "_kvtable";
 
-bool is_of_table(const std::string& stream) {
-    return stream.size() > kTableSuffix.size() && stream.ends_with(kTableSuffix);
-}
-
 std::optional<stream::ReaderGroupName> group_served_by(const StreamName& name) {
     if (is_of_table(name.stream)) return std::nullopt;
     return stream::group_of(name);
@@ -27,6 +23,10 @@ auth::Grant table_grant(const Subject& table, Permission permission) {
 }
 
 }  // namespace
+
+bool is_of_table(const std::string& stream) {
+    return stream.size() > kTableSuffix.size() && stream.ends_with(kTableSuffix);
+}
 
 Object Object::root() { return {"", auth::root_resource()}; }
 Object Object::of_scope(const std::string& scope) { return {scope, auth::scope_resource(scope)}; }
@@ -136,10 +136,11 @@ Result<Allowance> Caller::check_token(const proto::ControllerMethod& row, const 
 Result<Allowance> Caller::check_new_stream(const Subject& subject) const {
     const StreamName name{subject.scope, subject.name};
     const std::optional<stream::ReaderGroupName> group = group_served_by(name);
-    // Old clients create a group's state stream themselves.
+    // Old clients create a group's state stream themselves. READ is not enough, because whoever creates the group later
+    // adopts the stream with its contents.
     if (group && subject.one_fixed_segment) {
         MR_TRY_VOID(need(Permission::kRead, Object::of_scope(name.scope)));
-        MR_TRY_VOID(need(to_use_groups_, Object::of_group(*group)));
+        MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_group(*group)));
         return Allowance{};
     }
     MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_scope(name.scope)));

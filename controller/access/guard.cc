@@ -95,6 +95,8 @@ private:
         const Result<Subject> subject = subject_of(row, request.body);
         if (!subject) co_return refused(caller, row, peer, subject.error());
         const Result<std::string> token = co_await authorize(caller, row, *subject);
+        // Clients ask for missing groups in normal use, so that is no refusal.
+        if (!token && token.error().is(ErrorCode::kNotFound)) co_return token;
         if (!token) co_return refused(caller, row, peer, token.error());
 
         Task<Result<std::string>> work = row.rule == proto::Rule::kListsReadable
@@ -115,17 +117,18 @@ private:
                                         const Subject& subject) const {
         const auth::Identity& identity = caller.identity();
         MR_CO_TRY(const Allowance allowance, caller.check(row, subject));
-        Result<std::string> token = std::string{};
-        if (!allowance.grants.empty()) token = tokens_.issue(identity.name(), allowance.grants, identity.expires);
         // Limits come before the checks that cost reads of metadata.
         if (options_.admit && !subject.scope.empty()) MR_CO_TRY_VOID(co_await options_.admit(subject.scope));
+        // The state stream comes first. A group is created together with it, so the next check cannot miss a new group.
+        MR_CO_TRY(const std::vector<auth::Grant> grants, co_await existing_grants(handlers_, row, subject, allowance));
         if (allowance.borrowed_group) {
             MR_CO_TRY_VOID(co_await check_stored_group(handlers_, caller, row, *allowance.borrowed_group));
         }
         if (row.rule == proto::Rule::kWholeScope) {
             MR_CO_TRY_VOID(co_await check_whole_scope(handlers_, caller, subject.scope));
         }
-        co_return token;
+        if (grants.empty()) co_return std::string{};
+        co_return tokens_.issue(identity.name(), grants, identity.expires);
     }
 
     Error refused(const Caller& caller, const proto::ControllerMethod& row, const std::string& peer, Error error) {

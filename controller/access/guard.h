@@ -33,7 +33,8 @@ struct GuardMetrics {
 // Wraps `inner`.
 // - serve() fails with kInternal if a handler has no row. It refuses unknown methods itself, without `otherwise`.
 //   A refused call never reaches its handler. It ends with kUnauthenticated, kPermissionDenied, kInvalidArgument (a
-//   malformed message or name), kUnsupported, kUnavailable (too many failed logins), or the error of `admit`.
+//   malformed message or name), kUnsupported, kUnavailable (too many failed logins), kNotFound (a token for a
+//   missing object), or the error of `admit`.
 // - channel() adds a node token to every call. So use it only for addresses of this cluster's nodes.
 std::unique_ptr<rpc::Rpc> guard_calls(std::unique_ptr<rpc::Rpc> inner, auth::Authenticator& authenticator,
                                       const auth::TokenAuthority& tokens, GuardOptions options = {});

@@ -168,15 +168,17 @@ protected:
     Port* port_ = nullptr;
 
     std::map<std::string, rpc::Request> reached_;  // the calls that got past the guard during the last send()
-    bool run_handlers_ = true;                     // if false, every reply is empty
+    bool run_handlers_ = true;                     // if false, everything exists and all other replies are empty
     std::vector<std::string> admitted_;
     Result<void> admission_ = ok();
 
 private:
     Task<Result<std::string>> record(rpc::Handler handler, rpc::Request request) {
         reached_[request.method] = request;
-        if (!run_handlers_) co_return std::string{};
-        co_return co_await handler(std::move(request));
+        if (run_handlers_) co_return co_await handler(std::move(request));
+        pb::ExistsResponse reply;
+        reply.set_exists(request.method.ends_with("Exists"));
+        co_return reply.SerializeAsString();
     }
 
     Task<Result<void>> start() {

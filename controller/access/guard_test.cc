@@ -21,6 +21,7 @@ std::string outcome(const Result<T>& result) {
 }
 const std::string kDenied{to_string(ErrorCode::kPermissionDenied)};
 const std::string kInvalid{to_string(ErrorCode::kInvalidArgument)};
+const std::string kMissing{to_string(ErrorCode::kNotFound)};
 const std::string kStranger{to_string(ErrorCode::kUnauthenticated)};
 
 std::vector<ControllerMethod> guarded_rows() {
@@ -317,6 +318,8 @@ protected:
 };
 
 TEST_F(Guarded, AReaderWritesOnlyItsGroupsState) {
+    call("admin", "createStream", stream_config("x")).value();
+    call("reader", "createReaderGroup", group_config("g", "x")).value();
     EXPECT_EQ(token("reader", "x", Operation::NONE), "");
     for (const auto operation : {Operation::READ, Operation::UNSPECIFIED, Operation::ANY, Operation::READ_WRITE}) {
         EXPECT_EQ(token("reader", "x", operation), "read x");
@@ -331,7 +334,44 @@ TEST_F(Guarded, AReaderWritesOnlyItsGroupsState) {
     EXPECT_EQ(token("reader", "x", static_cast<Operation::AccessOperation>(6)), kInvalid);
 }
 
+TEST_F(Guarded, NobodyMayWriteAStreamThatDoesNotExist) {
+    for (const std::string name : {"x", "_MARKx", "_RGg"}) {
+        EXPECT_EQ(token("admin", name, Operation::WRITE), kMissing) << name;
+        EXPECT_EQ(token("admin", name, Operation::UNSPECIFIED), "read " + name);
+    }
+    // Java's token for the table x must not open the stream x.
+    make_table("x");
+    EXPECT_EQ(token("admin", "x", Operation::READ_WRITE), "read x, write x_kvtable");
+    call("admin", "createStream", stream_config("x")).value();
+    EXPECT_EQ(token("admin", "x", Operation::WRITE), "write x");
+}
+
+TEST_F(Guarded, AReaderGetsNoTokenForAGroupThatDoesNotExist) {
+    for (const auto operation : {Operation::READ, Operation::UNSPECIFIED, Operation::READ_WRITE, Operation::WRITE}) {
+        EXPECT_EQ(token("reader", "_RGg", operation), kMissing);
+    }
+    // Somebody could create the group between the guard's check and the handler.
+    EXPECT_EQ(outcome(call("reader", "getCurrentSegments", service::to_info({"s", "_RGg"}))), kMissing);
+    EXPECT_FALSE(reached_.contains(proto::controller_method("getCurrentSegments")));
+}
+
+TEST_F(Guarded, NoCallGivesATokenInAScopeThatDoesNotExist) {
+    EXPECT_EQ(token("admin", "bare_kvtable", Operation::UNSPECIFIED), "write bare_kvtable");
+    call("admin", "deleteScope", scope_info("s")).value();
+    for (const auto& row : proto::kControllerMethods) {
+        if (row.token == proto::Token::kNone) continue;
+        for (const std::string name : {"x", "_MARKx", "_RGx", "bare_kvtable"}) {
+            const Namer namer = [&name](const std::string& usual) { return usual == "x" ? name : usual; };
+            const Result<std::string> reply = send(row, request_for(row, namer), basic("admin"));
+            EXPECT_TRUE(!reply || reply->find("eyJ") == std::string::npos) << row.name << " " << name;
+        }
+    }
+    EXPECT_EQ(token("reader", "x", Operation::READ), kMissing);
+    EXPECT_EQ(token("reader", "y", Operation::READ), kDenied);
+}
+
 TEST_F(Guarded, TablesAndStreamsOfOneNameStayApart) {
+    call("admin", "createStream", stream_config("t")).value();
     set_user("streams", "prn::/scope:s/stream:*,READ_UPDATE");
     set_user("tables", "prn::/scope:s/key-value-table:*,READ_UPDATE");
     set_user("mixed", "prn::/scope:s/key-value-table:t,READ;prn::/scope:s/stream:t,READ_UPDATE");
@@ -343,10 +383,12 @@ TEST_F(Guarded, TablesAndStreamsOfOneNameStayApart) {
     EXPECT_EQ(token("mixed", "t", Operation::READ_WRITE), "read t_kvtable, write t");
 }
 
-TEST_F(Guarded, AReaderCreatesNoStreamButAGroupsState) {
-    EXPECT_EQ(outcome(call("reader", "createStream", stream_config("_RGg"))), "ok");
-    EXPECT_EQ(outcome(call("reader", "createStream", stream_config("_RGh", 100))), kDenied);
-    for (const char* name : {"x", "_MARKx", "_other"}) {
+TEST_F(Guarded, OnlyAGroupsOwnerCreatesItsStateAhead) {
+    set_user("old", "prn::/scope:s,READ;prn::/scope:s/reader-group:*,READ_UPDATE");
+    EXPECT_EQ(outcome(call("old", "createStream", stream_config("_RGg"))), "ok");
+    EXPECT_EQ(token("old", "_RGg", Operation::UNSPECIFIED), "write _RGg");
+    EXPECT_EQ(outcome(call("old", "createStream", stream_config("_RGh", 100))), kDenied);
+    for (const char* name : {"x", "_MARKx", "_RGh", "_other"}) {
         EXPECT_EQ(outcome(call("reader", "createStream", stream_config(name))), kDenied) << name;
     }
     set_user("maker", "prn::/scope:s,READ_UPDATE");
@@ -384,7 +426,7 @@ protected:
 
 TEST_F(StrictGroups, ReadOnlyLooksAtAGroup) {
     EXPECT_EQ(outcome(call("reader", "createReaderGroup", group_config("g", "x"))), kDenied);
-    EXPECT_EQ(outcome(call("reader", "createStream", stream_config("_RGg"))), kDenied);
+    call("admin", "createReaderGroup", group_config("g", "x")).value();
     EXPECT_EQ(outcome(call("reader", "getReaderGroupConfig", group_info("g"))), "ok");
     EXPECT_EQ(token("reader", "_RGg", Operation::READ_WRITE), "read _RGg");
     set_user("reader", "prn::/scope:s/reader-group:g,READ_UPDATE;prn::/scope:s*,READ");

@@ -22,6 +22,12 @@ Task<Result<void>> look_up(const Handlers& handlers, std::string path, const Mes
     co_return ok();
 }
 
+Task<Result<bool>> exists(const Handlers& handlers, std::string path, const Message& name) {
+    pb::ExistsResponse reply;
+    MR_CO_TRY_VOID(co_await look_up(handlers, std::move(path), name, reply));
+    co_return reply.exists();
+}
+
 auto& entries_of(pb::ScopesResponse& page) { return *page.mutable_scopes(); }
 auto& entries_of(pb::StreamsInScopeResponse& page) { return *page.mutable_streams(); }
 auto& entries_of(pb::KVTablesInScopeResponse& page) { return *page.mutable_kvtables(); }
@@ -112,6 +118,34 @@ Task<Result<std::string>> list_readable(const Handlers& handlers, const Caller& 
                                                                                       std::move(body));
     }
     return no_such_list(row.path());
+}
+
+Task<Result<std::vector<auth::Grant>>> existing_grants(const Handlers& handlers, const proto::ControllerMethod& row,
+                                                       const Subject& subject, const Allowance& allowance) {
+    std::vector<auth::Grant> grants = allowance.grants;
+    // Every other handler fails if its object is missing, and a failure carries no token.
+    if (grants.empty() || (row.name != "getDelegationToken" && !allowance.borrowed_group)) co_return grants;
+
+    for (auth::Grant& grant : grants) {
+        // The Rust client creates the segment of a table without the controller, so only the scope has a record.
+        if (is_of_table(grant.stream)) continue;
+        const StreamName name{grant.scope, grant.stream};
+        const pb::StreamInfo info = service::to_info(name);
+        MR_CO_TRY(const bool found, co_await exists(handlers, proto::controller_method("checkStreamExists"), info));
+        if (found) co_return grants;  // a token has at most one stream, and the stream proves its scope
+        // A missing group has no streams that could show whether the caller may even read its state.
+        if (allowance.borrowed_group || subject.operation == pb::StreamInfo::WRITE) {
+            co_return Error{ErrorCode::kNotFound, "no stream '" + name.to_string() + "'"};
+        }
+        // The store tells a reader that its stream is gone. An error here would make the Rust client panic.
+        grant.permission = Permission::kRead;
+    }
+    // Even a token to read would give an invented scope its own limits at the stores.
+    pb::ScopeInfo scope;
+    scope.set_scope(subject.scope);
+    MR_CO_TRY(const bool found, co_await exists(handlers, proto::controller_method("checkScopeExists"), scope));
+    if (!found) co_return Error{ErrorCode::kNotFound, "no scope '" + subject.scope + "'"};
+    co_return grants;
 }
 
 Task<Result<void>> check_stored_group(const Handlers& handlers, const Caller& caller,

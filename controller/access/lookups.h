@@ -6,6 +6,7 @@
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "common/rpc/rpc.h"
 #include "controller/access/caller.h"
@@ -17,6 +18,12 @@ using Handlers = std::map<std::string, rpc::Handler>;
 // Answers a call whose rule is kListsReadable.
 Task<Result<std::string>> list_readable(const Handlers& handlers, const Caller& caller,
                                         const proto::ControllerMethod& row, std::string body);
+
+// Returns the grants that the stored objects justify. A token for a missing object would let its holder store data that
+// no call lists or deletes, and that the object's later owner inherits. So a grant for a missing stream allows only
+// reading. Errors: kNotFound if the scope is missing, or if the stream is missing and a token to read will not do.
+Task<Result<std::vector<auth::Grant>>> existing_grants(const Handlers& handlers, const proto::ControllerMethod& row,
+                                                       const Subject& subject, const Allowance& allowance);
 
 // Applies Caller::check_stored() to the group, if it exists.
 Task<Result<void>> check_stored_group(const Handlers& handlers, const Caller& caller,
