@@ -5,6 +5,7 @@ A program first runs itself again in namespaces of its own (run_isolated). Its n
 No namespace has a name, so the kernel removes them all, with their processes, links and filters, when the program ends.
 """
 
+import functools
 import os
 import shutil
 import signal
@@ -45,6 +46,23 @@ def run_isolated():
     # Python would kill unshare on an interrupt, and print a stack trace.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     return subprocess.call(command, env={**os.environ, INSIDE: "1", "PATH": PATH})
+
+
+def in_own_network(test):
+    """Runs a test method in a network namespace, so that its servers may listen on all addresses."""
+
+    @functools.wraps(test)
+    def isolated(self):
+        if is_isolated():
+            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+            return test(self)
+        if reason := obstacle():
+            self.skipTest(reason)
+        command = [*UNSHARE, sys.executable, "-B", sys.argv[0], f"{type(self).__name__}.{test.__name__}"]
+        done = subprocess.run(command, env={**os.environ, INSIDE: "1", "PATH": PATH}, capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    return isolated
 
 
 class Network:

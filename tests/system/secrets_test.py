@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A server's secrets and certificates, its HTTP port, its warnings, and nodes whose secrets differ."""
 
+import contextlib
+import hmac
 import http.client
 import json
 import os
@@ -13,9 +15,11 @@ import unittest
 from pathlib import Path
 
 from bookies import Ensemble
-from harness import MILLRACE, PATIENCE_S, SystemTest, run, spawn, wait_for
+from harness import MILLRACE, PATIENCE_S, Server, SystemTest, run, spawn, wait_for
+from namespaces import in_own_network
 from nodes import ClusterCase, needs_apache_bookies
-from secure import Authority, Secrets, SecureNodes, SecureTest, owner_of, secure_server, write_private
+from raw_frames import Refused
+from secure import Authority, Secrets, SecureNodes, SecureTest, base64url, owner_of, secure_server, write_private
 
 FREE_PORTS = ("--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0")
 PAGES = Path(__file__).resolve().parents[2] / "docs/operate"
@@ -106,6 +110,7 @@ class FirstSecretsTest(SystemTest):
 
 
 class WarningTest(SystemTest):
+    @in_own_network
     def test_an_open_server_names_the_setting(self):
         server = self.server("--bind", "0.0.0.0", "--advertise", "localhost")
         status, text = server.get("/health")
@@ -113,6 +118,19 @@ class WarningTest(SystemTest):
         self.assertEqual((status, health["status"]), (200, "serving"))
         self.assertIn("security = on", health["warnings"][0])
         wait_for(lambda: "security = on" in Path(server.log_path).read_text(), "the warning")
+
+    @unittest.skipUnless("SHIFTED_CLOCK" in os.environ, "needs the library that shifts the clock")
+    @in_own_network
+    def test_the_warning_returns_each_day(self):
+        shift = write_private(self.path("shift"), "0")
+        server = Server(self.path("data"), "--bind", "0.0.0.0", "--advertise", "localhost")
+        server.environment = {"LD_PRELOAD": os.environ["SHIFTED_CLOCK"], "MONOTONIC_SHIFT": shift}
+        self.addCleanup(server.close)
+        server.start()
+        for day in range(3):
+            # A monotonic clock never goes back, so the server must not find an empty file.
+            os.replace(write_private(self.path("next"), str(day * 86400)), shift)
+            wait_for(lambda day=day: Path(server.log_path).read_text().count("security = on") == day + 1, "a warning")
 
 
 class CertificatesTest(SecureTest):
@@ -197,6 +215,54 @@ class CertificatesTest(SecureTest):
         write_private(shift, "0")
         new = wait_for(lambda: certificate_at(server.http, self.secrets.pem), "a valid certificate", pause_s=0.2)
         self.assertNotEqual(new["serialNumber"], old["serialNumber"])
+
+    def test_the_token_key_changes_under_a_writer(self):
+        secrets = self.secrets
+        server = self.secure_server("--token-life-seconds", "4")
+        self.done(secrets.run(server.controller, "scope", "create", "s"))
+        self.done(secrets.run(server.controller, "stream", "create", "s/t"))
+        client = ("--profile", secrets.profile())
+        writer = spawn("write", "s/t", *client, controller=server.controller, stdin=subprocess.PIPE)
+        self.addCleanup(writer.kill)
+        lines = []
+
+        def write_until(condition, what):
+            def step():
+                lines.append(b"%d\n" % len(lines))
+                writer.stdin.write(lines[-1])
+                writer.stdin.flush()
+                return condition()
+
+            wait_for(step, what, pause_s=0.1)
+
+        def accepts(token):
+            with contextlib.closing(secrets.frames(server.segmentstore, token)) as store:
+                try:
+                    return bool(store.info("s/t/0.#epoch.0"))
+                except Refused:
+                    return False
+
+        def keys(*those):
+            os.replace(write_private(self.path("keys"), b"\n".join(those).decode()), secrets.directory / "token.key")
+
+        def signs(key):
+            signed, signature = secrets.ask_token(server.controller, "admin", "s", "t").rsplit(".", 1)
+            return signature == base64url(hmac.digest(key, signed.encode(), "sha512"))
+
+        old, new = secrets.token_key, os.urandom(48).hex().encode()
+        keys(old, new)
+        write_until(lambda: accepts(secrets.delegation("prn::/scope:s/stream:t", key=new)), "the new key to verify")
+        last_old = secrets.ask_token(server.controller, "admin", "s", "t")
+        keys(new, old)
+        write_until(lambda: signs(new), "the new key to sign")
+        first_new = secrets.ask_token(server.controller, "admin", "s", "t")
+        write_until(lambda: not accepts(last_old) and not accepts(first_new), "the old tokens to expire")
+        keys(new)
+        write_until(lambda: not accepts(secrets.delegation("prn::/scope:s/stream:t", key=old)), "the old key to go")
+        writer.communicate(timeout=PATIENCE_S)
+        self.assertEqual(writer.returncode, 0)
+        self.assertEqual(self.done(secrets.run(server.controller, "read", "s/t")).out, b"".join(lines))
+        self.done(secrets.run(server.controller, "stream", "create", "s/other"))
 
     def test_keys_that_other_users_reach(self):
         self.secrets.directory.chmod(0o755)
@@ -297,6 +363,7 @@ class NodesTest(ClusterCase):
         self.done(nodes.run("stream", "create", "s/t"))
         self.done(nodes.run("write", "s/t", stdin=b"one\n"))
 
+    @in_own_network
     def test_a_wildcard_opens_the_same_addresses_on_all_ports(self):
         nodes = self.cluster(count=0)
         place = ("--zookeeper", nodes.zookeeper, "--storage", nodes.storage, "--data-dir", self.path("node"))

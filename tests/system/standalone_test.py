@@ -17,6 +17,7 @@ import unittest
 import urllib.request
 
 from harness import MILLRACE, PATIENCE_S, Server, SystemTest, run, wait_for, with_shell
+from namespaces import in_own_network
 
 
 def start_and_fail(*arguments, executable=MILLRACE, **options):
@@ -237,6 +238,7 @@ class StandaloneTest(SystemTest):
             self.assertIn(port, err)
             self.assertIn(taken, err)
 
+    @in_own_network
     def test_all_ports_take_a_wildcard_for_the_same_addresses(self):
         def reaches(address, port):
             try:
