@@ -104,6 +104,10 @@ Result<bool> is_exposed(const std::string& path) {
     // Reading the file reports why it cannot be examined.
     if (::stat(path.c_str(), &file) != 0 || ::stat(parent_directory(path).c_str(), &directory) != 0) return false;
     if (!S_ISREG(file.st_mode) || (directory.st_mode & S_IXOTH) == 0) return false;
+    if ((directory.st_mode & (S_IWOTH | S_ISVTX)) == S_IWOTH) {
+        return Error{ErrorCode::kPermissionDenied, "every user of this machine can replace '" + path +
+                                                       "'. Check its contents, then run chmod o-w on its directory"};
+    }
     if ((file.st_mode & S_IWOTH) == 0) return (file.st_mode & S_IROTH) != 0;
     return Error{ErrorCode::kPermissionDenied,
                  "every user of this machine can change '" + path + "'. Check its contents, then run chmod 600 on it"};

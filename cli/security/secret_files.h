@@ -30,8 +30,8 @@ Result<void> create(const std::string& directory, std::string_view name, std::st
 Result<void> stage(const std::string& directory, std::string_view name, std::string_view contents, Readers readers);
 Result<void> publish(const std::string& directory, std::string_view name);
 
-// Returns whether every user of the machine can read the file. kPermissionDenied: every user can change it. The file's
-// group counts as trusted, because Kubernetes and Debian's ssl-cert grant access that way.
+// Returns whether every user of the machine can read the file. kPermissionDenied: every user can change or replace it.
+// The file's group counts as trusted, because Kubernetes and Debian's ssl-cert grant access that way.
 Result<bool> is_exposed(const std::string& path);
 
 // Returns the file's first line, without a byte-order mark. kInvalidArgument: the line is empty.

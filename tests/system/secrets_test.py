@@ -265,6 +265,8 @@ class CertificatesTest(SecureTest):
         self.done(secrets.run(server.controller, "stream", "create", "s/other"))
 
     def test_keys_that_other_users_reach(self):
+        self.secrets.directory.chmod(0o777)
+        self.refused(failed_start(self.path("data"), *self.secrets.options), 1, "can replace", "chmod o-w")
         self.secrets.directory.chmod(0o755)
         for path in (self.secrets.key, self.secrets.pem):
             os.chmod(path, 0o666)
