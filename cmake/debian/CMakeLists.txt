@@ -17,7 +17,8 @@ endfunction()
 set(prepared ${CMAKE_CURRENT_BINARY_DIR}/prepared)
 
 install_for(millrace TARGETS millrace RUNTIME DESTINATION bin)
-install_for(millrace FILES millrace.conf DESTINATION /etc)
+# postinst makes /etc/millrace.conf from it.
+install_for(millrace FILES millrace.conf DESTINATION share/millrace)
 install_for(millrace FILES millrace.service DESTINATION lib/systemd/system)
 install_for(millrace FILES ${prepared}/millrace.1.gz DESTINATION share/man/man1)
 install_for(millrace FILES ${prepared}/millrace.bash DESTINATION share/bash-completion/completions RENAME millrace)
@@ -52,7 +53,7 @@ set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "")
 set(CPACK_DEBIAN_MILLRACE_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_MILLRACE_PACKAGE_DEPENDS "adduser")
 set(CPACK_DEBIAN_MILLRACE_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/postinst ${CMAKE_CURRENT_SOURCE_DIR}/prerm
-  ${CMAKE_CURRENT_SOURCE_DIR}/postrm ${CMAKE_CURRENT_SOURCE_DIR}/conffiles)
+  ${CMAKE_CURRENT_SOURCE_DIR}/postrm)
 set(CPACK_COMPONENT_MILLRACE_DESCRIPTION "durable, elastic stream store
 A stream is an unbounded sequence of events in parallel segments, which split
 and merge while it is written. An acknowledged event is on disk, is stored

@@ -64,8 +64,7 @@ fail() {
 }
 trap 'fail "line $LINENO"' ERR
 main_pid() { systemctl show -P MainPID millrace; }
-# Changed settings are kept, as is the default of the question that this answers.
-install() { apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold "$@" >apt.log 2>&1 || { tail -n 15 apt.log; fail "apt-get install $*"; }; }
+install() { apt-get install -y --no-install-recommends "$@" >apt.log 2>&1 || { tail -n 15 apt.log; fail "apt-get install $*"; }; }
 write() { seq "$1" "$2" | millrace write test/numbers --key-field 1 2>/dev/null; }
 holds() { cmp <(millrace read test/numbers | sort -n) <(seq 1 "$1") || fail "not the numbers 1 to $1"; }
 
@@ -82,6 +81,9 @@ journalctl -u millrace --no-pager | grep -q 'ready controller=127.0.0.1:9090 seg
 cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" && $2 !~ /0100007F:/ { print "listens beyond 127.0.0.1: " $2; bad = 1 } END { exit bad }'
 
 step "writing and reading"
+if millrace scope list --timeout 2 2>/dev/null; then fail "it serves a client without credentials"; fi
+grep -q -- '--profile /var/lib/millrace/secrets/admin.profile' apt.log
+export MILLRACE_PROFILE=/var/lib/millrace/secrets/admin.profile
 millrace scope create test >/dev/null
 millrace stream create test/numbers --segments 4 >/dev/null
 write 1 10000
@@ -105,6 +107,12 @@ kill -9 "$before"
 until pid=$(main_pid) && ((pid != 0 && pid != before)) && systemctl is-active --quiet millrace; do sleep 0.1; done
 holds 10000
 
+step "turning security off"
+sed -i 's/^security = on$/security = off/' /etc/millrace.conf
+systemctl restart millrace
+unset MILLRACE_PROFILE
+holds 10000
+
 step "building a program against the library"
 install ./packages/libmillrace*.deb
 cmake -S /usr/share/doc/libmillrace-dev/examples -B examples >cmake.log
@@ -116,7 +124,7 @@ cmp <(examples/consumer 127.0.0.1:9090 test/embedded position | sort -n) <(seq 1
 step "upgrading"
 dpkg-deb -R packages/millrace_*.deb newer
 sed -i 's/^Version: .*/&+newer/' newer/DEBIAN/control
-echo '# The newer package says more.' >>newer/etc/millrace.conf
+echo '# The newer package says more.' >>newer/usr/share/millrace/millrace.conf
 dpkg-deb --root-owner-group -b newer newer.deb >/dev/null
 before=$(main_pid)
 install ./newer.deb
@@ -141,5 +149,6 @@ grep 'are kept' apt.log
 rm -r /var/lib/millrace
 deluser --quiet --system millrace
 install ./packages/millrace_*.deb
-[[ $(millrace scope list) == "" ]]
+scopes=$(millrace scope list --profile /var/lib/millrace/secrets/admin.profile)
+[[ $scopes == "" ]]
 step "everything as an administrator expects"
