@@ -72,7 +72,7 @@ class CompletionTest(SystemTest):
                 capture_output=True,
                 text=True,
                 timeout=60,
-                env=dict(os.environ, HOME=self.directory),
+                env=dict(os.environ, HOME=self.directory, XDG_CONFIG_HOME=self.directory),
             )
             self.assertEqual(done.returncode, 0, done.stderr)
             return sorted(offered.split("\t")[0] for offered in done.stdout.splitlines())

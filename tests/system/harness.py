@@ -19,6 +19,10 @@ MILLRACE = os.environ.get(
     "MILLRACE", os.path.join(os.path.dirname(__file__), "..", "..", "build", "release", "bin", "millrace")
 )
 
+# A developer's own profile must not reach the commands of a test.
+os.environ.pop("MILLRACE_PROFILE", None)
+os.environ["XDG_CONFIG_HOME"] = os.devnull
+
 # Generous: a machine under load is no failure. A wait ends as soon as its condition holds.
 PATIENCE_S = 120
 

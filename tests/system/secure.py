@@ -11,9 +11,11 @@ import hmac
 import http.client
 import json
 import os
+import re
 import ssl
 import subprocess
 import time
+import unittest
 from pathlib import Path
 
 from harness import PATIENCE_S, Server, SystemTest, run, wait_for
@@ -24,6 +26,8 @@ from raw_frames import Connection
 JWT_ISSUER, JWT_AUDIENCE = "https://issuer.example.org", "millrace"
 # StreamInfo.AccessOperation
 READ, READ_WRITE = 3, 5
+IS_LONG = bool(os.environ.get("SECURITY_LONG"))
+only_long = unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
 
 # A proxy must not get the tests' connections, and no library may trust the machine's own authorities.
 for variable in list(os.environ):
@@ -55,6 +59,10 @@ def base64url(data):
 def jwt(claims, algorithm, sign):
     signed = ".".join(base64url(json.dumps(part).encode()) for part in ({"alg": algorithm}, claims))
     return f"{signed}.{base64url(sign(signed.encode()))}"
+
+
+def hmac_jwt(claims, algorithm, key):
+    return jwt(claims, algorithm, lambda data: hmac.digest(key, data, algorithm.replace("HS", "sha")))
 
 
 def claims_of(token):
@@ -118,7 +126,7 @@ class Secrets(Authority):
         super().__init__(directory)
         self.users = self.directory / "users"
         self.passwords = {"admin": (self.directory / "admin.password").read_text().strip()}
-        self.token_key = (self.directory / "token.key").read_bytes().strip()
+        self.token_key = re.search(rb"(?m)^[^#\s].*", (self.directory / "token.key").read_bytes())[0]
         self.issuer_key, public_key = self.directory / "issuer.key", self.directory / "issuer.pem"
         openssl("genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048", "-out", self.issuer_key)
         openssl("pkey", "-in", self.issuer_key, "-pubout", "-out", public_key)
@@ -148,11 +156,22 @@ class Secrets(Authority):
             claims, "RS256", lambda data: openssl("dgst", "-sha256", "-sign", key or self.issuer_key, stdin=data)
         )
 
-    def delegation(self, resource, permission="READ_UPDATE", life_s=600, key=None):
-        """A delegation token as Pravega's controller makes it. The resource "*" makes a node's token."""
+    def delegation(self, resource, permission="READ_UPDATE", life_s=600, key=None, **other_claims):
+        """A delegation token as Pravega's controller makes it."""
         end = int(time.time()) + life_s
-        claims = {"sub": "segmentstoreresource", "aud": "segmentstore", "iat": end - 600, "exp": end}
-        return jwt({**claims, resource: permission}, "HS512", lambda d: hmac.digest(key or self.token_key, d, "sha512"))
+        claims = {"sub": "segmentstoreresource", "aud": "segmentstore", "iat": end - 600, "exp": end, **other_claims}
+        return hmac_jwt({**claims, resource: permission}, "HS512", key or self.token_key)
+
+    def node_token(self, **options):
+        return self.delegation("*", sub="node", aud="millrace-node", **options)
+
+    def leaks_in(self, text):
+        """The secrets that the text shows. Every JWT begins with "eyJ"."""
+        keys = [self.token_key.decode(), Path(self.key).read_text().splitlines()[1]]
+        hashes = [line.split(":")[1] for line in self.users.read_text().splitlines() if ":" in line and line[0] != "#"]
+        headers = [self.basic(user).split()[1] for user in self.passwords]
+        known = [*self.passwords.values(), *keys, *hashes, *headers]
+        return [secret for secret in known if secret and secret in text] + re.findall(r"eyJ[\w-]+\.[\w-]+", text)
 
     def profile(self, user="admin"):
         """The path of a profile for the command line."""
@@ -211,8 +230,8 @@ class Secrets(Authority):
 
 
 def secure_server(directory, secrets, *options):
-    """A standalone server, not started. Pravega's Rust client needs a host name in place of an address."""
-    server = Server(directory, *secrets.options, "--advertise", "localhost", *options)
+    """A standalone server, not started."""
+    server = Server(directory, *secrets.options, *options)
     server.secrets = secrets
     return server
 
