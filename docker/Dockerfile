@@ -38,6 +38,7 @@ FROM runtime
 # A new volume takes its owner from the directory that it covers.
 RUN useradd --uid 10001 --user-group --home-dir /data --shell /usr/sbin/nologin millrace \
     && install -d -o millrace -g millrace /data /storage \
+    && install -d -o millrace -g millrace -m 700 /secrets \
     && ln -s /opt/bookkeeper/service.sh /usr/local/bin/apache-service
 COPY --from=bookkeeper /opt/bookkeeper /opt/bookkeeper
 COPY --from=build /millrace /usr/local/bin/millrace

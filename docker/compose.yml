@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# A cluster on one machine: ZooKeeper and three nodes. compose.bookkeeper.yml adds Apache's bookies.
+# A cluster on one machine: ZooKeeper and three nodes, with TLS and users. compose.bookkeeper.yml adds Apache's bookies.
 #   docker compose -f docker/compose.yml up -d        # or docker-compose, from version 1.29
 # docs/operate/docker.md explains the variables. None begins with MILLRACE_, because millrace refuses unknown ones.
 
@@ -35,7 +35,12 @@ x-node: &node
   command: [millrace, node]
   healthcheck:
     <<: *check
-    test: [CMD-SHELL, "curl -fsS --noproxy '*' http://127.0.0.1:$$MILLRACE_HTTP_PORT/health"]
+    test:
+      - CMD-SHELL
+      - >-
+        if [ "$$MILLRACE_SECURITY" = off ]; then set -- --proto-default http;
+        else set -- --proto-default https --cacert /secrets/ca.pem; fi;
+        curl -fsS --noproxy '*' "$$@" 127.0.0.1:$$MILLRACE_HTTP_PORT/health
   depends_on:
     zookeeper: {condition: service_healthy}
 
@@ -45,6 +50,9 @@ x-node-settings: &node-settings
   MILLRACE_STORAGE: file:/storage
   MILLRACE_DATA_DIR: /data
   MILLRACE_BIND: 0.0.0.0
+  MILLRACE_SECURITY: ${CLUSTER_SECURITY:-on}
+  # The first node to start makes the secrets for all.
+  MILLRACE_SECRETS_DIR: /secrets
 
 services:
   zookeeper:
@@ -63,13 +71,14 @@ services:
     volumes: ["zookeeper:/data"]
 
   # A node tells clients the ports that it listens on, so each port has the same number on the host.
+  # It advertises a name, because the Python and Rust clients cannot check a certificate against an address.
   # Only other nodes use the port of its bookie, 3181.
   node1:
     <<: *node
     environment:
       <<: *node-settings
       MILLRACE_NODE_ID: 1
-      MILLRACE_ADVERTISE: ${NODE1_HOST:-127.0.0.1}
+      MILLRACE_ADVERTISE: ${NODE1_HOST:-localhost}
       MILLRACE_ADVERTISE_INSIDE: node1
       MILLRACE_CONTROLLER_PORT: ${NODE1_CONTROLLER_PORT:-9090}
       MILLRACE_SEGMENTSTORE_PORT: ${NODE1_SEGMENTSTORE_PORT:-12345}
@@ -78,14 +87,14 @@ services:
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_CONTROLLER_PORT:-9090}:${NODE1_CONTROLLER_PORT:-9090}
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_SEGMENTSTORE_PORT:-12345}:${NODE1_SEGMENTSTORE_PORT:-12345}
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_HTTP_PORT:-10080}:${NODE1_HTTP_PORT:-10080}
-    volumes: ["node1:/data", "storage:/storage"]
+    volumes: ["node1:/data", "storage:/storage", "secrets:/secrets"]
 
   node2:
     <<: *node
     environment:
       <<: *node-settings
       MILLRACE_NODE_ID: 2
-      MILLRACE_ADVERTISE: ${NODE2_HOST:-127.0.0.1}
+      MILLRACE_ADVERTISE: ${NODE2_HOST:-localhost}
       MILLRACE_ADVERTISE_INSIDE: node2
       MILLRACE_CONTROLLER_PORT: ${NODE2_CONTROLLER_PORT:-9091}
       MILLRACE_SEGMENTSTORE_PORT: ${NODE2_SEGMENTSTORE_PORT:-12346}
@@ -94,14 +103,14 @@ services:
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE2_CONTROLLER_PORT:-9091}:${NODE2_CONTROLLER_PORT:-9091}
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE2_SEGMENTSTORE_PORT:-12346}:${NODE2_SEGMENTSTORE_PORT:-12346}
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE2_HTTP_PORT:-10081}:${NODE2_HTTP_PORT:-10081}
-    volumes: ["node2:/data", "storage:/storage"]
+    volumes: ["node2:/data", "storage:/storage", "secrets:/secrets"]
 
   node3:
     <<: *node
     environment:
       <<: *node-settings
       MILLRACE_NODE_ID: 3
-      MILLRACE_ADVERTISE: ${NODE3_HOST:-127.0.0.1}
+      MILLRACE_ADVERTISE: ${NODE3_HOST:-localhost}
       MILLRACE_ADVERTISE_INSIDE: node3
       MILLRACE_CONTROLLER_PORT: ${NODE3_CONTROLLER_PORT:-9092}
       MILLRACE_SEGMENTSTORE_PORT: ${NODE3_SEGMENTSTORE_PORT:-12347}
@@ -110,19 +119,27 @@ services:
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE3_CONTROLLER_PORT:-9092}:${NODE3_CONTROLLER_PORT:-9092}
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE3_SEGMENTSTORE_PORT:-12347}:${NODE3_SEGMENTSTORE_PORT:-12347}
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE3_HTTP_PORT:-10082}:${NODE3_HTTP_PORT:-10082}
-    volumes: ["node3:/data", "storage:/storage"]
+    volumes: ["node3:/data", "storage:/storage", "secrets:/secrets"]
 
-  # The command line: docker compose -f docker/compose.yml run --rm -T cli cluster status
+  # The command line, as the administrator: docker compose -f docker/compose.yml run --rm -T cli cluster status
   cli:
     <<: *image
     profiles: [cli]
-    entrypoint: [millrace]
+    entrypoint:
+      - sh
+      - -c
+      - '[ "$$CLUSTER_SECURITY" = off ] || export MILLRACE_PROFILE=/secrets/admin.profile; exec millrace "$$@"'
+      - millrace
     # The nodes advertise addresses of the host.
     network_mode: host
     environment:
-      MILLRACE_CONTROLLER: "${NODE1_HOST:-127.0.0.1}:${NODE1_CONTROLLER_PORT:-9090},\
-        ${NODE2_HOST:-127.0.0.1}:${NODE2_CONTROLLER_PORT:-9091},\
-        ${NODE3_HOST:-127.0.0.1}:${NODE3_CONTROLLER_PORT:-9092}"
+      MILLRACE_CONTROLLER: "${NODE1_HOST:-localhost}:${NODE1_CONTROLLER_PORT:-9090},\
+        ${NODE2_HOST:-localhost}:${NODE2_CONTROLLER_PORT:-9091},\
+        ${NODE3_HOST:-localhost}:${NODE3_CONTROLLER_PORT:-9092}"
+      CLUSTER_SECURITY: ${CLUSTER_SECURITY:-on}
+      # For 'millrace user' and 'millrace secrets'.
+      MILLRACE_SECRETS_DIR: /secrets
+    volumes: ["secrets:/secrets"]
 
 volumes:
   zookeeper:
@@ -130,3 +147,4 @@ volumes:
   node2:
   node3:
   storage:
+  secrets:

@@ -11,7 +11,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 "$root/scripts/install-build.sh"
 install_packages "test packages" install-tests.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven zookeeper \
     procps rsync zsh fish git clang-format-19 clang-tidy-19 mypy shellcheck python3-venv python3-swift openssl \
-    iproute2 nftables
+    iproute2 nftables curl python3-yaml
 
 # Debian has no ruff. The version is fixed, because a new one brings new rules.
 ruff_version=0.12.12

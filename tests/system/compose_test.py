@@ -118,6 +118,7 @@ class ComposeTest(SystemTest):
         self.millrace("scope", "create", "a")
         self.millrace("stream", "create", "a/b", "--segments", "16")
         self.write(lines[:1000])
+        self.assertIn("admin", self.compose("run", "--rm", "-T", "cli", "user", "list"))
 
         self.compose("kill", *machine)
         self.write(lines[1000:2000])
