@@ -5,6 +5,7 @@ import contextlib
 import dataclasses
 import fcntl
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -17,6 +18,7 @@ from .ports import HOST, free_block
 from .state import FILE, State
 
 BOOKKEEPER = "--bookkeeper"
+SECURITY = "--security"
 EXIT_NOT_RUNNING = 3
 EXIT_INTERRUPTED = 130
 
@@ -41,9 +43,21 @@ def create(directory: Path, executable: str) -> None:
     state.save(directory)
 
 
+def take_security(options: list[str]) -> bool | None:
+    """Removes --security from the options. Returns whether it is on, or None if nothing sets it."""
+    value = os.environ.get("MILLRACE_SECURITY") or None
+    while found := [option for option in options if option.partition("=")[0] == SECURITY]:
+        at = options.index(found[0])
+        value = options.pop(at).partition("=")[2] or (options.pop(at) if at < len(options) else "")
+        if value not in ("on", "off"):
+            raise ClusterError(f"{SECURITY} takes 'on' or 'off', not '{value}'.")
+    return None if value is None else value == "on"
+
+
 def start(directory: Path, arguments: list[str]) -> None:
     executable = os.environ["MILLRACE"]
     options = [argument for argument in arguments if argument != BOOKKEEPER]
+    secure = take_security(options)
     directory.mkdir(parents=True, exist_ok=True)
     with locked(directory):
         if not (directory / FILE).exists():
@@ -56,12 +70,17 @@ def start(directory: Path, arguments: list[str]) -> None:
         elif BOOKKEEPER in arguments and not before.bookkeeper:
             raise ClusterError(f"the cluster in {directory} was made without {BOOKKEEPER}. Choose a new directory.")
         state = dataclasses.replace(before, executable=executable, node_options=options or before.node_options)
+        if secure is not None:
+            state.secure = secure
         cluster = Cluster(directory, state)
-        if state.node_options != before.node_options and any(node.runs() for node in cluster.nodes.values()):
+        is_changed = (state.node_options, state.secure) != (before.node_options, before.secure)
+        if is_changed and any(node.runs() for node in cluster.nodes.values()):
             raise ClusterError(f"the nodes in {directory} run with other options. Stop the cluster first.")
         cluster.start()
         # The next start must not inherit options that failed.
         state.save(directory)
+    if state.secure:
+        say(f"to act as the administrator: export MILLRACE_PROFILE={shlex.quote(str(cluster.admin_profile))}")
     print(f"ready controllers={cluster.controllers}")
 
 

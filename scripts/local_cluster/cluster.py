@@ -4,6 +4,7 @@
 import contextlib
 import dataclasses
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -36,6 +37,7 @@ class Cluster:
         self.bookies = {n: Daemon(directory, f"bookie{n}", [first + 9 + n]) for n in NUMBERS if state.bookkeeper}
         self.daemons = [self.zookeeper, *self.bookies.values(), *self.nodes.values()]
         self.controllers = ",".join(node.address for node in self.nodes.values())
+        self.admin_profile = directory / "secrets" / "admin.profile"
 
     def start(self) -> None:
         """Starts the processes that do not run, and waits until the nodes share the containers evenly."""
@@ -90,7 +92,10 @@ class Cluster:
 
     def ask_status(self, output: str) -> subprocess.CompletedProcess[str]:
         running = ",".join(node.address for node in self.nodes.values() if node.runs())
-        return self._run(self._state.executable, "cluster", "status", "--controller", running, "--output", output)
+        options = ["--controller", running, "--output", output]
+        if self._state.secure:
+            options += ["--profile", str(self.admin_profile)]
+        return self._run(self._state.executable, "cluster", "status", *options)
 
     def discard_first_attempt(self) -> None:
         """A bookie that was killed while it wrote its first cookies never starts again. No events exist yet."""
@@ -159,6 +164,9 @@ class Cluster:
             "--http-port": http,
             "--log": "bookkeeper" if self.bookies else "built-in",
         }
+        if self._state.secure:
+            # The Python and Rust clients cannot check a certificate against an address.
+            settings |= {"--security": "on", "--secrets-dir": self.admin_profile.parent, "--advertise": "localhost"}
         for option in self._state.node_options:
             if option.partition("=")[0] in settings:
                 raise ClusterError(f"the script chooses {option.partition('=')[0]} itself. Leave this option out.")
@@ -196,6 +204,8 @@ class Cluster:
         return subprocess.run(
             command,
             cwd=self._directory,
+            # The shell may name the profile of another cluster.
+            env={name: value for name, value in os.environ.items() if name != "MILLRACE_PROFILE"},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             errors="replace",

@@ -20,6 +20,8 @@ class State:
     is_new: bool = False
     # Apache's bookies run beside the nodes. A file without this field is from a version that always ran them.
     bookkeeper: bool = True
+    # The nodes run with --security on. It is no part of node_options, so that new options cannot drop it unnoticed.
+    secure: bool = False
 
     @staticmethod
     def load(directory: Path) -> "State":

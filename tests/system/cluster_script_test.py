@@ -52,6 +52,7 @@ class ClusterScriptTest(SystemTest):
         self.refused(self.cluster("start", MILLRACE="./absent"), 1, "not an executable")
         self.refused(self.cluster("start", "--no-such-option"), 1, "--no-such-option")
         self.refused(self.cluster("start", "--bind=127.0.0.2"), 1, "chooses --bind itself")
+        self.refused(self.cluster("start", "--security", "yes"), 1, "takes 'on' or 'off'")
         self.refused(self.cluster("restart", "1"), 1, "Use 'start'")
         self.refused(self.cluster("status"), 3, "no node runs")
 
@@ -96,6 +97,20 @@ class ClusterScriptTest(SystemTest):
         self.assertEqual(self.running().keys(), {"zookeeper", "node1", "node3"})
         self.write_stop_and_read(controllers)
         self.assertFalse(Path(self.directory, "downloads").exists())
+
+    @unittest.skipUnless(os.environ.get("SECURITY_LONG"), "only scripts/nightly.sh runs it")
+    def test_security_stays_on_with_other_options(self) -> None:
+        started = self.done(self.cluster("start", "--security", "on", *SHORT_WAITS))
+        controllers = started.out.strip().partition("=")[2]
+        profile = str(Path(self.directory, CLUSTER, "secrets/admin.profile").resolve())
+        self.assertIn(f"export MILLRACE_PROFILE='{profile}'", started.err)
+        self.done(run("scope", "create", "a", "--profile", profile, controller=controllers))
+        self.refused(self.cluster("start", "--security=off"), 1, "other options")
+        self.done(self.cluster("stop"))
+        self.done(self.cluster("start", "--log-level", "debug", *SHORT_WAITS))
+        self.done(self.cluster("status"))
+        self.refused(run("scope", "list", "--timeout", "2", controller=controllers), 1)
+        self.assertEqual(self.done(run("scope", "list", "--profile", profile, controller=controllers)).out, b"a\n")
 
     def fail_to_start_apaches_bookies(self) -> None:
         """Takes a bookie's port, so that the start fails after it has launched other servers."""
