@@ -13,6 +13,7 @@
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
+#   security    Java and Python with tokens that expire often, also on a cluster; Compose's variants as local processes
 #   upgrade     a rolling upgrade of a cluster from the last commit of feature level 1, which it builds from git
 #   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
@@ -20,7 +21,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz kills cluster partitions soak large java s3 upgrade compose machines)
+all=(tests sanitizers seeds images fuzz kills cluster partitions soak large java s3 security upgrade compose machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -85,6 +86,13 @@ night_java() {
 night_s3() {
     scripts/build.sh release millrace
     for server in swift moto; do S3_SERVER=$server S3_MIB=256 python3 -B "$system/s3_test.py"; done
+}
+night_security() {
+    scripts/build.sh release millrace
+    export SECURITY_LONG=1 JAVA_CASES_BUILD=$root/build/release/java
+    python3 -B "$system/secure_clients_test.py"
+    python3 -B "$system/compose_local_test.py"
+    python3 -B "$system/cluster_script_test.py" -k security
 }
 night_upgrade() {
     local commit=46bfaef older=$root/build/older

@@ -22,7 +22,9 @@ CASE_S = 600
 
 
 class JavaCases(SystemTest):
-    """A subclass names its servers in controller_uri()."""
+    """A subclass names its servers in controller_uri(), and may give the JVM more `variables`."""
+
+    variables = ()
 
     @classmethod
     def setUpClass(cls):
@@ -46,7 +48,7 @@ class JavaCases(SystemTest):
                 case,
                 str(events),
             ],
-            env=dict(os.environ, MILLRACE=MILLRACE, FORMAT_PEER=FORMAT_PEER),
+            env=dict(os.environ, MILLRACE=MILLRACE, FORMAT_PEER=FORMAT_PEER) | dict(self.variables),
             stderr=errors,
             text=True,
             **pipes,

@@ -33,7 +33,8 @@ final class Cluster implements AutoCloseable {
 
     Cluster(URI uri, String scope) {
         this.scope = scope;
-        config = ClientConfig.builder().controllerURI(uri).build();
+        // The client takes its credentials from the variables pravega_client_auth_*, if there are any.
+        config = ClientConfig.builder().controllerURI(uri).trustStore(System.getenv("TRUST_STORE")).build();
         streams = StreamManager.create(config);
         Check.that(streams.createScope(scope), "scope %s is new", scope);
         groups = ReaderGroupManager.withScope(scope, config);
