@@ -123,6 +123,22 @@ TEST(Tokens, RevocationEndsWriterAndReaderWithinALife) {
     EXPECT_EQ(w.read.size(), 8u);
 }
 
+TEST(Tokens, AnIdleWriterLeavesTheStoreAlone) {
+    TokenWorld w{1, 10s};
+    w.cluster.controller_delay = 500ms;
+    w.write_round(1);
+    ASSERT_TRUE(w.flush().ok());
+    w.world.run_for(1min);
+    EXPECT_EQ(w.cluster.setups, 1u);
+    const MonotonicTime begin = w.world.now();
+    w.write_round(1);
+    ASSERT_TRUE(w.flush().ok());
+    EXPECT_LT(w.world.now() - begin, 100ms);
+    w.cluster.delete_stream();
+    w.world.run_for(1min);
+    EXPECT_TRUE(w.flush().ok());
+}
+
 TEST(Tokens, AreFetchedOnlyOnceAStoreDemandsThem) {
     TokenWorld w{1, 0s, {}};
     w.open_reader();

@@ -207,9 +207,14 @@ void SegmentWriter::on_room() {
 }
 
 void SegmentWriter::on_second() {
-    renew_token();
-    if (connection_ == nullptr) return;
     const bool idle = ready_ && unacknowledged_.empty() && !waits_for_room_;
+    if (idle) {
+        // Only keep a token at hand. A set-up could fail a writer that has nothing left to write.
+        owner_.client_.tokens.at_hand(token_need(connection_->store()));
+    } else {
+        renew_token();
+        if (connection_ == nullptr) return;
+    }
     silent_seconds_ = idle ? 0 : silent_seconds_ + 1;
     if (silent_seconds_ < kSilentSeconds) return;
     // A store that throttles this writer looks like one that is frozen or has lost its log. The controller knows which.
