@@ -40,13 +40,20 @@ std::string default_profile(const config::Sources& sources) {
 
 Result<ProfileEntries> read_profile(const std::string& path) {
     MR_TRY(const std::string text, read_small_file(path));
-    MR_TRY(ProfileEntries entries, config::parse_config_file(path, text));
+    std::vector<std::string> known = ClientSettings{}.names();
+    std::erase_if(known, [](const std::string& name) { return name == "config" || name == "profile"; });
+    auto parsed = config::parse_config_file(path, text);
+    // The file may be a password or a token, of which the errors below would quote a part.
+    const bool names_a_setting =
+        std::ranges::any_of(known, [&](const auto& name) { return text.find(name) != text.npos; });
+    if (!names_a_setting && !(parsed && parsed->empty())) {
+        return Error{ErrorCode::kInvalidArgument, "'" + path + "' has no line such as 'user = NAME' in UTF-8"};
+    }
+    MR_TRY(ProfileEntries entries, std::move(parsed));
     MR_TRY_VOID(check_private(path, profile_value(entries, "password") != nullptr));
     // A link to a profile must find the files beside the real one.
     std::error_code ignored;
     const std::filesystem::path directory = std::filesystem::canonical(path, ignored).parent_path();
-    std::vector<std::string> known = ClientSettings{}.names();
-    std::erase_if(known, [](const std::string& name) { return name == "config" || name == "profile"; });
     for (config::FileEntry& entry : entries) {
         if (std::ranges::count(known, entry.name) == 0) {
             return Error{ErrorCode::kInvalidArgument, path + ":" + std::to_string(entry.line) +
@@ -71,6 +78,12 @@ bool covers_controllers(const std::string& listed, const std::vector<Endpoint>& 
     });
 }
 
+bool have_same_contents(const std::string& one, const std::string& other) {
+    const auto first = read_small_file(one);
+    const auto second = read_small_file(other);
+    return first && second && *first == *second;
+}
+
 // Whether the environment or the config file also configures a server.
 bool describes_a_server(const config::Sources& sources, const ClientSettings& given) {
     ProfileEntries file;
@@ -86,24 +99,36 @@ bool describes_a_server(const config::Sources& sources, const ClientSettings& gi
     return false;
 }
 
+// Says which servers the profile is for, if the other sources name different ones. Otherwise returns an empty string.
+std::string other_purpose(const ProfileEntries& profile, const ClientSettings& given) {
+    const std::string* const listed = profile_value(profile, "controller");
+    if (listed != nullptr && (!given.controller.given() || covers_controllers(*listed, given.controller.get())))
+        return {};
+    if (listed == nullptr && given.profile.origin() == config::Origin::kFlag) return {};
+    if (const std::string* const authority = profile_value(profile, "tls-ca")) {
+        if (given.tls_ca.given() && !have_same_contents(*authority, *given.tls_ca)) {
+            return "the servers of '" + *authority + "', not for those of '" + *given.tls_ca + "'";
+        }
+        // Whoever names a profile with a CA means the servers that this CA vouches for, at any address.
+        if (given.profile.given()) return {};
+    }
+    return listed == nullptr ? "" : config::shown(*listed) + ", not for " + given.controller.text();
+}
+
 // Removes the entries of the profile that do not apply to the controller and the user that the other sources name.
 Result<void> fit_profile(config::Sources& sources, const ClientSettings& given, ClientSettings& client) {
     ProfileEntries& profile = sources.profile;
-    if (const std::string* listed = profile_value(profile, "controller")) {
-        // Whoever names a profile with a CA means the servers that this CA vouches for, at any address.
-        const bool vouched = given.profile.given() && profile_value(profile, "tls-ca") != nullptr;
-        if (given.controller.given() && !vouched && !covers_controllers(*listed, given.controller.get())) {
-            client.profile_passed_over = "The profile '" + sources.profile_path + "' is for " + config::shown(*listed) +
-                                         ", not for " + given.controller.text();
-            if (given.profile.given()) {
-                return Error{ErrorCode::kInvalidArgument,
-                             client.profile_passed_over + "; change its controller, or give it a tls-ca"};
-            }
-            std::erase_if(profile, [](const auto& entry) { return is_login_setting(entry.name); });
-            return ok();
+    if (const std::string purpose = other_purpose(profile, given); !purpose.empty()) {
+        client.profile_passed_over = "The profile '" + sources.profile_path + "' is for " + purpose;
+        if (given.profile.given()) {
+            return Error{ErrorCode::kInvalidArgument,
+                         client.profile_passed_over + "; name another profile, or /dev/null for none"};
         }
-        client.profile_needs_tls = client::asks_for_tls(*listed);
+        std::erase_if(profile, [](const auto& entry) { return is_login_setting(entry.name); });
+        return ok();
     }
+    const std::string* const listed = profile_value(profile, "controller");
+    client.profile_needs_tls = listed != nullptr && client::asks_for_tls(*listed);
     const std::string* const user = profile_value(profile, "user");
     const bool other_user =
         given.user.given() && (user != nullptr ? *user != *given.user : profile_value(profile, "tls-cert") != nullptr);

@@ -179,6 +179,11 @@ class SecureCliTest(SecureTest):
         named = write_private(self.path("named"), "controller = localhost:1\nuser = ann\npassword = sesame\n")
         self.refused(attempt(f"scope list --profile {named} --controller localhost:2"), 2, "is for localhost:1")
 
+        elsewhere = f"scope list --controller localhost:2 --tls-ca {named}"
+        for stored in (profile, self.path("secrets/admin.profile")):
+            self.refused(attempt(elsewhere, MILLRACE_PROFILE=stored), 2, "is for the servers of")
+        self.refused(attempt("scope list --profile " + write_private(self.path("token"), "sesame=\n")), 2, "no line")
+
         os.chmod(config, 0o644)
         self.refused(attempt(f"scope list --profile /dev/null --user ann --password-file {config}"), 2, "chmod 600")
         for mode, word in ((0o644, "read"), (0o620, "change")):
