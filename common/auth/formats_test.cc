@@ -82,6 +82,29 @@ TEST(Roles, TakeEffectInEveryOrderAndKeepExceptions) {
     } while (std::ranges::next_permutation(order).found);
 }
 
+TEST(Roles, AGrantKeepsExceptionsThatAWiderDenialHides) {
+    for (const char* scope : {"s", "*"}) {
+        Rules rules;
+        grant(rules, Role{{stream_resource(scope, "secret"), kNone}, {}});
+        grant(rules, Role{{scope_resource("s") + "/*", kNone}, {}});
+        grant(rules, *Role::on_streams("s", kReadUpdate));
+        EXPECT_EQ(permission_on(rules, stream_resource("s", "x")), kReadUpdate) << scope;
+        EXPECT_EQ(permission_on(rules, stream_resource("s", "secret")), kNone) << scope;
+    }
+}
+
+TEST(Roles, AGrantKeepsEarlierGrantsInsideADenial) {
+    Rules rules;
+    for (const char* scope : {"s", "t"}) {
+        grant(rules, Role{{stream_resource(scope, "*"), kNone}, {}});
+        grant(rules, *Role::on_streams(std::string{scope} + "/x", kRead));
+    }
+    EXPECT_EQ(permission_on(rules, stream_resource("s", "x")), kRead);
+    grant(rules, *Role::on_streams("t", kReadUpdate));
+    EXPECT_EQ(permission_on(rules, stream_resource("t", "x")), kRead);
+    EXPECT_EQ(permission_on(rules, stream_resource("t", "y")), kNone);
+}
+
 TEST(Roles, RevokeKeepsWhatAnotherReaderNeeds) {
     Rules rules;
     grant(rules, *Role::on_streams("s/x", kRead));

@@ -20,6 +20,18 @@ bool covers(const Rule& wide, const Rule& narrow) {
     return permission_on({Rule{wide.pattern, Permission::kRead}}, narrow.pattern) == Permission::kRead;
 }
 
+// Whether some resource matches both rules.
+bool overlap(const Rule& one, const Rule& other) {
+    if (covers(one, other) || covers(other, one)) return true;
+    const std::string_view a = one.pattern;
+    const std::string_view b = other.pattern;
+    if (a.find('*') == a.npos || b.find('*') == b.npos) return false;
+    // The stars can absorb everything else, so only the text before the first and after the last one must agree.
+    const std::size_t head = std::min(a.find('*'), b.find('*'));
+    const std::size_t tail = std::min(a.size() - a.rfind('*'), b.size() - b.rfind('*')) - 1;
+    return a.starts_with(b.substr(0, head)) && a.ends_with(b.substr(b.size() - tail));
+}
+
 void insert_rule(Rules& rules, const Rule& rule) {
     if (rule.permission == Permission::kNone) {
         std::erase(rules, rule);
@@ -31,12 +43,20 @@ void insert_rule(Rules& rules, const Rule& rule) {
     const auto is_weaker = [&rule](const Rule& other) { return other.permission < rule.permission; };
     const auto hiding =
         std::ranges::find_if(rules, [&](const Rule& other) { return is_weaker(other) && covers(other, rule); });
-    // A narrower READ rule would hide a part of the new rule, so it moves behind it.
+    // A NONE rule for a part of the new rule stays in force, so it goes before it.
+    const auto is_exception = [&rule](const Rule& other) {
+        return other.permission == Permission::kNone && overlap(other, rule) && !covers(other, rule);
+    };
+    // A narrower READ rule would hide a part of the new rule, so it moves behind it, unless an exception would hide it.
+    const auto gives_way = [&](const Rule& other) {
+        return other.permission == Permission::kRead && is_weaker(other) && covers(rule, other) &&
+               std::ranges::none_of(rules, [&](const Rule& none) { return is_exception(none) && covers(none, other); });
+    };
     Rules before;
     Rules behind{rule};
     for (auto other = rules.begin(); other != rules.end(); ++other) {
-        const bool moves = other->permission == Permission::kRead && is_weaker(*other) && covers(rule, *other);
-        (other >= hiding || moves ? behind : before).push_back(*other);
+        const bool goes_behind = !is_exception(*other) && (other >= hiding || gives_way(*other));
+        (goes_behind ? behind : before).push_back(*other);
     }
     before.insert(before.end(), behind.begin(), behind.end());
     rules = std::move(before);
