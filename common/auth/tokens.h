@@ -72,6 +72,8 @@ public:
     // without keys.
     Result<std::string> issue(std::string_view user, const std::vector<Grant>& grants,
                               std::optional<WallTime> not_after = std::nullopt) const;
+    // The end of the configured life, counted from now. A caller that signs later can pass it as `not_after`.
+    WallTime end_of_life() const { return clock_.wall_now() + life_; }
 
     // Returns a node token with at least nine minutes left; empty without keys. The call is cheap, so ask for each
     // request. The token goes into the token field of a data-port frame as it is.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/access/guard.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/telemetry/log.h"
@@ -111,12 +112,13 @@ private:
         co_return reply;
     }
 
-    // Returns the token for the reply, or "". It is signed before the handler runs, so that a slow call does not extend
-    // the access of a user who is removed meanwhile.
+    // Returns the token for the reply, or "". Its life counts from the check of the rules, so that a slow call does not
+    // extend the access of a user who is removed meanwhile.
     Task<Result<std::string>> authorize(const Caller& caller, const proto::ControllerMethod& row,
                                         const Subject& subject) const {
         const auth::Identity& identity = caller.identity();
         MR_CO_TRY(const Allowance allowance, caller.check(row, subject));
+        const WallTime not_after = std::min(tokens_.end_of_life(), identity.expires.value_or(WallTime::max()));
         // Limits come before the checks that cost reads of metadata.
         if (options_.admit && !subject.scope.empty()) MR_CO_TRY_VOID(co_await options_.admit(subject.scope));
         // The state stream comes first. A group is created together with it, so the next check cannot miss a new group.
@@ -128,7 +130,7 @@ private:
             MR_CO_TRY_VOID(co_await check_whole_scope(handlers_, caller, subject.scope));
         }
         if (grants.empty()) co_return std::string{};
-        co_return tokens_.issue(identity.name(), grants, identity.expires);
+        co_return tokens_.issue(identity.name(), grants, not_after);
     }
 
     Error refused(const Caller& caller, const proto::ControllerMethod& row, const std::string& peer, Error error) {

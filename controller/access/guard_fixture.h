@@ -155,6 +155,7 @@ protected:
     Admit admit() {
         return [this](std::string scope) -> Task<Result<void>> {
             admitted_.push_back(std::move(scope));
+            if (admission_delay_.count() > 0) co_await sleep_for(runtime_.clock, admission_delay_);
             co_return admission_;
         };
     }
@@ -171,6 +172,7 @@ protected:
     bool run_handlers_ = true;                     // if false, everything exists and all other replies are empty
     std::vector<std::string> admitted_;
     Result<void> admission_ = ok();
+    std::chrono::seconds admission_delay_{0};
 
 private:
     Task<Result<std::string>> record(rpc::Handler handler, rpc::Request request) {

@@ -231,6 +231,14 @@ TEST_F(Matrix, LimitsSeeOnlyAllowedCalls) {
     EXPECT_EQ(admitted_, std::vector<std::string>{"s"});
 }
 
+TEST_F(Matrix, WaitingForALimitDoesNotExtendAToken) {
+    admission_delay_ = std::chrono::seconds{5};
+    const WallTime asked = runtime_.clock.wall_now();
+    const auto reply = call<pb::DelegationToken>("admin", "getDelegationToken", service::to_info({"s", "x"})).value();
+    EXPECT_TRUE(
+        tokens_.verify(reply.delegationtoken())->expired(asked + auth::kDefaultTokenLife + std::chrono::seconds{1}));
+}
+
 TEST_F(Matrix, LimitsWorkWithoutSecurity) {
     auto owned = std::make_unique<Port>();
     Port& port = *owned;
