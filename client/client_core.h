@@ -12,7 +12,6 @@
 
 #include "client/access/tokens.h"
 #include "client/bridge/blocking_call.h"
-#include "client/client_mutations.h"
 #include "client/control/controller_client.h"
 #include "client/segment/append_pool.h"
 #include "client/segment/retry.h"
@@ -30,20 +29,17 @@ struct Timeouts {
 class ClientCore {
 public:
     // `home.thread` runs the runtime's executor. `rpc` outlives this object.
-    ClientCore(Runtime runtime_in, Home home_in, rpc::Rpc& rpc, std::vector<Endpoint> controllers, Timeouts timeouts_in,
-               ClientMutations mutations_in = {})
+    ClientCore(Runtime runtime_in, Home home_in, rpc::Rpc& rpc, std::vector<Endpoint> controllers, Timeouts timeouts_in)
         : runtime{runtime_in},
           home{home_in},
           timeouts{timeouts_in},
-          mutations{mutations_in},
           controller{runtime_in, rpc, std::move(controllers), timeouts_in.connect} {}
     // Uses one fixed controller.
     ClientCore(Runtime runtime_in, Home home_in, std::unique_ptr<rpc::Channel> channel, Endpoint controller_address,
-               Timeouts timeouts_in, ClientMutations mutations_in = {})
+               Timeouts timeouts_in)
         : runtime{runtime_in},
           home{home_in},
           timeouts{timeouts_in},
-          mutations{mutations_in},
           controller{runtime_in, std::move(channel), std::move(controller_address), timeouts_in.connect} {}
 
     // Returns the retry policy for one segment. `connected_before`: the segment's writer or reader has already reached
@@ -66,7 +62,6 @@ public:
     const Runtime runtime;
     const Home home;
     const Timeouts timeouts;
-    const ClientMutations mutations;
     ControllerClient controller;
     Locations locations{runtime, controller};
     Tokens tokens{runtime, controller};

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/ledger/log_records.h"
@@ -107,8 +108,8 @@ Task<void> LedgerCollector::read_record(ContainerId id) {
 }
 
 bool LedgerCollector::is_garbage(LedgerId ledger, const LogRecord& record) const {
-    if (options_.mutations.absence_is_evidence) return !names(record, ledger);
-    if (options_.mutations.keeps_only_current) return !record.ledgers.empty() && ledger < record.ledgers.back().id;
+    if (MR_MUTANT("collector.absence_is_evidence")) return !names(record, ledger);
+    if (MR_MUTANT("collector.keeps_only_current")) return !record.ledgers.empty() && ledger < record.ledgers.back().id;
     return !names(record, ledger) && names_newer(record, ledger);
 }
 

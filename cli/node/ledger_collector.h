@@ -20,16 +20,9 @@
 
 namespace millrace::cli {
 
-// Rules that tests break on purpose, to see that the simulation notices. Never set elsewhere.
-struct CollectorMutations {
-    bool absence_is_evidence = false;  // removes every ledger that the last known record lacks
-    bool keeps_only_current = false;   // removes a ledger as soon as it has ended
-};
-
 struct CollectorOptions {
     std::string cluster;  // as in the headers of ledgers
     std::uint32_t logs = 0;
-    CollectorMutations mutations = {};
 };
 
 class LedgerCollector {

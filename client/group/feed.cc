@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "common/runtime/mutant.h"
+
 namespace millrace::client::group {
 
 std::int64_t Feed::end_of(const Segment& segment) const {
@@ -71,7 +73,7 @@ Task<Result<Complete>> Feed::find_successors(Segment segment) {
         // This successor lies beyond the group's end; see first_state().
         if (end_of(next) == 0 && !state_.config.end_of(next.stream).contains(next.id)) continue;
         std::set<SegmentId> unfinished{predecessors.begin(), predecessors.end()};
-        if (client_.mutations.begin_successors_early) unfinished.clear();
+        if (MR_MUTANT("client.begin_successors_early")) unfinished.clear();
         complete.successors[next] = std::move(unfinished);
         complete.ranges[next] = successor.range;
     }

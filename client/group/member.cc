@@ -5,6 +5,7 @@
 
 #include "client/group/config.h"
 #include "client/group/plan.h"
+#include "common/runtime/mutant.h"
 
 namespace millrace::client::group {
 
@@ -102,7 +103,7 @@ Task<Result<void>> Member::round() {
     conflicts_ = 0;
     heartbeat_at_ = started;
     commits_done_ = commits;
-    inbox_.extend_lease(client_.mutations.ignore_group_lease ? Millis::max() : started + lease_.valid_for());
+    inbox_.extend_lease(MR_MUTANT("client.ignore_group_lease") ? Millis::max() : started + lease_.valid_for());
     detector_.log_works(uptime());
     changed_.notify_all();
     co_return ok();

@@ -6,10 +6,11 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/runtime/mutant.h"
 
 namespace millrace::client {
 
-SegmentGraph::SegmentGraph(const std::vector<SegmentId>& first, ClientMutations mutations) : mutations_{mutations} {
+SegmentGraph::SegmentGraph(const std::vector<SegmentId>& first) {
     for (const SegmentId segment : first) {
         Node& node = nodes_[segment];
         node.first = true;
@@ -33,7 +34,7 @@ bool SegmentGraph::is_read(SegmentId predecessor) const {
 
 bool SegmentGraph::may_forget(SegmentId segment, const Node& node) const {
     if (!node.ended || node.successors.empty()) return false;
-    if (mutations_.forget_segments_early) return true;
+    if (MR_MUTANT("client.forget_segments_early")) return true;
     for (const SegmentId successor : node.successors) {
         // A resumed reader could find an unstarted successor only through this segment.
         if (pending_.contains(successor) || unwanted_.contains(successor)) return false;
@@ -69,7 +70,7 @@ SegmentGraph::Change SegmentGraph::ended(SegmentId segment, const std::vector<Ne
         const auto& [id, predecessors] = *it;
         const bool all_read =
             std::all_of(predecessors.begin(), predecessors.end(), [this](SegmentId p) { return is_read(p); });
-        if (!all_read && !mutations_.begin_successors_early) {
+        if (!all_read && !MR_MUTANT("client.begin_successors_early")) {
             ++it;
             continue;
         }

@@ -9,7 +9,6 @@
 #include <set>
 #include <vector>
 
-#include "client/client_mutations.h"
 #include "common/model/segment_name.h"
 
 namespace millrace::client {
@@ -17,7 +16,7 @@ namespace millrace::client {
 class SegmentGraph {
 public:
     // `first` lists the starting segments. Earlier segments count as read.
-    explicit SegmentGraph(const std::vector<SegmentId>& first, ClientMutations mutations = {});
+    explicit SegmentGraph(const std::vector<SegmentId>& first);
 
     struct Next {
         SegmentId segment;
@@ -48,7 +47,6 @@ private:
     bool is_read(SegmentId predecessor) const;
     bool may_forget(SegmentId segment, const Node& node) const;
 
-    ClientMutations mutations_;
     std::map<SegmentId, Node> nodes_;                      // the segments that a position names
     std::map<SegmentId, std::vector<SegmentId>> pending_;  // the segments that are waiting for their predecessors
     std::set<SegmentId> unwanted_;

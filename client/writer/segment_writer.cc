@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "client/writer/writer_core.h"
+#include "common/runtime/mutant.h"
 #include "common/wire/event.h"
 
 namespace millrace::client {
@@ -284,7 +285,7 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle_setup(const wire::App
     refresh_location_ = false;
 
     const std::size_t before = unacknowledged_.size();
-    if (!owner_.client_.mutations.resend_without_asking) acknowledge_up_to(setup.last_event_number, std::nullopt);
+    if (!MR_MUTANT("client.resend_without_asking")) acknowledge_up_to(setup.last_event_number, std::nullopt);
     // A set-up that acknowledges none of the pending blocks is not progress. Otherwise the writer would retry without
     // backoff against a store that disconnects at each append.
     if (unacknowledged_.size() < before || unacknowledged_.empty()) retry_.worked();
@@ -385,7 +386,7 @@ void SegmentWriter::pump() {
         block->number(id_, last_number_, flow_);
         unacknowledged_bytes_ += block->event_bytes();
         connection_->send(Bytes{block, block->frame()});
-        if (owner_.client_.mutations.acknowledge_when_sent) block->notify(ok());
+        if (MR_MUTANT("client.acknowledge_when_sent")) block->notify(ok());
         unacknowledged_.push_back(std::move(block));
     }
 }

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
+
 namespace millrace::client {
 
 namespace {
@@ -200,7 +202,7 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     segments_.erase(place);
     ranges_.erase(segment.id);
     std::deque<BlockPtr> unacknowledged = sealed.surrender();
-    if (client_.mutations.forget_order_on_split) std::reverse(unacknowledged.begin(), unacknowledged.end());
+    if (MR_MUTANT("client.forget_order_on_split")) std::reverse(unacknowledged.begin(), unacknowledged.end());
     for (const SegmentRange& heir : staging_.replace(segment.id, std::move(unacknowledged), successors)) {
         ranges_.emplace(heir.id, heir);
         segment_writer(heir).work();

@@ -8,6 +8,7 @@
 
 #include "common/model/store_attributes.h"
 #include "common/runtime/assert_on.h"
+#include "common/runtime/mutant.h"
 #include "segmentstore/container/replay.h"
 #include "segmentstore/container/transient.h"
 
@@ -36,12 +37,9 @@ Container::Container(Executor executor, Clock& clock, log::DurableLog& log, Admi
       report_failure_{std::move(on_failed)},
       metrics_{options_.id},
       table_{cache},
-      settlement_{options_.id, clock, table_, options_.mutations},
+      settlement_{options_.id, clock, table_},
       reader_{executor_, options_.id, {clock, log, cache, options_.storage, table_}, settlement_, metrics_, gate_},
-      mover_{options_.id,
-             {*this, clock, log, options_.storage, cache.pace(), table_, metrics_},
-             options_.tiering,
-             options_.mutations} {}
+      mover_{options_.id, {*this, clock, log, options_.storage, cache.pace(), table_, metrics_}, options_.tiering} {}
 
 Container::~Container() {
     MR_CHECK(gate_.inside() == 0);
@@ -63,9 +61,8 @@ Task<Result<void>> Container::recover() {
 Task<Result<void>> Container::replay_log() {
     MR_CO_TRY_VOID(co_await mover_.load_snapshot());
     const Lsn snapshot = mover_.anchored() ? mover_.anchored()->lsn : Lsn{};
-    Replay replay{options_.id, log_, table_, snapshot, options_.mutations, [this](std::optional<LogPosition> end) {
-                      mover_.on_committed(end, clock_.now());
-                  }};
+    Replay replay{options_.id, log_, table_, snapshot,
+                  [this](std::optional<LogPosition> end) { mover_.on_committed(end, clock_.now()); }};
     MR_CO_TRY_VOID(co_await replay.run(executor_, settlement_));
     if (stopped_) co_return Error{ErrorCode::kClosed, "the container stopped"};
     admitted_ = table_.committed();
@@ -75,7 +72,7 @@ Task<Result<void>> Container::replay_log() {
     LogWriter::Events events{[this](Lsn lsn, std::optional<LogPosition> end) { on_committed(lsn, end); },
                              [this](bool is_full) { on_full(is_full); },
                              [this](Error error) { on_failed(std::move(error)); }, options_.log_refusing};
-    writer_ = std::make_unique<LogWriter>(executor_, clock_, log_, std::move(events), options_.mutations);
+    writer_ = std::make_unique<LogWriter>(executor_, clock_, log_, std::move(events));
     writer_->start();
     if (!options_.read_only && !log_.is_exclusive()) {
         settlement_.start_proofs(executor_, log_, [this](Error error) { on_failed(std::move(error)); });
@@ -117,7 +114,7 @@ void Container::end() {
 void Container::give_back() {
     writer_.reset();
     const std::size_t uncommitted = std::exchange(uncommitted_bytes_, 0);
-    if (uncommitted > 0 && !options_.mutations.keep_credits) credits_.give_back(uncommitted);
+    if (uncommitted > 0 && !MR_MUTANT("container.keep_credits")) credits_.give_back(uncommitted);
     pending_.clear();
     meter_.clear();
     table_.forget_cached();

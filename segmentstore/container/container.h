@@ -33,7 +33,6 @@
 #include "common/runtime/gate.h"
 #include "segmentstore/container/admission.h"
 #include "segmentstore/container/container_metrics.h"
-#include "segmentstore/container/container_mutations.h"
 #include "segmentstore/container/data_cache.h"
 #include "segmentstore/container/load_meter.h"
 #include "segmentstore/container/log_writer.h"
@@ -62,7 +61,6 @@ struct ContainerOptions {
     std::function<bool()> log_refusing{};
     // For inspection: nothing is admitted, and nothing moves to long-term storage.
     bool read_only = false;
-    ContainerMutations mutations{};
 };
 
 class Container final : private tiering::TieredContainer {

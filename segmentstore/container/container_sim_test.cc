@@ -10,6 +10,7 @@
 
 #include "common/telemetry/log.h"
 #include "segmentstore/container/testing/container_workload.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::container {
@@ -78,9 +79,10 @@ TEST(ContainerWorkloadTest, ReachesWhatItIsMeantToReach) {
 }
 
 // The first seed that finds a violation, or 0.
-std::uint64_t seed_that_catches(ContainerMutations mutations) {
+std::uint64_t seed_that_catches(const char* mistake) {
+    const sim::ScopedMutant mutant{mistake};
     for (std::uint64_t seed = 1; seed <= 100; ++seed) {
-        ContainerWorkload workload{seed, mutations};
+        ContainerWorkload workload{seed};
         const std::string violation = workload.run();
         if (violation.empty()) continue;
         std::fprintf(stderr, "seed %llu: %s\n", static_cast<unsigned long long>(seed), violation.c_str());
@@ -90,7 +92,7 @@ std::uint64_t seed_that_catches(ContainerMutations mutations) {
 }
 
 TEST(ContainerMutants, ReplyingWithoutWaitingIsCaught) {
-    EXPECT_NE(seed_that_catches({.reply_without_waiting = true}), 0u);
+    EXPECT_NE(seed_that_catches("container.reply_without_waiting"), 0u);
 }
 
 }  // namespace

@@ -9,7 +9,6 @@
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
-#include "segmentstore/container/container_mutations.h"
 #include "segmentstore/container/extent_map.h"
 #include "segmentstore/container/operation.h"
 #include "segmentstore/log/durable_log.h"
@@ -49,8 +48,7 @@ struct ReplayedOperation {
 class OperationAssembler {
 public:
     // Set `inside_epoch` if the first entry to be fed is not the first of its log.
-    explicit OperationAssembler(bool inside_epoch = false, ContainerMutations mutations = {})
-        : mutations_{mutations}, any_entry_{inside_epoch} {}
+    explicit OperationAssembler(bool inside_epoch = false) : any_entry_{inside_epoch} {}
 
     // Appends the operations that end in this entry to `out`. Errors name the entry.
     Result<void> feed(log::Index index, ByteView body, std::vector<ReplayedOperation>& out);
@@ -62,7 +60,6 @@ public:
 private:
     Result<void> feed_entry(log::Index index, ByteView body, std::vector<ReplayedOperation>& out);
 
-    const ContainerMutations mutations_;
     ByteBuffer partial_;                // the start of an operation that continues in the next entry
     std::vector<OperationPart> parts_;  // where that operation lies so far
     std::size_t expected_ = 0;          // that operation's total length; kUnknownLength until its header is complete

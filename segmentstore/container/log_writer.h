@@ -21,7 +21,6 @@
 #include "common/runtime/clock.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
-#include "segmentstore/container/container_mutations.h"
 #include "segmentstore/container/entry.h"
 #include "segmentstore/log/durable_log.h"
 
@@ -50,7 +49,7 @@ public:
         std::function<bool()> refusing;
     };
 
-    LogWriter(Executor executor, Clock& clock, log::DurableLog& log, Events events, ContainerMutations mutations = {});
+    LogWriter(Executor executor, Clock& clock, log::DurableLog& log, Events events);
     ~LogWriter();
 
     void start();
@@ -97,7 +96,6 @@ private:
     Clock& clock_;
     log::DurableLog& log_;
     const Events events_;
-    const ContainerMutations mutations_;
 
     std::deque<Entry> entries_;  // not committed; only the last may be open
     log::Index next_index_;

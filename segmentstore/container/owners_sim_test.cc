@@ -8,6 +8,7 @@
 
 #include "common/telemetry/log.h"
 #include "segmentstore/container/testing/owners_workload.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::container {
@@ -76,9 +77,10 @@ TEST(OwnersWorkloadTest, ReachesEveryGapBetweenTheStepsOfTiering) {
 }
 
 // The first seed that finds a violation, or 0.
-std::uint64_t owners_seed_that_catches(OwnersMutations mutations) {
+std::uint64_t owners_seed_that_catches(const char* mistake) {
+    const sim::ScopedMutant mutant{mistake};
     for (std::uint64_t seed = 1; seed <= 300; ++seed) {
-        OwnersWorkload workload{seed, mutations};
+        OwnersWorkload workload{seed};
         const std::string violation = workload.run();
         if (violation.empty()) continue;
         std::fprintf(stderr, "seed %llu: %s\n", static_cast<unsigned long long>(seed), violation.c_str());
@@ -88,43 +90,41 @@ std::uint64_t owners_seed_that_catches(OwnersMutations mutations) {
 }
 
 TEST(OwnersMutants, ReplyingWithoutWaitingIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.container = {.reply_without_waiting = true}}), 0u);
+    EXPECT_NE(owners_seed_that_catches("container.reply_without_waiting"), 0u);
 }
 
 TEST(OwnersMutants, AnsweringWithoutProofIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.container = {.answer_without_proof = true}}), 0u);
+    EXPECT_NE(owners_seed_that_catches("container.answer_without_proof"), 0u);
 }
 
 TEST(OwnersMutants, TruncatingAtTheSnapshotIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.container = {.truncate_at_snapshot = true}}), 0u);
+    EXPECT_NE(owners_seed_that_catches("container.truncate_at_snapshot"), 0u);
 }
 
 TEST(OwnersMutants, RemovingBeforeTheAnchorIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.container = {.remove_before_anchor = true}}), 0u);
+    EXPECT_NE(owners_seed_that_catches("container.remove_before_anchor"), 0u);
 }
 
 TEST(OwnersMutants, ShowingAnOperationBeforeItsLastEntryIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.container = {.show_before_last_entry = true}}), 0u);
+    EXPECT_NE(owners_seed_that_catches("container.show_before_last_entry"), 0u);
 }
 
 TEST(OwnersMutants, KeepingAnEventNumberWithoutItsAppendIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.container = {.snapshot_admitted_attributes = true}}), 0u);
+    EXPECT_NE(owners_seed_that_catches("container.snapshot_admitted_attributes"), 0u);
 }
 
-TEST(OwnersMutants, KeepingCreditsIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.container = {.keep_credits = true}}), 0u);
-}
+TEST(OwnersMutants, KeepingCreditsIsCaught) { EXPECT_NE(owners_seed_that_catches("container.keep_credits"), 0u); }
 
 TEST(OwnersMutants, ContinuingAnotherOwnersOperationIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.container = {.ignore_first_of_epoch = true}}), 0u);
+    EXPECT_NE(owners_seed_that_catches("container.ignore_first_of_epoch"), 0u);
 }
 
 TEST(OwnersMutants, ForgettingLateObjectsIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.container = {.forget_late_objects = true}}), 0u);
+    EXPECT_NE(owners_seed_that_catches("container.forget_late_objects"), 0u);
 }
 
 TEST(OwnersMutants, ALogThatForgetsItsPromiseIsCaught) {
-    EXPECT_NE(owners_seed_that_catches({.log = {.forget_promise = true}}), 0u);
+    EXPECT_NE(owners_seed_that_catches("shared_log.forget_promise"), 0u);
 }
 
 }  // namespace

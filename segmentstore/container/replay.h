@@ -24,14 +24,14 @@ public:
     // The table holds the content of a snapshot of operation `snapshot`, or nothing if that is Lsn{}. After each log
     // entry, the replay calls `applied` with the position where the next operation begins, unless one continues in the
     // next entry.
-    Replay(ContainerId container, log::DurableLog& log, SegmentTable& table, Lsn snapshot, ContainerMutations mutations,
+    Replay(ContainerId container, log::DurableLog& log, SegmentTable& table, Lsn snapshot,
            std::function<void(std::optional<LogPosition>)> applied)
         : container_{container},
           log_{log},
           table_{table},
           snapshot_{snapshot},
           applied_{std::move(applied)},
-          assembler_{log.first() > log::Index{1}, mutations} {}
+          assembler_{log.first() > log::Index{1}} {}
 
     // Waits while the log is unreachable, unless `settlement` ends.
     Task<Result<void>> run(Executor executor, Settlement& settlement);

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "common/runtime/clock.h"
+#include "common/runtime/mutant.h"
 #include "common/runtime/signal.h"
-#include "segmentstore/container/container_mutations.h"
 #include "segmentstore/container/outcomes.h"
 #include "segmentstore/container/ownership.h"
 #include "segmentstore/container/segment_table.h"
@@ -37,8 +37,8 @@ private:
 
 class Settlement {
 public:
-    Settlement(ContainerId container, Clock& clock, const SegmentTable& table, ContainerMutations mutations)
-        : container_{container}, clock_{clock}, table_{table}, mutations_{mutations} {}
+    Settlement(ContainerId container, Clock& clock, const SegmentTable& table)
+        : container_{container}, clock_{clock}, table_{table} {}
     Settlement(const Settlement&) = delete;
     Settlement& operator=(const Settlement&) = delete;
 
@@ -47,10 +47,10 @@ public:
     Task<void> close();
 
     // The dependency for the outcome of operation `lsn`.
-    Dependency done(Lsn lsn) const { return mutations_.reply_without_waiting ? Lsn{} : lsn; }
+    Dependency done(Lsn lsn) const { return MR_MUTANT("container.reply_without_waiting") ? Lsn{} : lsn; }
     // The dependency for an answer from memory that reflects the state after operation `lsn`.
     Dependency fact(Lsn lsn) const {
-        const bool alone = !ownership_ || mutations_.answer_without_proof;
+        const bool alone = !ownership_ || MR_MUTANT("container.answer_without_proof");
         return {done(lsn).lsn, alone ? OwnershipCheck{} : ownership_->ask()};
     }
     bool settled(const Dependency& on) const {
@@ -78,7 +78,6 @@ private:
     const ContainerId container_;
     Clock& clock_;
     const SegmentTable& table_;
-    const ContainerMutations mutations_;
     std::unique_ptr<Ownership> ownership_;
     std::vector<CommitListener*> listeners_;
     Signal changed_;

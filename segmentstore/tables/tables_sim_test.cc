@@ -14,6 +14,7 @@
 #include "segmentstore/tables/shared.h"
 #include "segmentstore/tables/tables.h"
 #include "segmentstore/tables/testing/key_history.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 #include "tests/sim/world.h"
 
@@ -44,8 +45,7 @@ struct Owner {
 
 class TablesWorkload {
 public:
-    explicit TablesWorkload(std::uint64_t seed, container::ContainerMutations mutations = {})
-        : world_{seed}, mutations_{mutations} {
+    explicit TablesWorkload(std::uint64_t seed) : world_{seed} {
         if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
         world_.enable_rare();
     }
@@ -103,10 +103,10 @@ private:
         const Runtime runtime = owner.shared.runtime;
         if (random_.one_in(5)) MR_CO_TRY_VOID(co_await owner.engine->destroy(runtime, "/tables/0"));
         MR_CO_TRY(owner.log, co_await log_.take_over(runtime.clock));
-        const container::ContainerOptions options{.id = ContainerId{0},
-                                                  .storage = owner.storage.get(),
-                                                  .tiering = {.window_bytes = 16 * 1024, .max_age = 50ms, .retry = 5ms},
-                                                  .mutations = mutations_};
+        const container::ContainerOptions options{
+            .id = ContainerId{0},
+            .storage = owner.storage.get(),
+            .tiering = {.window_bytes = 16 * 1024, .max_age = 50ms, .retry = 5ms}};
         owner.container = std::make_unique<container::Container>(runtime.executor, runtime.clock, *owner.log,
                                                                  owner.credits, owner.cache, options, nullptr);
         MR_CO_TRY_VOID(co_await owner.container->recover());
@@ -255,7 +255,6 @@ private:
     }
 
     sim::World world_;
-    const container::ContainerMutations mutations_;
     Random& random_ = world_.random();
     const std::array<sim::Node*, 2> nodes_{&world_.add_node("a"), &world_.add_node("b")};
     log::SharedLog log_{world_.fork_seed(),
@@ -263,8 +262,7 @@ private:
                          .append_unknown_in = now_and_then(200),
                          .unproven_in = now_and_then(4),
                          .unavailable_in = now_and_then(8),
-                         .no_space_in = now_and_then(100)},
-                        {}};
+                         .no_space_in = now_and_then(100)}};
     storage::SharedStorage storage_{world_.fork_seed(), {.delay_max = 1ms, .unavailable_in = now_and_then(40)}};
     std::map<std::pair<std::string, std::uint64_t>, Key> keys_;
     std::map<std::uint64_t, std::int64_t> versions_;  // keyed by value
@@ -278,11 +276,10 @@ TEST_P(TablesSim, KeysAreLinearizable) { EXPECT_TRUE(TablesWorkload{seed()}.run(
 INSTANTIATE_TEST_SUITE_P(Seeds, TablesSim, sim::seeds(10), sim::seed_name);
 
 TEST(TablesWorkloadTest, CatchesAnswersAheadOfTheLogOrOfTheProofOfOwnership) {
-    using Mutations = container::ContainerMutations;
-    for (const Mutations mutations :
-         {Mutations{.reply_without_waiting = true}, Mutations{.answer_without_proof = true}}) {
+    for (const char* mistake : {"container.reply_without_waiting", "container.answer_without_proof"}) {
+        const sim::ScopedMutant mutant{mistake};
         std::uint64_t seed = 1;
-        while (seed < 30 && TablesWorkload{seed, mutations}.run()) ++seed;
+        while (seed < 30 && TablesWorkload{seed}.run()) ++seed;
         EXPECT_LT(seed, 30u);
     }
 }

@@ -5,6 +5,7 @@
 #include <numeric>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/container/merges.h"
@@ -27,13 +28,12 @@ constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 32;
 
 }  // namespace
 
-Mover::Mover(ContainerId id, const Parts& parts, const TieringOptions& options, container::ContainerMutations mutations)
+Mover::Mover(ContainerId id, const Parts& parts, const TieringOptions& options)
     : parts_{parts},
       options_{options},
-      mutations_{mutations},
       steps_{parts.container, id, parts.clock},
       windows_{options_, parts.pace},
-      snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_, mutations} {}
+      snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_} {}
 
 Task<Result<void>> Mover::load_snapshot() {
     MR_CO_TRY_VOID(co_await snapshots_.load());
@@ -103,7 +103,7 @@ void Mover::start(const Executor& executor, Gate* gate) {
 Task<void> Mover::run() {
     int failures = 0;
     removals_due_ = anchored().has_value();
-    if (!parts_.log.is_exclusive() && !mutations_.forget_late_objects) {
+    if (!parts_.log.is_exclusive() && !MR_MUTANT("container.forget_late_objects")) {
         snapshots_.expect_late_objects_until(parts_.clock.now() + options_.late_objects);
     }
     while (!parts_.container.stopped()) {

@@ -20,7 +20,6 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "segmentstore/container/container_metrics.h"
-#include "segmentstore/container/container_mutations.h"
 #include "segmentstore/container/segment_table.h"
 #include "segmentstore/log/durable_log.h"
 #include "segmentstore/storage/object_storage.h"
@@ -43,7 +42,7 @@ public:
         container::SegmentTable& table;
         container::ContainerMetrics& metrics;
     };
-    Mover(ContainerId id, const Parts& parts, const TieringOptions& options, container::ContainerMutations mutations);
+    Mover(ContainerId id, const Parts& parts, const TieringOptions& options);
     Mover(const Mover&) = delete;
     Mover& operator=(const Mover&) = delete;
 
@@ -98,7 +97,6 @@ private:
 
     const Parts parts_;
     const TieringOptions options_;
-    const container::ContainerMutations mutations_;
     Steps steps_;
     Windows windows_;
     Snapshots snapshots_;

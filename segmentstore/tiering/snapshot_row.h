@@ -3,14 +3,12 @@
 // A segment as a snapshot stores it. Pure.
 #pragma once
 
-#include "segmentstore/container/container_mutations.h"
 #include "segmentstore/container/segment.h"
 #include "segmentstore/container/snapshot.h"
 
 namespace millrace::tiering {
 
 // `committed` is the container's newest committed operation.
-container::SnapshotSegment snapshot_row(const container::Segment& segment, container::Lsn committed,
-                                        container::ContainerMutations mutations = {});
+container::SnapshotSegment snapshot_row(const container::Segment& segment, container::Lsn committed);
 
 }  // namespace millrace::tiering

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/crc32c.h"
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/tiering/object_format.h"
 #include "segmentstore/tiering/snapshot_row.h"
@@ -28,8 +29,7 @@ Error log_without_state(std::string what) { return {ErrorCode::kCorrupt, std::mo
 
 }  // namespace
 
-SnapshotSegment snapshot_row(const Segment& segment, container::Lsn committed,
-                             container::ContainerMutations mutations) {
+SnapshotSegment snapshot_row(const Segment& segment, container::Lsn committed) {
     SnapshotSegment row;
     row.key = segment.key;
     row.name = segment.name;
@@ -42,7 +42,8 @@ SnapshotSegment snapshot_row(const Segment& segment, container::Lsn committed,
     row.newest = std::min(segment.admitted.newest, committed);
     row.tiered_end = segment.tiered.end();
     for (const auto& [id, attribute] : segment.attributes) {
-        const std::int64_t value = mutations.snapshot_admitted_attributes ? attribute.value : attribute.committed;
+        const std::int64_t value =
+            MR_MUTANT("container.snapshot_admitted_attributes") ? attribute.value : attribute.committed;
         if (value != container::kNoAttributeValue) row.attributes.emplace_back(id, value);
     }
     std::sort(row.attributes.begin(), row.attributes.end());
@@ -62,7 +63,7 @@ ByteBuffer Snapshots::encode_state(SnapshotHead& head) const {
     ByteBuffer body;
     encode_snapshot_head(head, body);
     for (const auto& segment : segments) {
-        const SnapshotSegment row = snapshot_row(*segment, table_.committed(), mutations_);
+        const SnapshotSegment row = snapshot_row(*segment, table_.committed());
         encode_snapshot_segment(row, body);
     }
     for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, body);
@@ -96,7 +97,7 @@ Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPositio
     if (steps_.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
     auto writer = std::move(*created);
     SnapshotHead head;
-    head.cursor = mutations_.truncate_at_snapshot ? newest_end : table_.cursor();
+    head.cursor = MR_MUTANT("container.truncate_at_snapshot") ? newest_end : table_.cursor();
     const Bytes body{encode_state(head)};
     anchor.lsn = head.lsn;
     anchor.body_bytes = body.size();
@@ -111,7 +112,7 @@ Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPositio
     writer.reset();
     MR_CO_TRY_VOID(
         co_await steps_.reached(TieringStep::kSnapshotStored, MR_RARE("container.lingers_with_snapshot_stored")));
-    if (mutations_.remove_before_anchor && anchored_) {
+    if (MR_MUTANT("container.remove_before_anchor") && anchored_) {
         MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(anchored_->snapshot)));
     }
     co_return Unanchored{anchor, head.cursor.index};

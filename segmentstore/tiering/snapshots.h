@@ -9,7 +9,6 @@
 #include <set>
 
 #include "common/runtime/clock.h"
-#include "segmentstore/container/container_mutations.h"
 #include "segmentstore/container/segment_table.h"
 #include "segmentstore/container/snapshot.h"
 #include "segmentstore/log/durable_log.h"
@@ -22,14 +21,14 @@ class Snapshots {
 public:
     // `storage` may be null: then only an empty log can be opened.
     Snapshots(Clock& clock, log::DurableLog& log, storage::ObjectStorage* storage, container::SegmentTable& table,
-              Steps& steps, container::ContainerMutations mutations)
-        : clock_{clock}, log_{log}, storage_{storage}, table_{table}, steps_{steps}, mutations_{mutations} {}
+              Steps& steps)
+        : clock_{clock}, log_{log}, storage_{storage}, table_{table}, steps_{steps} {}
 
     // Fills the table from the snapshot that the log names. kCorrupt: that snapshot is missing or damaged.
     Task<Result<void>> load();
 
     // Stores a snapshot and truncates the log to the table's cursor. If truncation fails with kUnavailable, the next
-    // call retries it with the same snapshot. Only a planted defect uses `newest_end`.
+    // call retries it with the same snapshot. Only a planted mistake uses `newest_end`.
     Task<Result<void>> take(const container::LogPosition& newest_end);
     // Whether a stored snapshot waits for take() to retry the truncation.
     bool unanchored() const { return unanchored_.has_value(); }
@@ -66,7 +65,6 @@ private:
     storage::ObjectStorage* const storage_;
     container::SegmentTable& table_;
     Steps& steps_;
-    const container::ContainerMutations mutations_;
     std::optional<container::Anchor> anchored_;
     std::optional<Unanchored> unanchored_;
     // Objects that an earlier owner planned but that never appeared. They were removed, but that owner may still write

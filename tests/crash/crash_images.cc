@@ -36,8 +36,8 @@ double core_seconds() { return static_cast<double>(std::clock()) / CLOCKS_PER_SE
 
 int main(int argc, char** argv) {
     log_line::set_level(log_line::Level::kError);
-    const std::vector<JournalLife> lives = record_lives({});
-    const JournalImages images{lives, {}};
+    const std::vector<JournalLife> lives = record_lives();
+    const JournalImages images{lives};
     std::vector<ImageSpec> specs = images.all();
     JournalImages::shuffle(specs);
     const std::size_t first = argc > 2 ? std::min<std::size_t>(std::strtoull(argv[2], nullptr, 10), specs.size()) : 0;
@@ -51,7 +51,7 @@ int main(int argc, char** argv) {
         const ImageSpec& spec = specs[i];
         Counts& count = counts[static_cast<std::size_t>(spec.kind)];
         const auto image = images.make(spec);
-        const Verdict verdict = image ? judge(*image, {}) : Verdict{"the start that was to die fails", false};
+        const Verdict verdict = image ? judge(*image) : Verdict{"the start that was to die fails", false};
         ++count.tried;
         if (verdict.refused) ++count.refused;
         if (verdict.violation.empty()) continue;

@@ -145,10 +145,8 @@ void make_cached(const JournalLife& life, const ImageSpec& spec, JournalImage& i
     }
 }
 
-std::optional<JournalImage> make_again(const JournalLife& life, const ImageSpec& spec,
-                                       const log::JournalMutations& mutations) {
-    const auto again =
-        record_start(image_at(life, spec.point, (spec.a & 1) != 0), past_of(life.histories, spec.point), mutations);
+std::optional<JournalImage> make_again(const JournalLife& life, const ImageSpec& spec) {
+    const auto again = record_start(image_at(life, spec.point, (spec.a & 1) != 0), past_of(life.histories, spec.point));
     if (!again) return std::nullopt;
     const std::size_t moment = spec.b * (again->points.size() - 1) / (kAgainMoments - 1);
     JournalImage image;
@@ -299,7 +297,7 @@ std::optional<JournalImage> JournalImages::make(const ImageSpec& spec) const {
             make_cached(life, spec, image);
             break;
         case ImageClass::kAgain:
-            return make_again(life, spec, mutations_);
+            return make_again(life, spec);
         case ImageClass::kFlip:
             make_flipped(life, spec, image);
             break;

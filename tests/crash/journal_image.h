@@ -63,19 +63,17 @@ struct JournalImage {
 class JournalImages {
 public:
     // `lives` must outlive this object.
-    JournalImages(const std::vector<JournalLife>& lives, const log::JournalMutations& mutations)
-        : lives_{lives}, mutations_{mutations} {}
+    explicit JournalImages(const std::vector<JournalLife>& lives) : lives_{lives} {}
 
     // Lists all possible images.
     std::vector<ImageSpec> all() const;
     // Orders the specs so that every prefix samples all classes, lives and moments.
     static void shuffle(std::vector<ImageSpec>& specs);
-    // Returns nothing if a planted defect prevented the start of the process that should crash.
+    // Returns nothing if a planted mistake prevented the start of the process that should crash.
     std::optional<JournalImage> make(const ImageSpec& spec) const;
 
 private:
     const std::vector<JournalLife>& lives_;
-    log::JournalMutations mutations_;
 };
 
 // The result of starting twice on an image. `violation` is empty if both starts behaved correctly.
@@ -83,6 +81,6 @@ struct Verdict {
     std::string violation;
     bool refused = false;  // recovery correctly refused to start
 };
-Verdict judge(const JournalImage& image, const log::JournalMutations& mutations);
+Verdict judge(const JournalImage& image);
 
 }  // namespace millrace::crash

@@ -75,7 +75,7 @@ std::string append_to_all(sim::World& world, JournalSession& session, const Boun
 
 }  // namespace
 
-Verdict judge(const JournalImage& image, const log::JournalMutations& mutations) {
+Verdict judge(const JournalImage& image) {
     sim::World world{kSeed};
     sim::DiskOptions even;
     even.slow_one_in = 0;
@@ -90,7 +90,7 @@ Verdict judge(const JournalImage& image, const log::JournalMutations& mutations)
     Bounds after;
     std::shared_ptr<const sim::SimDisk::Image> left;
     {
-        JournalSession first{world, node.runtime(), mutations};
+        JournalSession first{world, node.runtime()};
         if (const Result<void> opened = first.open(image.bounds); !opened) return judge_refusal(opened.error(), image);
         if (std::string wrong = first.check(image.bounds, image.losses, image.unreadable); !wrong.empty())
             return {std::move(wrong), false};
@@ -100,7 +100,7 @@ Verdict judge(const JournalImage& image, const log::JournalMutations& mutations)
         node.crash();
     }
     node.disk().load(*left);
-    JournalSession second{world, node.runtime(), mutations};
+    JournalSession second{world, node.runtime()};
     if (const Result<void> opened = second.open(after); !opened) {
         return {"the start after it fails: " + opened.error().to_string(), false};
     }

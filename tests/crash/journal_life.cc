@@ -18,12 +18,8 @@ constexpr ContainerId kOther{7};
 class Player {
 public:
     // Each process needs a different `seed`, so that no two files share a salt and no two entries share a body.
-    Player(std::uint64_t seed, sim::SimDisk::Image before, Histories past, const log::JournalMutations& mutations)
-        : world_{seed},
-          trace_{std::move(before)},
-          histories_{std::move(past)},
-          mutations_{mutations},
-          next_number_{seed << 32} {
+    Player(std::uint64_t seed, sim::SimDisk::Image before, Histories past)
+        : world_{seed}, trace_{std::move(before)}, histories_{std::move(past)}, next_number_{seed << 32} {
         node_.disk().load(trace_.before);
         for (const ContainerId id : {kLog, kOther}) histories_[id];
     }
@@ -32,8 +28,7 @@ public:
         const Runtime real = node_.runtime();
         disk_ = std::make_unique<RecordingDisk>(real.disk, trace_);
         session_ = std::make_unique<JournalSession>(
-            world_, Runtime{real.executor, real.clock, *disk_, real.network, real.random, real.blocking, *disk_},
-            mutations_);
+            world_, Runtime{real.executor, real.clock, *disk_, real.network, real.random, real.blocking, *disk_});
         const Bounds bounds = bounds_at(histories_, 0);
         if (!session_->open(bounds) || !session_->check(bounds).empty()) return false;
         for (auto& [id, history] : histories_) {
@@ -96,7 +91,6 @@ private:
     sim::Node& node_ = world_.add_node("a", even_disk());
     DiskTrace trace_;
     Histories histories_;
-    log::JournalMutations mutations_;
     std::unique_ptr<RecordingDisk> disk_;
     std::unique_ptr<JournalSession> session_;
     std::uint64_t next_number_;
@@ -134,10 +128,10 @@ void fill_files(Player& player, int rounds) {
 
 }  // namespace
 
-std::vector<JournalLife> record_lives(const log::JournalMutations& mutations) {
+std::vector<JournalLife> record_lives() {
     std::vector<JournalLife> lives;
     {
-        Player player{1, empty_disk(), {}, mutations};
+        Player player{1, empty_disk(), {}};
         MR_CHECK(player.start());
         player.append(kLog, {1});
         player.append(kLog, {5000, 90, 3900});
@@ -149,14 +143,14 @@ std::vector<JournalLife> record_lives(const log::JournalMutations& mutations) {
         lives.push_back(std::move(player).end("start"));
     }
     {
-        Player player{2, empty_disk(), {}, mutations};
+        Player player{2, empty_disk(), {}};
         MR_CHECK(player.start());
         player.append(kLog, {100, 6000});
         player.append(kOther, {10'000});
         player.append(kLog, {200, 17'000, 3});
         const JournalLife first = std::move(player).end("");
         const Crash crash = crash_with_unproven_tail(first);
-        Player again{3, crash.image, crash.past, mutations};
+        Player again{3, crash.image, crash.past};
         if (again.start()) {
             again.append(kLog, {300, 4096});
             again.append(kOther, {5});
@@ -166,13 +160,13 @@ std::vector<JournalLife> record_lives(const log::JournalMutations& mutations) {
         }
     }
     {
-        Player player{4, empty_disk(), {}, mutations};
+        Player player{4, empty_disk(), {}};
         MR_CHECK(player.start());
         fill_files(player, 6);
         player.append(kLog, {20'000, 30});
         lives.push_back(std::move(player).end("files"));
         const Crash crash = crash_with_unproven_tail(lives.back());
-        Player again{5, crash.image, crash.past, mutations};
+        Player again{5, crash.image, crash.past};
         if (again.start()) {
             fill_files(again, 3);
             again.append(kLog, {500});
@@ -182,10 +176,9 @@ std::vector<JournalLife> record_lives(const log::JournalMutations& mutations) {
     return lives;
 }
 
-std::optional<JournalLife> record_start(const sim::SimDisk::Image& image, Histories past,
-                                        const log::JournalMutations& mutations) {
+std::optional<JournalLife> record_start(const sim::SimDisk::Image& image, Histories past) {
     constexpr std::uint64_t kSeed = 100;
-    Player player{kSeed, image, std::move(past), mutations};
+    Player player{kSeed, image, std::move(past)};
     if (!player.start()) return std::nullopt;
     player.append(kLog, {40});
     return std::move(player).end("start on an image");

@@ -31,10 +31,9 @@ struct JournalLife {
 //   files     entries that fill files, truncations, files that are recycled and filled again
 //   recycled  a start after a crash in a recycled file; more of the same
 // A life is omitted if a planted mistake makes its start fail.
-std::vector<JournalLife> record_lives(const log::JournalMutations& mutations);
+std::vector<JournalLife> record_lives();
 
 // Records only the recovery from `image`. `past` is the history before the crash. Returns nothing if recovery fails.
-std::optional<JournalLife> record_start(const sim::SimDisk::Image& image, Histories past,
-                                        const log::JournalMutations& mutations);
+std::optional<JournalLife> record_start(const sim::SimDisk::Image& image, Histories past);
 
 }  // namespace millrace::crash

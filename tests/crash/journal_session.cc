@@ -10,12 +10,10 @@ constexpr std::uint64_t kFileBytes = 1024 * 1024;  // the smallest allowed size
 
 }  // namespace
 
-JournalSession::JournalSession(sim::World& world, Runtime runtime, const log::JournalMutations& mutations)
-    : world_{world}, runtime_{runtime} {
+JournalSession::JournalSession(sim::World& world, Runtime runtime) : world_{world}, runtime_{runtime} {
     options_.directory = kJournalDirectory;
     options_.file_bytes = kFileBytes;
     options_.keep_free_bytes = 0;
-    options_.mutations = mutations;
 }
 
 Result<void> JournalSession::open(const Bounds& logs) {

@@ -40,7 +40,7 @@ struct UnreadableEntry {
 
 class JournalSession {
 public:
-    JournalSession(sim::World& world, Runtime runtime, const log::JournalMutations& mutations);
+    JournalSession(sim::World& world, Runtime runtime);
     ~JournalSession() { close(); }
 
     // Opens the journal and takes over each of `logs`.

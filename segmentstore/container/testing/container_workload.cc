@@ -12,8 +12,7 @@ constexpr std::uint64_t kWorkloadMiB = 1024 * 1024;
 
 }  // namespace
 
-ContainerWorkload::ContainerWorkload(std::uint64_t seed, ContainerMutations mutations)
-    : world_{seed}, mutations_{mutations} {
+ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     Random& random = world_.random();
     sim::DiskOptions disk;
     disk.tear_bytes = random.one_in(4) ? 512 : 4096;
@@ -137,7 +136,6 @@ Task<bool> ContainerWorkload::open(LifePtr life) {
         container_options.log_refusing = [journal = life->journal.get()] { return journal->stats().full; };
         container_options.storage = life->storage.get();
         container_options.tiering = tiering_;
-        container_options.mutations = mutations_;
         life->containers.push_back(std::make_unique<Container>(
             runtime.executor, runtime.clock, *life->logs.back(), life->credits, *life->cache,
             std::move(container_options), [life = life.get()](Error) { life->failed = true; }));

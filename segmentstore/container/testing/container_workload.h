@@ -22,7 +22,7 @@ namespace millrace::container {
 
 class ContainerWorkload {
 public:
-    explicit ContainerWorkload(std::uint64_t seed, ContainerMutations mutations = {});
+    explicit ContainerWorkload(std::uint64_t seed);
     ~ContainerWorkload();
 
     // Returns the first violation, or an empty string.
@@ -81,7 +81,6 @@ private:
 
     sim::World world_;
     sim::Node* node_ = nullptr;
-    const ContainerMutations mutations_;
     std::size_t cache_bytes_ = 0;
     bool tight_disk_ = false;
     std::uint32_t large_one_in_ = 0;

@@ -61,7 +61,7 @@ public:
     bool dead = false;
 };
 
-OwnersWorkload::OwnersWorkload(std::uint64_t seed, OwnersMutations mutations) : world_{seed}, mutations_{mutations} {
+OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
     Random& random = world_.random();
     nodes_ = {&world_.add_node("a"), &world_.add_node("b")};
     nodes_[1]->jump_wall_clock(std::chrono::milliseconds{static_cast<std::int64_t>(random.between(0, 10'000)) - 5'000});
@@ -73,8 +73,7 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed, OwnersMutations mutations) : 
                                       .truncate_unknown_in = now_and_then(4),
                                       .unproven_in = now_and_then(4),
                                       .unavailable_in = now_and_then(4),
-                                      .no_space_in = now_and_then(100)},
-                 mutations.log);
+                                      .no_space_in = now_and_then(100)});
     storage_.emplace(world_.fork_seed(),
                      storage::SharedStorageFaults{.delay_max = std::chrono::microseconds{random.between(10, 2'000)},
                                                   .unavailable_in = now_and_then(20),
@@ -149,7 +148,6 @@ Task<void> OwnersWorkload::open(OwnerPtr owner) {
     options.id = kContainer;
     options.storage = owner->storage.get();
     options.tiering = tiering_;
-    options.mutations = mutations_.container;
     owner->container = std::make_unique<Container>(owner->runtime.executor, owner->runtime.clock, *owner->log,
                                                    owner->credits, owner->cache, std::move(options), nullptr);
     const auto recovered = co_await owner->container->recover();

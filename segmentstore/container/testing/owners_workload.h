@@ -23,14 +23,9 @@
 
 namespace millrace::container {
 
-struct OwnersMutations {
-    ContainerMutations container{};
-    log::SharedLogMutations log{};
-};
-
 class OwnersWorkload {
 public:
-    explicit OwnersWorkload(std::uint64_t seed, OwnersMutations mutations = {});
+    explicit OwnersWorkload(std::uint64_t seed);
     ~OwnersWorkload();
 
     // Returns the first violation, or an empty string.
@@ -76,7 +71,6 @@ private:
     sim::Node& other(const sim::Node& node) { return &node == nodes_[0] ? *nodes_[1] : *nodes_[0]; }
 
     sim::World world_;
-    const OwnersMutations mutations_;
     std::array<sim::Node*, 2> nodes_{};
     TieringOptions tiering_;
     ContainerClient::Options client_;

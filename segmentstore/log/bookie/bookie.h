@@ -30,15 +30,6 @@ using ledger::LedgerId;
 // Chosen at random when a journal is created. A copy of the directory has the same one.
 using InstanceId = std::array<std::byte, 16>;
 
-// Rules that tests break on purpose, to see that the simulation notices. Never set elsewhere.
-struct BookieMutations {
-    bool acknowledge_before_sync = false;
-    bool fence_in_memory_only = false;
-    bool fence_overtakes_adds = false;  // a fencing read does not wait for earlier adds
-    bool compaction_drops_fence = false;
-    bool damage_is_absence = false;  // a damaged entry is answered with "no such entry"
-};
-
 struct BookieOptions {
     // The journal's directory, created if missing. The caller holds its lock, or that of the directory above.
     std::string directory;
@@ -64,7 +55,6 @@ struct BookieOptions {
     // Called once, when a write or sync fails. The bookie has then ended its connections and serves nothing more. Close
     // it later, not inside this call.
     std::function<void(const Error&)> on_failure = nullptr;
-    BookieMutations mutations = {};
 };
 
 // What a ledger's header entry says about its owner.

@@ -12,6 +12,7 @@
 #include "common/runtime/gate.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/bookie/testing/bookie_fixture.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::bookie::testing {
@@ -25,10 +26,9 @@ public:
         std::uint64_t acknowledged = 0, refused = 0, fenced = 0, removed = 0, damaged_starts = 0, failures = 0;
     };
 
-    BookieWorkload(std::uint64_t seed, BookieMutations mutations) : world_{seed} {
+    explicit BookieWorkload(std::uint64_t seed) : world_{seed} {
         // The replay of one seed shows the log.
         if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
-        options_.mutations = mutations;
         options_.quota_bytes = random_.one_in(3) ? random_.between(4, 8) * kMiB : 0;
         options_.on_failure = [this](const Error&) { ++reached.failures; };
         node_.disk().options().tear_bytes = random_.one_in(2) ? 512 : 4096;
@@ -298,14 +298,14 @@ protected:
     BookieCrash() { expect_error_lines("journal failed"); }
 };
 
-TEST_P(BookieCrash, KeepsWhatItAnswered) { EXPECT_EQ((BookieWorkload{seed(), {}}.run()), ""); }
+TEST_P(BookieCrash, KeepsWhatItAnswered) { EXPECT_EQ((BookieWorkload{seed()}.run()), ""); }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, BookieCrash, sim::seeds(40), sim::seed_name);
 
 TEST(BookieWorkloadTest, ReachesWhatItIsMeantToReach) {
     BookieWorkload::Reached sum;
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
-        BookieWorkload workload{seed, {}};
+        BookieWorkload workload{seed};
         workload.reached = sum;
         EXPECT_EQ(workload.run(), "");
         sum = workload.reached;
@@ -319,9 +319,10 @@ TEST(BookieWorkloadTest, ReachesWhatItIsMeantToReach) {
 }
 
 // The violation that the first revealing seed reports.
-std::string caught(BookieMutations mutations) {
+std::string caught(const char* mistake) {
+    const sim::ScopedMutant mutant{mistake};
     for (std::uint64_t seed = 1; seed <= 300; ++seed) {
-        const std::string violation = BookieWorkload{seed, mutations}.run();
+        const std::string violation = BookieWorkload{seed}.run();
         if (violation.empty()) continue;
         std::fprintf(stderr, "seed %llu: %s\n", static_cast<unsigned long long>(seed), violation.c_str());
         return violation;
@@ -329,11 +330,11 @@ std::string caught(BookieMutations mutations) {
     return "";
 }
 
-TEST(BookieMutants, AcknowledgingBeforeTheSyncIsCaught) { EXPECT_NE(caught({.acknowledge_before_sync = true}), ""); }
-TEST(BookieMutants, AFenceInMemoryIsCaught) { EXPECT_NE(caught({.fence_in_memory_only = true}), ""); }
-TEST(BookieMutants, AFenceThatOvertakesAddsIsCaught) { EXPECT_NE(caught({.fence_overtakes_adds = true}), ""); }
-TEST(BookieMutants, CompactionThatDropsAFenceIsCaught) { EXPECT_NE(caught({.compaction_drops_fence = true}), ""); }
-TEST(BookieMutants, DamageAsAbsenceIsCaught) { EXPECT_NE(caught({.damage_is_absence = true}), ""); }
+TEST(BookieMutants, AcknowledgingBeforeTheSyncIsCaught) { EXPECT_NE(caught("journal.acknowledge_before_sync"), ""); }
+TEST(BookieMutants, AFenceInMemoryIsCaught) { EXPECT_NE(caught("bookie.fence_in_memory_only"), ""); }
+TEST(BookieMutants, AFenceThatOvertakesAddsIsCaught) { EXPECT_NE(caught("bookie.fence_overtakes_adds"), ""); }
+TEST(BookieMutants, CompactionThatDropsAFenceIsCaught) { EXPECT_NE(caught("bookie.compaction_drops_fence"), ""); }
+TEST(BookieMutants, DamageAsAbsenceIsCaught) { EXPECT_NE(caught("bookie.damage_is_absence"), ""); }
 
 }  // namespace
 }  // namespace millrace::bookie::testing

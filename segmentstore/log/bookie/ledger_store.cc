@@ -8,6 +8,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/journal/journal_impl.h"
 #include "segmentstore/log/ledger/ledger_header.h"
@@ -71,7 +72,6 @@ LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runt
     journal.keep_free_bytes = options_.keep_free_bytes;
     journal.reserve_bytes = options_.reserve_bytes;
     journal.on_over_limit = [this](ContainerId lane) { crowding_lanes_.insert(lane.number()); };
-    journal.mutations.acknowledge_before_sync = options_.mutations.acknowledge_before_sync;
     ledgers_max_ = std::min<std::size_t>(
         kLedgersMax, journal.file_bytes / 4 / (log::LogStateItem::kBytes + log::LogStateItem::kMaxAnchorBytes));
 
@@ -162,7 +162,7 @@ void LedgerStore::load_entries(Ledger& ledger) {
         ledger.last_confirmed = std::max(ledger.last_confirmed, one.name.last_confirmed);
         --lost;
     }
-    if (lost == 0 || options_.mutations.damage_is_absence) return;
+    if (lost == 0 || MR_MUTANT("bookie.damage_is_absence")) return;
     ledger.state.lost_entries = true;
     found_damage(options_.directory + " has lost " + std::to_string(lost) + (lost == 1 ? " entry" : " entries") +
                  " of ledger " + to_string(ledger.state.id));
@@ -317,11 +317,11 @@ Task<Status> LedgerStore::fence(LedgerId id) {
     const Writer writer{*ledger};
     if (!ledger->state.fenced || !ledger->stored) metrics_.fences.add();
     ledger->state.fenced = true;
-    if (!options_.mutations.fence_in_memory_only) {
+    if (!MR_MUTANT("bookie.fence_in_memory_only")) {
         const Result<void> stored = co_await store_state(ledger);
         if (!stored) co_return refuse(Status::kIo, id, "the fence was not stored: " + stored.error().detail());
     }
-    if (!options_.mutations.fence_overtakes_adds) co_await wait_for_adds(ledger);
+    if (!MR_MUTANT("bookie.fence_overtakes_adds")) co_await wait_for_adds(ledger);
     co_return Status::kOk;
 }
 
@@ -347,7 +347,7 @@ Task<LedgerStore::Found> LedgerStore::read(LedgerId id, EntryId entry, ledger::F
     Result<Bytes> bytes = co_await read_entry(ledger, entry);
     if (bytes) co_return Found{Status::kOk, std::move(*bytes)};
     if (bytes.error().is(ErrorCode::kNotFound)) co_return Found{is_unsure(*ledger) ? Status::kIo : Status::kNoEntry};
-    if (options_.mutations.damage_is_absence) co_return Found{Status::kNoEntry};
+    if (MR_MUTANT("bookie.damage_is_absence")) co_return Found{Status::kNoEntry};
     co_return Found{refuse(Status::kIo, id, bytes.error().detail())};
 }
 
@@ -479,7 +479,7 @@ std::uint64_t LedgerStore::loss_epoch() const {
 }
 
 bool LedgerStore::is_unsure(const Ledger& ledger) const {
-    if (options_.mutations.damage_is_absence) return false;
+    if (MR_MUTANT("bookie.damage_is_absence")) return false;
     return ledger.state.lost_entries || (ledger.state.loss_epoch != loss_epoch() && is_distrusted());
 }
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/bookie/ledger_store.h"
 #include "segmentstore/log/journal/journal_impl.h"
@@ -207,7 +208,7 @@ Task<Result<void>> LedgerStore::move_out(LedgerPtr ledger, std::uint64_t file_se
         MR_CO_TRY_VOID(co_await copy_forward(ledger, std::move(step)));
     }
     ledger->first_needed = std::max(ledger->first_needed, end);
-    if (options_.mutations.compaction_drops_fence) ledger->state.fenced = false;
+    if (MR_MUTANT("bookie.compaction_drops_fence")) ledger->state.fenced = false;
     co_return co_await store_state(ledger);
 }
 

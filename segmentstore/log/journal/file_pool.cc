@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/journal/journal_variant.h"
 
@@ -53,7 +54,7 @@ FileHeader FilePool::new_header(std::uint64_t file_bytes, std::uint64_t previous
 
 Task<Result<std::unique_ptr<File>>> FilePool::make(FileHeader header, FillPace& pace) {
     return make_journal_file(runtime_, options_.directory, header, format_version_, pace,
-                             !options_.mutations.skip_directory_sync);
+                             !MR_MUTANT("journal.skip_directory_sync"));
 }
 
 Task<Result<FilePool::NewFile>> FilePool::make_first(std::uint64_t least_bytes, std::uint64_t previous_seq,

@@ -7,6 +7,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/runtime/assert_on.h"
+#include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/journal/journal_impl.h"
 #include "segmentstore/log/journal/single_log.h"
@@ -52,7 +53,7 @@ JournalImpl::JournalImpl(Runtime runtime, JournalOptions options, JournalVariant
       variant_{std::move(variant)},
       entry_bytes_max_{std::min<std::size_t>(variant_.entry_bytes_max, options_.file_bytes / 4)},
       batch_bytes_max_{std::min<std::size_t>(options_.batch_bytes_max, options_.file_bytes / 4)},
-      reader_{runtime_, options_.directory, !options_.mutations.skip_record_checksum},
+      reader_{runtime_, options_.directory, !MR_MUTANT("journal.skip_record_checksum")},
       files_{runtime_,
              options_,
              variant_.format_version,
@@ -65,7 +66,7 @@ JournalImpl::JournalImpl(Runtime runtime, JournalOptions options, JournalVariant
 Task<Result<void>> JournalImpl::recover_and_start() {
     MR_CO_TRY_VOID(check_options(options_));
     MR_CO_TRY_VOID(co_await runtime_.disk.create_directories(options_.directory));
-    MR_CO_TRY(Recovered recovered, co_await recover(runtime_, options_.directory, options_.mutations, variant_));
+    MR_CO_TRY(Recovered recovered, co_await recover(runtime_, options_.directory, variant_));
     MR_CO_TRY_VOID(check_store(recovered, options_.store, options_.directory));
     if (recovered.next_file_seq > UINT32_MAX) co_return Error{ErrorCode::kInternal, "journal file numbers are used up"};
     if (recovered.store) {
@@ -285,7 +286,7 @@ Task<void> JournalImpl::commit_some() {
     active_.previous_crc = header.header_crc;
     const MonotonicTime began = runtime_.clock.now();
 
-    const bool ahead = options_.mutations.acknowledge_before_sync;
+    const bool ahead = MR_MUTANT("journal.acknowledge_before_sync");
     const bool here = !ahead && variant_.may_sync_here && worth_waiting_here(batch.size(), bytes.size());
     const Result<void> durable = co_await write_batch(bytes, ahead  ? Sync::kNone
                                                              : here ? Sync::kHere

@@ -20,15 +20,6 @@
 
 namespace millrace::log {
 
-// Deliberate defects that check whether the crash tests detect them. Only tests set these flags.
-struct JournalMutations {
-    bool acknowledge_before_sync = false;
-    bool skip_record_checksum = false;
-    bool skip_directory_sync = false;
-    bool trust_unproven_tail = false;    // accept the unproven tail without rewriting it
-    bool retire_before_durable = false;  // release files before their kRetired record is durable
-};
-
 struct JournalOptions {
     std::string directory;
     // The store that the files must belong to. If empty, the journal accepts any store's files, and starts a new
@@ -60,7 +51,6 @@ struct JournalOptions {
     std::function<void(ContainerId log)> on_over_limit = nullptr;
     // Called when room() grows. Both callbacks run on the journal's executor.
     std::function<void()> on_space_freed = nullptr;
-    JournalMutations mutations = {};
 };
 
 class Journal : public Logs {

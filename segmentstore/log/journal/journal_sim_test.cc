@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 
 #include "segmentstore/log/journal/testing/journal_workload.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::log {
@@ -18,15 +19,15 @@ protected:
 };
 
 TEST_P(JournalCrash, KeepsWhatItAcknowledged) {
-    JournalWorkload workload{seed(), {}};
+    JournalWorkload workload{seed()};
     EXPECT_EQ(workload.run(), "");
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, JournalCrash, sim::seeds(20), sim::seed_name);
 
 TEST(JournalWorkloadTest, GivesTheSameEventsForTheSameSeed) {
-    JournalWorkload first{7, {}};
-    JournalWorkload second{7, {}};
+    JournalWorkload first{7};
+    JournalWorkload second{7};
     EXPECT_EQ(first.run(), "");
     EXPECT_EQ(second.run(), "");
     EXPECT_EQ(first.digest(), second.digest());
@@ -35,7 +36,7 @@ TEST(JournalWorkloadTest, GivesTheSameEventsForTheSameSeed) {
 TEST(JournalWorkloadTest, ReachesWhatItIsMeantToReach) {
     std::uint64_t acknowledged = 0, unacknowledged = 0, files = 0, recycled = 0, retirements = 0;
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
-        JournalWorkload workload{seed, {}};
+        JournalWorkload workload{seed};
         EXPECT_EQ(workload.run(), "");
         acknowledged += workload.entries_acknowledged();
         unacknowledged += workload.entries_recovered_unacknowledged();
@@ -51,10 +52,11 @@ TEST(JournalWorkloadTest, ReachesWhatItIsMeantToReach) {
 }
 
 // Returns the first seed that detects the broken journal, or 0 if none does.
-std::uint64_t seed_that_catches(JournalMutations mutations) {
+std::uint64_t seed_that_catches(const char* mistake) {
+    const sim::ScopedMutant mutant{mistake};
     constexpr std::uint64_t kSeedsMax = 300;
     for (std::uint64_t seed = 1; seed <= kSeedsMax; ++seed) {
-        JournalWorkload workload{seed, mutations};
+        JournalWorkload workload{seed};
         const std::string violation = workload.run();
         if (violation.empty()) continue;
         std::fprintf(stderr, "seed %llu: %s\n", static_cast<unsigned long long>(seed), violation.c_str());
@@ -64,23 +66,23 @@ std::uint64_t seed_that_catches(JournalMutations mutations) {
 }
 
 TEST(JournalMutants, AcknowledgingBeforeTheSyncIsCaught) {
-    EXPECT_NE(seed_that_catches({.acknowledge_before_sync = true}), 0u);
+    EXPECT_NE(seed_that_catches("journal.acknowledge_before_sync"), 0u);
 }
 
 TEST(JournalMutants, SkippingTheRecordChecksumIsCaught) {
-    EXPECT_NE(seed_that_catches({.skip_record_checksum = true}), 0u);
+    EXPECT_NE(seed_that_catches("journal.skip_record_checksum"), 0u);
 }
 
 TEST(JournalMutants, SkippingTheDirectorySyncIsCaught) {
-    EXPECT_NE(seed_that_catches({.skip_directory_sync = true}), 0u);
+    EXPECT_NE(seed_that_catches("journal.skip_directory_sync"), 0u);
 }
 
 TEST(JournalMutants, TrustingAnUnprovenTailIsCaught) {
-    EXPECT_NE(seed_that_catches({.trust_unproven_tail = true}), 0u);
+    EXPECT_NE(seed_that_catches("journal.trust_unproven_tail"), 0u);
 }
 
 TEST(JournalMutants, RetiringFilesBeforeItIsDurableIsCaught) {
-    EXPECT_NE(seed_that_catches({.retire_before_durable = true}), 0u);
+    EXPECT_NE(seed_that_catches("journal.retire_before_durable"), 0u);
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/journal/batch_reader.h"
 #include "segmentstore/log/journal/journal_file.h"
@@ -44,8 +45,8 @@ bool is_about_bytes(const Error& error) { return error.is(ErrorCode::kCorrupt); 
 
 class Recovery {
 public:
-    Recovery(Runtime runtime, std::string directory, JournalMutations mutations, JournalVariant variant)
-        : runtime_{runtime}, directory_{std::move(directory)}, mutations_{mutations}, variant_{std::move(variant)} {}
+    Recovery(Runtime runtime, std::string directory, JournalVariant variant)
+        : runtime_{runtime}, directory_{std::move(directory)}, variant_{std::move(variant)} {}
 
     Task<Result<Recovered>> run() {
         MR_CO_TRY_VOID(co_await find_files());
@@ -284,7 +285,7 @@ private:
 
     Task<Result<WholeBatch>> read(FileWindow& window, const FoundFile& found, BatchPlace place) const {
         return read_batch(window, found.header, place,
-                          mutations_.skip_record_checksum ? BodyChecks::kNone : BodyChecks::kTellOfEntries);
+                          MR_MUTANT("journal.skip_record_checksum") ? BodyChecks::kNone : BodyChecks::kTellOfEntries);
     }
 
     // Searches from offset `from` for a batch header whose number exceeds `above` and that proves batch `proves`
@@ -569,7 +570,8 @@ private:
                 hold.records.emplace_back(std::move(kept), static_cast<std::uint32_t>(offset + record.body_at));
             }
             held.push_back(std::move(hold));
-            MR_CO_TRY_VOID(apply_through(mutations_.trust_unproven_tail ? *seq : batch->header.synced_through));
+            MR_CO_TRY_VOID(
+                apply_through(MR_MUTANT("journal.trust_unproven_tail") ? *seq : batch->header.synced_through));
             previous_crc = batch->header.header_crc;
             offset += batch->header.padded_bytes;
         }
@@ -619,7 +621,6 @@ private:
 
     Runtime runtime_;
     std::string directory_;
-    JournalMutations mutations_;
     JournalVariant variant_;
     Recovered out_;
     std::map<std::uint64_t, FoundFile> files_;
@@ -633,9 +634,8 @@ private:
 
 }  // namespace
 
-Task<Result<Recovered>> recover(Runtime runtime, std::string directory, JournalMutations mutations,
-                                JournalVariant variant) {
-    Recovery recovery{runtime, std::move(directory), mutations, std::move(variant)};
+Task<Result<Recovered>> recover(Runtime runtime, std::string directory, JournalVariant variant) {
+    Recovery recovery{runtime, std::move(directory), std::move(variant)};
     co_return co_await recovery.run();
 }
 

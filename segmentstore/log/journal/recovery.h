@@ -65,8 +65,7 @@ struct Recovered {
     std::string salvaged;
 };
 
-Task<Result<Recovered>> recover(Runtime runtime, std::string directory, JournalMutations mutations,
-                                JournalVariant variant = {});
+Task<Result<Recovered>> recover(Runtime runtime, std::string directory, JournalVariant variant = {});
 
 // See JournalOptions::store.
 Result<void> check_store(const Recovered& recovered, const std::optional<StoreUuid>& expected,

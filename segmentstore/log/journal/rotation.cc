@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/journal/journal_impl.h"
 
@@ -272,7 +273,7 @@ void JournalImpl::retire_dead_files() {
     encode_retired(dead, body);
     const std::size_t bytes = body.size();
     Bytes list{std::move(body)};
-    if (options_.mutations.retire_before_durable) {
+    if (MR_MUTANT("journal.retire_before_durable")) {
         dispose_of_retired(list);
         return;
     }

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/runtime/mutant.h"
 
 namespace millrace::ledger {
 
@@ -23,10 +24,9 @@ std::uint64_t payload_bytes(const Entry& entry) {
 
 }  // namespace
 
-LedgerEnd::LedgerEnd(std::size_t members, std::uint32_t ack_quorum, LedgerMutations mutations)
+LedgerEnd::LedgerEnd(std::size_t members, std::uint32_t ack_quorum)
     : members_(members),
-      needed_{std::max<std::size_t>(1, coverage(members, ack_quorum) - (mutations.coverage_low ? 1 : 0))},
-      mutations_{mutations} {}
+      needed_{std::max<std::size_t>(1, coverage(members, ack_quorum) - (MR_MUTANT("ledger.coverage_low") ? 1 : 0))} {}
 
 void LedgerEnd::answered_last(std::size_t member, const Entry& last) {
     members_[member].last = last.id;
@@ -34,7 +34,7 @@ void LedgerEnd::answered_last(std::size_t member, const Entry& last) {
 }
 
 void LedgerEnd::answered_nothing(std::size_t member) {
-    if (!mutations_.no_is_witness) return;
+    if (!MR_MUTANT("ledger.no_is_witness")) return;
     members_[member].last = kNoEntry;
     members_[member].original = true;
 }
@@ -52,7 +52,7 @@ void LedgerEnd::found(const Entry& entry) {
 void LedgerEnd::lacks(std::size_t member, EntryId entry) { members_[member].lacks.insert(entry); }
 
 void LedgerEnd::reconnected(std::size_t member) {
-    if (!mutations_.witness_forever) members_[member] = {};
+    if (!MR_MUTANT("ledger.witness_forever")) members_[member] = {};
 }
 
 bool LedgerEnd::may_have(std::size_t member, EntryId entry) const {

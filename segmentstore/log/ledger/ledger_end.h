@@ -14,14 +14,13 @@
 
 #include "segmentstore/log/ledger/bookie.h"
 #include "segmentstore/log/ledger/ledger_header.h"
-#include "segmentstore/log/ledger/ledger_mutations.h"
 
 namespace millrace::ledger {
 
 class LedgerEnd {
 public:
     // REQUIRES: 0 < ack_quorum <= members.
-    LedgerEnd(std::size_t members, std::uint32_t ack_quorum, LedgerMutations mutations = {});
+    LedgerEnd(std::size_t members, std::uint32_t ack_quorum);
 
     // These record a member's answer to a fencing read: its last entry, or that it has none.
     void answered_last(std::size_t member, const Entry& last);
@@ -73,7 +72,6 @@ private:
 
     std::vector<Member> members_;
     const std::size_t needed_;
-    const LedgerMutations mutations_;
     std::map<EntryId, Entry> found_;
     EntryId highest_ = kNoEntry;
     EntryId base_ = kNoEntry;

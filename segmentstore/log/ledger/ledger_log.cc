@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 
@@ -75,7 +76,7 @@ Task<Result<log::Index>> LedgerLog::append(std::vector<Bytes> body) {
 }
 
 void LedgerLog::send_waiting() {
-    const std::size_t window = context_.options.mutations.window_ignored ? 4 * kWindow : kWindow;
+    const std::size_t window = MR_MUTANT("ledger.window_ignored") ? 4 * kWindow : kWindow;
     while (!waiting_.empty() && sent_.size() < window) {
         const log::Index index{next_.number() + sent_.size()};
         sent_.push_back(std::move(waiting_.front()));
@@ -91,8 +92,8 @@ void LedgerLog::send_waiting() {
 
 void LedgerLog::count_entries() {
     if (is_over() || !current_) return;
-    if (!switching_ || context_.options.mutations.switch_counts_old) {
-        if (context_.options.mutations.ack_out_of_order)
+    if (!switching_ || MR_MUTANT("ledger.switch_counts_old")) {
+        if (MR_MUTANT("ledger.ack_out_of_order"))
             for (std::size_t i = 0; i < sent_.size(); ++i)
                 if (const log::Index index{next_.number() + i}; current_->confirmed(entry_of(index)))
                     sent_[i]->done.set(index);
@@ -173,7 +174,7 @@ Task<Result<void>> LedgerLog::confirm_ownership() {
 Task<bool> LedgerLog::proven_by_bookies(log::Index sent_before, MonotonicTime latest) {
     Clock& clock = context_.runtime.clock;
     while (!is_over() && clock.now() < latest) {
-        if (switching_ && !context_.options.mutations.proof_in_switch) {
+        if (switching_ && !MR_MUTANT("ledger.proof_in_switch")) {
             MR_PROBE("ledger.proof_waits_for_switch");
             co_await changed_.wait_until(clock, latest);
             continue;
@@ -181,7 +182,7 @@ Task<bool> LedgerLog::proven_by_bookies(log::Index sent_before, MonotonicTime la
         const WriterPtr ledger = current_;
         const std::uint64_t switches = switches_;
         const std::shared_ptr<LedgerWriter::Proof> proof = ledger->prove();
-        const auto is_valid = [&] { return switches == switches_ || context_.options.mutations.proof_in_switch; };
+        const auto is_valid = [&] { return switches == switches_ || MR_MUTANT("ledger.proof_in_switch"); };
         while (!is_over() && clock.now() < latest && is_valid()) {
             // A committed entry that was sent after the call began is also proof.
             if (next_ > sent_before || ledger->proven(*proof)) co_return true;

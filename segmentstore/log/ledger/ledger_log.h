@@ -15,7 +15,6 @@
 #include "common/runtime/gate.h"
 #include "segmentstore/log/ledger/copy_audit.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
-#include "segmentstore/log/ledger/ledger_mutations.h"
 #include "segmentstore/log/ledger/ledger_reader.h"
 #include "segmentstore/log/ledger/ledger_writer.h"
 #include "segmentstore/log/ledger/record_keeper.h"

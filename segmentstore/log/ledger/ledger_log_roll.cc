@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/ledger/ledger_log.h"
@@ -44,7 +45,7 @@ LedgerLog::WriterPtr LedgerLog::make_writer(const LedgerRun& run) {
                                 .fenced = [this] { ledger_fenced(); },
                                 .still_owner = [this] { return still_owner(); }};
     return std::make_shared<LedgerWriter>(context_.runtime.clock, context_.watch, context_.options.cluster, id_, run,
-                                          std::move(events), context_.options.mutations);
+                                          std::move(events));
 }
 
 Task<Result<void>> LedgerLog::begin_ledger(bool is_prepared) {
@@ -88,7 +89,7 @@ Task<bool> LedgerLog::copy_forward(std::vector<Entry> entries) {
             if (!writer->confirmed(entry)) return false;
         return true;
     };
-    while (!is_over() && !all_confirmed() && !context_.options.mutations.copy_not_awaited) {
+    while (!is_over() && !all_confirmed() && !MR_MUTANT("ledger.copy_not_awaited")) {
         if (writer->gone(context_.options.member_patience).size() > spare) co_return false;
         co_await changed_.wait_until(clock, clock.now() + kLook);
     }
@@ -104,8 +105,8 @@ Task<Result<void>> LedgerLog::recover() {
     gate_.spawn(context_.runtime.executor, [this, begun]() -> Task<void> { begun->set(co_await begin_ledger(true)); });
     if (keeper_->record().has_current()) {
         const LedgerRun old = keeper_->record().ledgers.back();
-        tail_ = std::make_shared<TailReader>(context_.runtime.clock, context_.watch, context_.options.cluster, id_, old,
-                                             context_.options.mutations);
+        tail_ =
+            std::make_shared<TailReader>(context_.runtime.clock, context_.watch, context_.options.cluster, id_, old);
         gate_.spawn(context_.runtime.executor, [this] { return end_if_overtaken(); });
         Result<LedgerTail> read = co_await tail_->read();
         if (!read) co_return is_over() ? closed_error() : read.error();

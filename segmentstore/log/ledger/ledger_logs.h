@@ -13,7 +13,6 @@
 
 #include "common/runtime/runtime.h"
 #include "segmentstore/log/ledger/bookie.h"
-#include "segmentstore/log/ledger/ledger_mutations.h"
 #include "segmentstore/log/ledger/log_record.h"
 #include "segmentstore/log/logs.h"
 
@@ -34,7 +33,6 @@ struct LedgerLogsOptions {
     std::function<Task<Result<void>>(ContainerId log)> may_claim = nullptr;
     // Called after may_claim, once enough bookies answer. It may wait for the present owner. Errors as may_claim.
     std::function<Task<Result<void>>(ContainerId log)> await_release = nullptr;
-    LedgerMutations mutations = {};
 };
 
 class LedgerLogs : public log::Logs {

@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "segmentstore/log/ledger/testing/log_process.h"
+#include "tests/sim/scoped_mutant.h"
 
 namespace millrace::ledger {
 namespace {
@@ -21,9 +22,8 @@ const std::vector<BookieId> kBookieNames{"b1:1", "b2:1", "b3:1", "b4:1", "b5:1"}
 
 class Coincidence {
 public:
-    explicit Coincidence(LedgerMutations mutations) {
+    Coincidence() {
         options_.cluster = "c1";
-        options_.mutations = mutations;
         for (const BookieId& name : kBookieNames)
             bookies_.push_back(std::make_shared<FakeBookie>(name, world_.clock(), world_.fork_seed()));
         for (const std::size_t spare : {3, 4}) bookies_[spare]->stop();
@@ -94,8 +94,8 @@ public:
 
 // The index that the successor gives to its first entry, when b2 comes back only after a while: 11, unless entries are
 // lost.
-std::uint64_t next_after(LedgerMutations mutations, const std::function<void(Coincidence&, LogProcess&)>& meanwhile) {
-    Coincidence play{mutations};
+std::uint64_t next_after(const std::function<void(Coincidence&, LogProcess&)>& meanwhile) {
+    Coincidence play;
     play.die_with_a_lagging_member();
     LogProcess& successor = *play.start();
     meanwhile(play, successor);
@@ -111,14 +111,16 @@ TEST(LedgerRules, AnEmptyDiskIsNoWitness) {
         play.bookies_[0]->lose_disk();
         play.reach(successor, {"b1:1", "b3:1"});
     };
-    EXPECT_EQ(next_after({}, empty_disk), 11u);
-    EXPECT_LT(next_after({.no_is_witness = true}, empty_disk), 11u);
+    EXPECT_EQ(next_after(empty_disk), 11u);
+    const sim::ScopedMutant mutant{"ledger.no_is_witness"};
+    EXPECT_LT(next_after(empty_disk), 11u);
 }
 
 TEST(LedgerRules, OneWitnessOfThreeIsTooFew) {
     const auto one_answers = [](Coincidence& play, LogProcess& successor) { play.reach(successor, {"b3:1"}); };
-    EXPECT_EQ(next_after({}, one_answers), 11u);
-    EXPECT_LT(next_after({.coverage_low = true}, one_answers), 11u);
+    EXPECT_EQ(next_after(one_answers), 11u);
+    const sim::ScopedMutant mutant{"ledger.coverage_low"};
+    EXPECT_LT(next_after(one_answers), 11u);
 }
 
 TEST(LedgerRules, AWitnessIsOneAsLongAsItsConnectionLasts) {
@@ -128,13 +130,14 @@ TEST(LedgerRules, AWitnessIsOneAsLongAsItsConnectionLasts) {
         play.bookies_[0]->lose_disk();
         play.reach(successor, {"b1:1", "b3:1"});
     };
-    EXPECT_EQ(next_after({}, disk_replaced), 11u);
-    EXPECT_LT(next_after({.witness_forever = true}, disk_replaced), 11u);
+    EXPECT_EQ(next_after(disk_replaced), 11u);
+    const sim::ScopedMutant mutant{"ledger.witness_forever"};
+    EXPECT_LT(next_after(disk_replaced), 11u);
 }
 
 // The successor has fenced b1 and b2. Then b1 gets a new disk, which knows no fence, and the old owner finds it and b3.
-bool old_owner_writes(LedgerMutations mutations) {
-    Coincidence play{mutations};
+bool old_owner_writes() {
+    Coincidence play;
     EXPECT_TRUE(play.append(*play.owner_));
     LogProcess& successor = *play.start();
     play.reach(successor, {"b1:1", "b2:1"});
@@ -145,8 +148,9 @@ bool old_owner_writes(LedgerMutations mutations) {
 }
 
 TEST(LedgerRules, AMemberIsCheckedBeforeItCountsAgain) {
-    EXPECT_FALSE(old_owner_writes({}));
-    EXPECT_TRUE(old_owner_writes({.no_check = true}));
+    EXPECT_FALSE(old_owner_writes());
+    const sim::ScopedMutant mutant{"ledger.no_check"};
+    EXPECT_TRUE(old_owner_writes());
 }
 
 }  // namespace

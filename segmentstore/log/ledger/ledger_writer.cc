@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 
@@ -23,14 +24,13 @@ constexpr std::uint32_t member_bit(std::size_t member) { return 1u << member; }
 }  // namespace
 
 LedgerWriter::LedgerWriter(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run,
-                           Events events, LedgerMutations mutations)
+                           Events events)
     : clock_{clock},
       watch_{watch},
       cluster_{std::move(cluster)},
       log_{log},
       run_{std::move(run)},
-      events_{std::move(events)},
-      mutations_{mutations} {
+      events_{std::move(events)} {
     MR_CHECK(!run_.members.empty() && run_.members.size() <= 32);
     MR_CHECK(run_.ack_quorum > 0 && run_.ack_quorum <= run_.members.size());
     for (const BookieId& bookie : run_.members) {
@@ -98,7 +98,7 @@ Task<void> LedgerWriter::connect_loop(std::size_t member) {
         if (is_over()) break;
         if (connected) {
             // The bookie may have restarted and lost a fence or its disk, so verify the entries that it confirmed.
-            const bool must_check = m.newest != kNoEntry && !mutations_.no_check;
+            const bool must_check = m.newest != kNoEntry && !MR_MUTANT("ledger.no_check");
             const Check outcome = must_check ? co_await check(member, *connected) : Check::kPassed;
             if (is_over()) break;
             if (outcome == Check::kPassed && (*connected)->is_open()) {
@@ -211,7 +211,7 @@ Task<void> LedgerWriter::add_to(std::size_t member, ConnectionPtr connection, En
     if (proof) proof->members |= member_bit(member);
     if (!ready_ && first_kept_ == kHeaderEntry) {
         const std::uint32_t both = at(kHeaderEntry).members & at(kMarkEntry).members;
-        ready_ = both == all_ || (mutations_.header_on_quorum && is_quorum(both));
+        ready_ = both == all_ || (MR_MUTANT("ledger.header_on_quorum") && is_quorum(both));
     }
     forget_complete();
     send(member);

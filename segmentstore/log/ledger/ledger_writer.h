@@ -16,7 +16,6 @@
 #include "common/runtime/signal.h"
 #include "segmentstore/log/ledger/bookie_watch.h"
 #include "segmentstore/log/ledger/ledger_header.h"
-#include "segmentstore/log/ledger/ledger_mutations.h"
 #include "segmentstore/log/ledger/log_record.h"
 
 namespace millrace::ledger {
@@ -40,8 +39,7 @@ public:
     };
 
     // `watch` must outlive the writer.
-    LedgerWriter(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run, Events events,
-                 LedgerMutations mutations = {});
+    LedgerWriter(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run, Events events);
 
     // Connects to the members and sends the header.
     void start();
@@ -128,7 +126,6 @@ private:
     const ContainerId log_;
     const LedgerRun run_;
     Events events_;
-    const LedgerMutations mutations_;
     std::vector<Member> members_;
     std::uint32_t all_ = 0;  // a bit for each member
     // The entries that some member may still lack, and always the newest one.

@@ -4,10 +4,12 @@
 // LedgersWorkload by seed. The checker itself is tried on logs with one rule broken.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstdlib>
 
 #include "common/telemetry/log.h"
 #include "segmentstore/log/ledger/testing/ledgers_workload.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::ledger {
@@ -31,7 +33,7 @@ INSTANTIATE_TEST_SUITE_P(Seeds, Ledgers, sim::seeds(60), sim::seed_name);
 class LedgersOverFrames : public sim::SeededTest {};
 
 TEST_P(LedgersOverFrames, KeepWhatTheyAcknowledged) {
-    LedgersWorkload workload{seed(), {}, testing::Wire::kFrames};
+    LedgersWorkload workload{seed(), testing::Wire::kFrames};
     EXPECT_EQ(workload.run(), "");
 }
 
@@ -76,35 +78,30 @@ TEST(LedgersWorkloadTest, ReachesWhatItIsMeantToReach) {
     EXPECT_GT(sum.truncations, 50u);
 }
 
-// Each mistake by name, as docs/internals/decisions/ledger.md lists them.
-struct Mistake {
-    const char* name;
-    LedgerMutations mutations;
-};
-const Mistake kLedgerMistakes[] = {
-    {"no-is-witness", {.no_is_witness = true}},       {"witness-forever", {.witness_forever = true}},
-    {"coverage-low", {.coverage_low = true}},         {"no-check", {.no_check = true}},
-    {"header-on-quorum", {.header_on_quorum = true}}, {"window-ignored", {.window_ignored = true}},
-    {"copy-not-awaited", {.copy_not_awaited = true}}, {"switch-counts-old", {.switch_counts_old = true}},
-    {"proof-in-switch", {.proof_in_switch = true}},   {"ack-out-of-order", {.ack_out_of_order = true}},
+// The mistakes, named as in docs/internals/decisions/ledger.md.
+constexpr const char* kLedgerMistakes[] = {
+    "no-is-witness",  "witness-forever",  "coverage-low",      "no-check",        "header-on-quorum",
+    "window-ignored", "copy-not-awaited", "switch-counts-old", "proof-in-switch", "ack-out-of-order",
 };
 
 // MILLRACE_MISTAKE=name, or "all", looks for the first seed that shows it among MILLRACE_SEEDS.
 TEST(LedgersMutants, AreCaught) {
     const char* const wanted = std::getenv("MILLRACE_MISTAKE");
     const std::uint64_t seeds = sim::number_from_environment("MILLRACE_SEEDS", 300);
-    for (const Mistake& mistake : kLedgerMistakes) {
-        if (wanted == nullptr || (std::string_view{wanted} != "all" && std::string_view{wanted} != mistake.name))
-            continue;
+    for (const char* const mistake : kLedgerMistakes) {
+        if (wanted == nullptr || (std::string_view{wanted} != "all" && std::string_view{wanted} != mistake)) continue;
+        std::string name = std::string{"ledger."} + mistake;
+        std::ranges::replace(name, '-', '_');
+        const sim::ScopedMutant mutant{name};
         std::string found = "none of " + std::to_string(seeds);
         for (std::uint64_t seed = 1; seed <= seeds; ++seed) {
-            LedgersWorkload workload{seed, mistake.mutations};
+            LedgersWorkload workload{seed};
             const std::string violation = workload.run();
             if (violation.empty()) continue;
             found = "seed " + std::to_string(seed) + ": " + violation;
             break;
         }
-        std::fprintf(stderr, "%s: %s\n", mistake.name, found.c_str());
+        std::fprintf(stderr, "%s: %s\n", mistake, found.c_str());
     }
 }
 

@@ -13,14 +13,13 @@ namespace {
 constexpr std::chrono::milliseconds kTailRetry{100};
 }
 
-TailReader::TailReader(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run,
-                       LedgerMutations mutations)
+TailReader::TailReader(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run)
     : clock_{clock},
       watch_{watch},
       cluster_{std::move(cluster)},
       log_{log},
       run_{std::move(run)},
-      end_{run_.members.size(), run_.ack_quorum, mutations} {
+      end_{run_.members.size(), run_.ack_quorum} {
     for (const BookieId& bookie : run_.members) {
         members_.push_back({.id = bookie});
         watch_.know(bookie);

@@ -28,8 +28,7 @@ struct LedgerTail {
 class TailReader : public std::enable_shared_from_this<TailReader> {
 public:
     // `watch` must outlive the reader.
-    TailReader(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run,
-               LedgerMutations mutations = {});
+    TailReader(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run);
 
     // Call it once. It waits for as long as too few members answer. Errors: kClosed, after stop().
     Task<Result<LedgerTail>> read();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/runtime/mutant.h"
 
 namespace millrace::log {
 
@@ -15,8 +16,7 @@ Error shared_log_fenced(Fate fate) { return {ErrorCode::kFenced, "the log was ta
 
 }  // namespace
 
-SharedLog::SharedLog(std::uint64_t seed, SharedLogFaults faults, SharedLogMutations mutations)
-    : random_{seed}, faults_{faults}, mutations_{mutations} {}
+SharedLog::SharedLog(std::uint64_t seed, SharedLogFaults faults) : random_{seed}, faults_{faults} {}
 
 void SharedLog::heal() { faults_ = {.delay_max = faults_.delay_max}; }
 
@@ -139,7 +139,7 @@ Result<Index> SharedLogOwner::answer(const Append& append) {
             failed_ = true;
             return shared_log_fenced(Fate::kUnknown);
         case State::kFenced:
-            if (log_.mutations_.forget_promise) {
+            if (MR_MUTANT("shared_log.forget_promise")) {
                 next_ = millrace::next(next_);
                 return Index{next_.number() - 1};
             }

@@ -3,7 +3,7 @@
 // An in-memory log that several owners share in tests. It is as hostile as the contract of DurableLog allows. A
 // takeover may happen while the owner is running, paused or dead. Any prefix of the appends in flight survives it,
 // whatever errors their owner gets. Truncation is atomic. Every call has a delay in both directions. Correct code
-// survives all of this, unless SharedLogMutations are set.
+// survives all of this.
 // Thread rule: one thread. Lifetime: the log outlives its owners, whose close() must complete before their destruction.
 #pragma once
 
@@ -30,16 +30,11 @@ struct SharedLogFaults {
     std::uint64_t no_space_in = 0;          // refuses an append, along with all appends in flight
 };
 
-// Deliberate violations of the log's contract. Tests use them to check that the violations are detected.
-struct SharedLogMutations {
-    bool forget_promise = false;  // appends of a fenced owner are acknowledged
-};
-
 class SharedLogOwner;
 
 class SharedLog {
 public:
-    SharedLog(std::uint64_t seed, SharedLogFaults faults, SharedLogMutations mutations = {});
+    SharedLog(std::uint64_t seed, SharedLogFaults faults);
 
     // Fences the owner and decides the fate of its appends in flight. All calls of the new owner wait on `clock`.
     // kFenced: another takeover came first.
@@ -74,7 +69,6 @@ private:
 
     SeededRandom random_;
     SharedLogFaults faults_;
-    const SharedLogMutations mutations_;
     OwnerEpoch epoch_;  // the promised epoch; lower ones cannot append, truncate or confirm
     Index first_{1};
     std::deque<Bytes> entries_;  // the entries from index first_ on

@@ -7,6 +7,7 @@
 #include <gtest/gtest.h>
 
 #include "tests/endtoend/groups/group_world.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::testing {
@@ -168,19 +169,20 @@ TEST_P(GroupSim, DeliversEveryEventWithKeysInOrder) {
 
 INSTANTIATE_TEST_SUITE_P(Seeds, GroupSim, sim::seeds(30), sim::seed_name);
 
-bool chaos_finds(const std::string& symptom, client::ClientMutations mutations) {
+bool chaos_finds(const std::string& symptom, const char* mistake) {
+    const sim::ScopedMutant mutant{mistake};
     for (std::uint64_t seed = 1; seed <= 200; ++seed) {
-        if (GroupChaos{seed, mutations}.find_violation().find(symptom) != std::string::npos) return true;
+        if (GroupChaos{seed}.find_violation().find(symptom) != std::string::npos) return true;
     }
     return false;
 }
 
 TEST(GroupSimMutants, StartingAMergedSegmentEarlyIsCaught) {
-    EXPECT_TRUE(chaos_finds("overtook", {.begin_successors_early = true}));
+    EXPECT_TRUE(chaos_finds("overtook", "client.begin_successors_early"));
 }
 
 TEST(GroupSimMutants, ReadingAfterTheLeaseIsCaught) {
-    EXPECT_TRUE(chaos_finds("repeated", {.ignore_group_lease = true}));
+    EXPECT_TRUE(chaos_finds("repeated", "client.ignore_group_lease"));
 }
 
 }  // namespace

@@ -8,8 +8,7 @@ namespace millrace::testing {
 
 using namespace std::chrono_literals;
 
-ClientProcess::ClientProcess(sim::World& world, SimServers& servers, const std::string& host,
-                             client::ClientMutations mutations)
+ClientProcess::ClientProcess(sim::World& world, SimServers& servers, const std::string& host)
     : node{world.add_node(host)},
       network{node.runtime().network, node.runtime().clock, world.fork_seed(), servers.shared_reply_faults()},
       rpc{world, node, servers.shared_rpc_faults()},
@@ -17,14 +16,12 @@ ClientProcess::ClientProcess(sim::World& world, SimServers& servers, const std::
            {node.runtime().executor, std::this_thread::get_id()},
            rpc,
            servers.controllers(),
-           {.connect = 10s},
-           mutations} {}
+           {.connect = 10s}} {}
 
-GroupWorld::GroupWorld(std::uint64_t seed, client::ClientMutations mutations)
+GroupWorld::GroupWorld(std::uint64_t seed)
     : world{seed},
       cluster{world, {.one_machine = seed % 2 == 1, .seed = seed}, history},
-      operator_process{world, cluster, "operator", {}},
-      mutations_{mutations} {
+      operator_process{world, cluster, "operator"} {
     log_line::set_level(log_line::Level::kError);
     cluster.start();
     MR_CHECK(world.run_until([this] { return cluster.serving(); }, 1min));
@@ -73,7 +70,7 @@ Task<Result<void>> GroupWorld::scale(StreamName stream, std::size_t first, std::
 }
 
 GroupApp& GroupWorld::start_reader(GroupReaderOptions options) {
-    GroupApp& app = apps.emplace_back(world, cluster, "reader" + std::to_string(apps.size()), mutations_);
+    GroupApp& app = apps.emplace_back(world, cluster, "reader" + std::to_string(apps.size()));
     app.session = &sessions.emplace_back();
     world.spawn_on(app.node, [this, &app, options]() -> Task<void> {
         const auto done = co_await read(app, options);

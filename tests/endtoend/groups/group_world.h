@@ -20,7 +20,7 @@ inline const StreamName kFirst{"s", "a"};
 inline const StreamName kSecond{"s", "b"};
 
 struct ClientProcess {
-    ClientProcess(sim::World& world, SimServers& servers, const std::string& host, client::ClientMutations mutations);
+    ClientProcess(sim::World& world, SimServers& servers, const std::string& host);
 
     sim::Node& node;
     NetworkWithReplyFaults network;
@@ -60,7 +60,7 @@ struct GroupApp : ClientProcess {
 
 class GroupWorld {
 public:
-    explicit GroupWorld(std::uint64_t seed = 1, client::ClientMutations mutations = {});
+    explicit GroupWorld(std::uint64_t seed = 1);
     ~GroupWorld();
 
     template <class T>
@@ -114,7 +114,6 @@ private:
     void take(GroupApp& app, const GroupReader::Next& next);
     void flush(GroupApp& app);
 
-    const client::ClientMutations mutations_;
     std::map<std::string, int> sequences_;
     std::map<EventId, Delivery> delivered_;
     std::vector<Delivery> repeated_;

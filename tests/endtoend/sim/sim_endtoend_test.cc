@@ -9,6 +9,7 @@
 
 #include "common/telemetry/log.h"
 #include "tests/endtoend/sim/stream_workload.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::testing {
@@ -106,9 +107,10 @@ TEST(SimEndToEndRun, MeetsWhatItIsThereFor) {
 }
 
 // The first seed that finds a violation, or 0.
-std::uint64_t seed_that_catches_client(client::ClientMutations mutations) {
+std::uint64_t seed_that_catches_client(const char* mistake) {
+    const sim::ScopedMutant mutant{mistake};
     for (std::uint64_t seed = 1; seed <= 300; ++seed) {
-        StreamWorkload workload{seed, {.plan = {}, .mutations = mutations}};
+        StreamWorkload workload{seed};
         const std::string violation = workload.run();
         if (violation.empty()) continue;
         std::fprintf(stderr, "seed %llu: %s\n", static_cast<unsigned long long>(seed), violation.c_str());
@@ -118,23 +120,23 @@ std::uint64_t seed_that_catches_client(client::ClientMutations mutations) {
 }
 
 TEST(SimEndToEndMutants, ResendingWithoutAskingIsCaught) {
-    EXPECT_NE(seed_that_catches_client({.resend_without_asking = true}), 0u);
+    EXPECT_NE(seed_that_catches_client("client.resend_without_asking"), 0u);
 }
 
 TEST(SimEndToEndMutants, AcknowledgingWhatWasOnlySentIsCaught) {
-    EXPECT_NE(seed_that_catches_client({.acknowledge_when_sent = true}), 0u);
+    EXPECT_NE(seed_that_catches_client("client.acknowledge_when_sent"), 0u);
 }
 
 TEST(SimEndToEndMutants, ForgettingTheOrderOnASplitIsCaught) {
-    EXPECT_NE(seed_that_catches_client({.forget_order_on_split = true}), 0u);
+    EXPECT_NE(seed_that_catches_client("client.forget_order_on_split"), 0u);
 }
 
 TEST(SimEndToEndMutants, BeginningSuccessorsEarlyIsCaught) {
-    EXPECT_NE(seed_that_catches_client({.begin_successors_early = true}), 0u);
+    EXPECT_NE(seed_that_catches_client("client.begin_successors_early"), 0u);
 }
 
 TEST(SimEndToEndMutants, ForgettingSegmentsEarlyIsCaught) {
-    EXPECT_NE(seed_that_catches_client({.forget_segments_early = true}), 0u);
+    EXPECT_NE(seed_that_catches_client("client.forget_segments_early"), 0u);
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 
 #include "common/telemetry/log.h"
 #include "tests/endtoend/sim/stream_workload.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::testing {
@@ -20,7 +21,7 @@ const bool kLogsLittle = [] {
     return true;
 }();
 
-const StreamWorkload::Options kOnNodes{.plan = {}, .mutations = {}, .on_nodes = true};
+const StreamWorkload::Options kOnNodes{.plan = {}, .on_nodes = true};
 
 class SimClusterOfNodes : public sim::SeededTest {};
 
@@ -56,8 +57,9 @@ TEST(SimClusterOfNodesRun, ReachesFailovers) {
 }
 
 // Whether one of the first seeds reports a violation.
-bool is_caught(StreamWorkload::Options options) {
-    options.on_nodes = true;
+bool is_caught(const char* mistake, std::optional<sim::FaultPlan> plan = std::nullopt) {
+    const sim::ScopedMutant mutant{mistake};
+    const StreamWorkload::Options options{.plan = plan, .on_nodes = true, .only_built_in_bookies = true};
     for (std::uint64_t seed = 1; seed <= 300; ++seed) {
         const std::string violation = StreamWorkload{seed, options}.run();
         if (violation.empty()) continue;
@@ -68,21 +70,15 @@ bool is_caught(StreamWorkload::Options options) {
 }
 
 TEST(SimClusterMutants, AcknowledgingBeforeTheSyncIsCaught) {
-    EXPECT_TRUE(is_caught({.plan = sim::FaultPlan::only({sim::Fault::kDiskSlow}),
-                           .mutations = {},
-                           .bookie_mutations = {{.acknowledge_before_sync = true}}}));
+    EXPECT_TRUE(is_caught("journal.acknowledge_before_sync", sim::FaultPlan::only({sim::Fault::kDiskSlow})));
 }
 
-TEST(SimClusterMutants, ForgettingAFenceIsCaught) {
-    EXPECT_TRUE(is_caught({.plan = {}, .mutations = {}, .bookie_mutations = {{.fence_in_memory_only = true}}}));
-}
+TEST(SimClusterMutants, ForgettingAFenceIsCaught) { EXPECT_TRUE(is_caught("bookie.fence_in_memory_only")); }
 
-TEST(SimClusterMutants, CollectingWhatARecordLacksIsCaught) {
-    EXPECT_TRUE(is_caught({.plan = {}, .mutations = {}, .collector_mutations = {{.absence_is_evidence = true}}}));
-}
+TEST(SimClusterMutants, CollectingWhatARecordLacksIsCaught) { EXPECT_TRUE(is_caught("collector.absence_is_evidence")); }
 
 TEST(SimClusterMutants, CollectingALedgerThatHasOnlyEndedIsCaught) {
-    EXPECT_TRUE(is_caught({.plan = {}, .mutations = {}, .collector_mutations = {{.keeps_only_current = true}}}));
+    EXPECT_TRUE(is_caught("collector.keeps_only_current"));
 }
 
 }  // namespace

@@ -196,9 +196,7 @@ std::unique_ptr<SimServers> StreamWorkload::make_nodes() {
     options.ledger_bytes_max = 16u * 1024 << random_.between(0, 8);
     options.checks_promises = true;
     options.log = cluster::LogKind::kBuiltIn;
-    options.bookie.store.mutations = options_.bookie_mutations.value_or(bookie::BookieMutations{});
-    options.bookie.collector.mutations = options_.collector_mutations.value_or(cli::CollectorMutations{});
-    if (!options_.bookie_mutations && !options_.collector_mutations && random_.one_in(2)) {
+    if (!options_.only_built_in_bookies && random_.one_in(2)) {
         options.log = static_cast<cluster::LogKind>(random_.between(0, 3));
         options.changes_log = random_.one_in(2);
     }
@@ -276,7 +274,7 @@ std::string StreamWorkload::set_up() {
     // Repeated kills can keep all nodes of a cluster down for more than a minute.
     client_ = std::make_unique<client::ClientCore>(
         runtime_, client::Home{runtime_.executor, std::this_thread::get_id()}, rpc_, cluster_->controllers(),
-        client::Timeouts{.connect = options_.on_nodes ? 10min : 1min, .retry = 0s}, options_.mutations);
+        client::Timeouts{.connect = options_.on_nodes ? 10min : 1min, .retry = 0s});
     admin_ = std::make_unique<client::StreamAdmin>(*client_);
     const Result<void> made = world_.run([this] { return make_stream(); });
     if (!made) return "making a stream: " + made.error().to_string();

@@ -16,7 +16,6 @@
 #include <string>
 #include <vector>
 
-#include "cli/node/ledger_collector.h"
 #include "client/client_core.h"
 #include "client/streams/stream_admin.h"
 #include "client/writer/writer_core.h"
@@ -34,12 +33,10 @@ public:
         std::optional<sim::FaultPlan> plan;  // else by seed
         bool rpc_faults = true;              // by seed
         bool reply_faults = true;            // by seed
-        client::ClientMutations mutations;
-        bool on_nodes = false;      // a cluster of three to five nodes instead of one store
-        bool transactions = false;  // transactional writers join the others
-        // With nodes. Either kind of mutation makes every seed use the built-in bookies.
-        std::optional<bookie::BookieMutations> bookie_mutations = {};
-        std::optional<cli::CollectorMutations> collector_mutations = {};
+        bool on_nodes = false;               // a cluster of three to five nodes instead of one store
+        bool transactions = false;           // transactional writers join the others
+        // With nodes. Otherwise the seed chooses the kind of bookies.
+        bool only_built_in_bookies = false;
     };
 
     explicit StreamWorkload(std::uint64_t seed) : StreamWorkload(seed, Options{}) {}

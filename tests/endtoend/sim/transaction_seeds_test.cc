@@ -19,7 +19,7 @@ class SimTransactions : public sim::SeededTest {
 protected:
     void run(bool on_nodes) {
         if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
-        StreamWorkload workload{seed(), {.plan = {}, .mutations = {}, .on_nodes = on_nodes, .transactions = true}};
+        StreamWorkload workload{seed(), {.plan = {}, .on_nodes = on_nodes, .transactions = true}};
         EXPECT_EQ(workload.run(), "");
         expect_error_lines("process is dead");
         if (!workload.disks_fail()) return;
@@ -38,7 +38,7 @@ TEST(SimTransactionsRun, ReachesRollsExpiriesAndRetries) {
     for (const auto* counter : {&metrics.committed, &metrics.rolls, &metrics.expired, &metrics.failures})
         missing.emplace_back(counter, counter->value());
     for (std::uint64_t seed = 1; seed <= 30 && !missing.empty(); ++seed) {
-        EXPECT_EQ((StreamWorkload{seed, {.plan = {}, .mutations = {}, .transactions = true}}.run()), "") << seed;
+        EXPECT_EQ((StreamWorkload{seed, {.plan = {}, .transactions = true}}.run()), "") << seed;
         std::erase_if(missing, [](const auto& one) { return one.first->value() > one.second; });
     }
     EXPECT_TRUE(missing.empty());

@@ -21,7 +21,7 @@ ByteBuffer workload_body(std::uint64_t number, std::size_t size) {
     return body;
 }
 
-JournalWorkload::JournalWorkload(std::uint64_t seed, JournalMutations mutations) : world_{seed}, mutations_{mutations} {
+JournalWorkload::JournalWorkload(std::uint64_t seed) : world_{seed} {
     Random& random = world_.random();
     sim::DiskOptions disk;
     disk.tear_bytes = random.one_in(4) ? 512 : 4096;
@@ -70,7 +70,6 @@ JournalOptions JournalWorkload::options() const {
     options.keep_free_bytes = 64 * 1024;
     options.reserve_bytes = reserve_bytes_;
     options.total_bytes_max = quiet_ ? 0 : total_bytes_max_;
-    options.mutations = mutations_;
     return options;
 }
 

@@ -20,7 +20,7 @@ ByteBuffer workload_body(std::uint64_t number, std::size_t size);
 
 class JournalWorkload {
 public:
-    JournalWorkload(std::uint64_t seed, JournalMutations mutations);
+    explicit JournalWorkload(std::uint64_t seed);
     ~JournalWorkload();
 
     // Runs several rounds of crash and recovery, then one without faults. Returns the violation, or an empty string.
@@ -77,7 +77,6 @@ private:
     void bury(LifePtr life);
 
     sim::World world_;
-    JournalMutations mutations_;
     sim::Node* node_ = nullptr;
     std::map<ContainerId, LogModel> logs_;
     std::uint64_t total_bytes_max_ = 0;

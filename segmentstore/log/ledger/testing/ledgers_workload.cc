@@ -57,9 +57,8 @@ public:
     log::Index successor_next;  // the smallest that a successor found
 };
 
-LedgersWorkload::LedgersWorkload(std::uint64_t seed, LedgerMutations mutations, testing::Wire wire)
+LedgersWorkload::LedgersWorkload(std::uint64_t seed, testing::Wire wire)
     : world_{seed},
-      mutations_{mutations},
       wire_{wire},
       ensemble_{world_.executor(), world_.clock(), world_.fork_seed(),
                 metadata::SimulatedOptions::hostile(world_.random(), true)} {
@@ -74,7 +73,6 @@ LedgersWorkload::LedgersWorkload(std::uint64_t seed, LedgerMutations mutations, 
     options_.ledger_bytes_max = random.one_in(2) ? random.between(2'000, 60'000) : 1'000'000;
     options_.ledger_age_max = std::chrono::milliseconds{random.between(100, 20'000)};
     options_.member_patience = std::chrono::milliseconds{random.between(50, 3'000)};
-    options_.mutations = mutations_;
     pace_max_ = random.one_in(4) ? 10'000 : 100'000;
     if (wire_ == testing::Wire::kFrames) serve_bookies();
     world_.enable_rare();

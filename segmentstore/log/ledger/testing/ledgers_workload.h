@@ -30,8 +30,7 @@ namespace millrace::ledger {
 
 class LedgersWorkload {
 public:
-    explicit LedgersWorkload(std::uint64_t seed, LedgerMutations mutations = {},
-                             testing::Wire wire = testing::Wire::kCalls);
+    explicit LedgersWorkload(std::uint64_t seed, testing::Wire wire = testing::Wire::kCalls);
     ~LedgersWorkload();
 
     // The first violation, or nothing.
@@ -94,7 +93,6 @@ private:
     };
 
     sim::World world_;
-    const LedgerMutations mutations_;
     const testing::Wire wire_;
     metadata::SimulatedEnsemble ensemble_;
     std::vector<std::shared_ptr<testing::FakeBookie>> bookies_;
