@@ -8,7 +8,6 @@
 
 #include "cli/wire_stream.h"
 #include "common/wire/event.h"
-#include "common/wire/extension.h"
 
 namespace millrace::cli {
 namespace {
@@ -195,15 +194,6 @@ TEST(WireStream, FindsDamageInAppendBlocks) {
         "0000000000000001 0000000100000000");
     EXPECT_EQ(raw.error, "");
     EXPECT_THAT(raw.lines.at(0), HasSubstr("(holds 0 events in 0 bytes, 3 bytes that are no events)"));
-}
-
-TEST(WireStream, ShowsExtensionFrames) {
-    ByteBuffer bytes;
-    wire::encode_extension(
-        {static_cast<wire::FrameType>(wire::kFirstExtensionCode), true, 3, 2, 7, Bytes::copy_of("body")}, bytes);
-    EXPECT_THAT(checked(bytes).lines.at(0), HasSubstr("code=1297219585 version=3 request_id=7 reply body=<4 bytes>"));
-    bytes.back() ^= std::byte{1};
-    EXPECT_THAT(checked(bytes).error, HasSubstr("checksum does not fit"));
 }
 
 TEST(WireStream, StopsWhenItsLinesCannotBePrinted) {

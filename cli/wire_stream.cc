@@ -7,7 +7,6 @@
 
 #include "cli/command.h"
 #include "common/wire/event.h"
-#include "common/wire/extension.h"
 
 namespace millrace::cli {
 namespace {
@@ -110,27 +109,16 @@ Result<void> WireStream::check_side(wire::FrameType type) const {
 
 Result<void> WireStream::take_frame(ByteView payload, wire::FrameType type) {
     const wire::Frame frame{type, Bytes::copy_of(payload)};
-    std::string name = to_string(type);
-    std::string text;
-    if (is_extension(type)) {
-        const auto extension = wire::decode_extension(frame, UINT16_MAX);
-        if (!extension) return damage(extension.error().detail());
-        name = "Extension";
-        text = "code=" + std::to_string(static_cast<std::int32_t>(type)) +
-               " version=" + std::to_string(extension->version) +
-               " request_id=" + std::to_string(extension->request_id) + (extension->is_reply ? " reply" : "") +
-               " body=<" + counted(extension->body.size(), "byte") + ">";
-    } else {
-        auto message = wire::decode(frame);
-        if (!message && message.error().is(ErrorCode::kUnsupported)) {
-            return damage(name + " is not a type of the protocol; one from docs/protocol/wire.md was expected");
-        }
-        if (!message) return damage(message.error().detail());
-        MR_TRY_VOID(check_side(type));
-        text = wire::describe(*message);
-        MR_TRY(const std::string note, follow_appends(*message));
-        if (!note.empty()) text += "  (" + note + ")";
+    const std::string name = to_string(type);
+    auto message = wire::decode(frame);
+    if (!message && message.error().is(ErrorCode::kUnsupported)) {
+        return damage(name + " is not a type of the protocol; one from docs/protocol/wire.md was expected");
     }
+    if (!message) return damage(message.error().detail());
+    MR_TRY_VOID(check_side(type));
+    std::string text = wire::describe(*message);
+    MR_TRY(const std::string note, follow_appends(*message));
+    if (!note.empty()) text += "  (" + note + ")";
     ++frames_;
     ++frames_by_name_[name];
     std::array<char, 64> place;

@@ -10,7 +10,6 @@
 
 #include "common/wire/append_assembler.h"
 #include "common/wire/event.h"
-#include "common/wire/extension.h"
 #include "common/wire/messages.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
@@ -92,11 +91,6 @@ void frames(ByteView input) {
             check_round_trip(*message);
         } else {
             MR_CHECK(message.error().is(ErrorCode::kBadRequest) || message.error().is(ErrorCode::kUnsupported));
-        }
-        if (const auto extension = wire::decode_extension(*frame, 3)) {
-            ByteBuffer encoded;
-            wire::encode_extension(*extension, encoded);
-            MR_CHECK(Bytes{std::move(encoded)}.slice(wire::kFrameHeaderBytes) == frame->payload);
         }
     }
 }

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "common/wire/event.h"
-#include "common/wire/extension.h"
 #include "common/wire/messages.h"
 #include "common/wire/testing/golden_frames.h"
 #include "segmentstore/log/bookkeeper/ledger_metadata.h"
@@ -42,10 +41,6 @@ void add_frames(std::vector<Seed>& seeds) {
     for (const auto& golden : wire::testing::golden_frames()) {
         seeds.push_back({"frames", golden.name, from_hex(golden.hex)});
     }
-    ByteBuffer extension;
-    wire::encode_extension(
-        {static_cast<wire::FrameType>(wire::kFirstExtensionCode), false, 2, 1, 7, Bytes::copy_of("body")}, extension);
-    seeds.push_back({"frames", "Extension", std::move(extension)});
 }
 
 void add_appends(std::vector<Seed>& seeds) {
