@@ -6,6 +6,8 @@
 
 #include <string>
 
+#include "cli/node/cluster_node.h"
+#include "cli/node/join.h"
 #include "cli/server_settings.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 
@@ -63,7 +65,7 @@ struct NodeSettings : ServerSettings {
                        {.max = kPortMax, .placeholder = "PORT"}};
     Text ledgers{*this,
                  "ledgers",
-                 "/ledgers",
+                 metadata::ZooKeeperOptions{}.ledgers,
                  "Where BookKeeper keeps its ledgers in the same ZooKeeper",
                  {.placeholder = "PATH", .allow_empty = false}};
     config::Setting<config::Choice> bookkeeper_tls{
@@ -72,37 +74,23 @@ struct NodeSettings : ServerSettings {
         config::Choice{"off"},
         "Whether connections to Apache's bookies use TLS; tls-ca must have signed their certificates",
         {.words = {"off", "on"}}};
-    Time session{*this,
-                 "zookeeper-session-seconds",
-                 10 * kSecond,
-                 "How long a node may be silent before others take its containers over",
-                 {.min = 4 * kSecond, .max = 40 * kSecond}};
-    Time rebalance_after{
-        *this,
-        "rebalance-after-seconds",
-        60 * kSecond,
-        "How long a node that returns must stay up before it gets containers again; 0: only when another node is lost",
-        {.max = 86'400 * kSecond}};
-    Time leave{*this,
-               "leave-seconds",
-               60 * kSecond,
-               "How long a node that is asked to stop may take to hand its containers over",
-               {.max = 3600 * kSecond}};
+    Time session = time_setting("zookeeper-session-seconds", controller::FailoverTimes::kSessionTimeout,
+                                "How long a node may be silent before others take its containers over");
+    Time rebalance_after = time_setting(
+        "rebalance-after-seconds", controller::FailoverTimes::kRebalanceAfter,
+        "How long a node that returns must stay up before it gets containers again; 0: only when another node is lost");
+    Time leave = time_setting("leave-seconds", ClusterNodeOptions::kLeaveTime,
+                              "How long a node that is asked to stop may take to hand its containers over");
     Time metadata_copy{*this,
                        "metadata-copy-seconds",
                        300 * kSecond,
                        "How often the cluster saves its metadata in long-term storage, if it has changed",
                        {.min = kSecond, .max = 86'400 * kSecond}};
-    Number copies{*this,
-                  "copies",
-                  3,
-                  "Bookies that get each event, if there are as many; fixed when the cluster is new",
-                  {.min = 2, .max = 7}};
-    Number acks{*this,
-                "acks",
-                2,
-                "Bookies that must have an event before it is acknowledged; fixed when the cluster is new",
-                {.min = 2, .max = 7}};
+    Number copies = number_setting("copies", ClusterRequest::kCopies,
+                                   "Bookies that get each event, if there are as many; fixed when the cluster is new");
+    Number acks =
+        number_setting("acks", ClusterRequest::kAcks,
+                       "Bookies that must have an event before it is acknowledged; fixed when the cluster is new");
 
     // Reads the password file, and returns its errors. REQUIRES: loaded.
     Result<metadata::ZooKeeperOptions> zookeeper_options() const;

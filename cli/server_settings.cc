@@ -10,6 +10,22 @@
 
 namespace millrace::cli {
 
+ServerSettings::Number ServerSettings::number_setting(std::string name, const TunableNumber& tunable,
+                                                      std::string about) {
+    return {*this, std::move(name), tunable.initial, std::move(about), {.min = tunable.min, .max = tunable.max}};
+}
+
+ServerSettings::Bytes ServerSettings::bytes_setting(std::string name, const TunableNumber& tunable, std::string about) {
+    config::SettingRules<ByteSize> rules;
+    if (tunable.min) rules.min = ByteSize{*tunable.min};
+    if (tunable.max) rules.max = ByteSize{*tunable.max};
+    return {*this, std::move(name), ByteSize{tunable.initial}, std::move(about), rules};
+}
+
+ServerSettings::Time ServerSettings::time_setting(std::string name, const TunableTime& tunable, std::string about) {
+    return {*this, std::move(name), tunable.initial, std::move(about), {.min = tunable.min, .max = tunable.max}};
+}
+
 // In any spelling: also "0", "[::]" and "0:0:0:0:0:0:0:0".
 bool ServerSettings::binds_all_addresses() const {
     std::string address = *bind;
@@ -79,13 +95,13 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     options.listen = {.host = *bind, .port = static_cast<std::uint16_t>(*segmentstore_port)};
     options.containers = static_cast<std::uint32_t>(*containers);
     options.cache_bytes = cache->bytes;
-    options.journal_file_bytes = journal_file->bytes;
-    options.journal_total_bytes_max = journal_total->bytes;
+    options.journal.file_bytes = journal_file->bytes;
+    options.journal.total_bytes_max = journal_total->bytes;
     options.storage_directory = storage_root();
     options.tiering_window_bytes = tiering_window->bytes;
     options.tiering_age_max = *tiering_age;
-    options.journal_batch_bytes_max = journal_batch->bytes;
-    options.journal_keep_free_bytes = journal_keep_free->bytes;
+    options.journal.batch_bytes_max = journal_batch->bytes;
+    options.journal.keep_free_bytes = journal_keep_free->bytes;
     options.connections_max = *connections_max;
     options.admitted_bytes_max = admitted->bytes;
     options.received_bytes_max = received->bytes;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The server's settings, from flags, the environment or a file. docs/settings.md lists them.
+// The server's settings, from flags, the environment or a file. docs/settings.md lists them. The room that uses a
+// setting declares its default and bounds as a Tunable; this file adds the name and the description.
 #pragma once
 
 #include "cli/security/security_settings.h"
@@ -9,6 +10,7 @@
 #include "common/telemetry/http_server.h"
 #include "common/telemetry/log.h"
 #include "controller/scaling/options.h"
+#include "controller/server/controller.h"
 #include "segmentstore/server/segment_store.h"
 
 namespace millrace::cli {
@@ -25,13 +27,14 @@ struct ServerSettings : config::SettingsSet {
     using Bytes = config::Setting<ByteSize>;
     using Time = config::Setting<Duration>;
     using Text = config::Setting<std::string>;
-    static constexpr Duration kMillisecond = std::chrono::milliseconds{1};
+    using Store = segmentstore::SegmentStoreOptions;
+    using Journal = log::JournalOptions;
+    using Control = controller::ControllerOptions;
+    using Scaling = controller::scaling::Options;
+    using Http = telemetry::HttpServerOptions;
     static constexpr Duration kSecond = std::chrono::seconds{1};
-    static constexpr ByteSize kKiB{1 << 10};
     static constexpr ByteSize kMiB{1 << 20};
-    static constexpr ByteSize kGiB{1 << 30};
     static constexpr std::uint64_t kPortMax = 65'535;
-    static constexpr std::uint64_t kContainersMax = 1024;
 
     config::Section place{*this, "Place"};
     config::Setting<config::Path> config_file{
@@ -70,48 +73,32 @@ struct ServerSettings : config::SettingsSet {
                      10080,
                      "HTTP port for /health and /metrics; 0 picks a free port",
                      {.max = kPortMax, .placeholder = "PORT"}};
-    Number connections_max{*this,
-                           "connections-max",
-                           10'000,
-                           "Maximum number of connections on the data port; the server refuses any more",
-                           {.min = 1, .max = 1'000'000}};
-    Bytes send_queue{*this,
-                     "send-queue-bytes",
-                     {4 << 20},
-                     "Limit on one connection's unsent replies; above it, the server pauses that connection's requests",
-                     {.min = ByteSize{64 << 10}, .max = ByteSize{256 << 20}}};
-    Time first_frame{*this,
-                     "first-frame-timeout-seconds",
-                     60 * kSecond,
-                     "How long the server waits for the first frame of a new connection on the data port",
-                     {.min = kSecond, .max = 3600 * kSecond}};
-    Time incomplete{*this,
-                    "incomplete-frame-timeout-seconds",
-                    60 * kSecond,
-                    "How long a client may leave a frame or a block of events incomplete",
-                    {.min = kSecond, .max = 3600 * kSecond}};
-    Time stall{*this,
-               "write-stall-timeout-seconds",
-               60 * kSecond,
-               "How long a client may go without reading any of its pending replies",
-               {.min = kSecond, .max = 3600 * kSecond}};
+    Number connections_max =
+        number_setting("connections-max", Store::kConnectionsMax,
+                       "Maximum number of connections on the data port; the server refuses any more");
+    Bytes send_queue = bytes_setting(
+        "send-queue-bytes", Store::kSendQueueBytes,
+        "Limit on one connection's unsent replies; above it, the server pauses that connection's requests");
+    Time first_frame =
+        time_setting("first-frame-timeout-seconds", Store::kFirstFrameLimit,
+                     "How long the server waits for the first frame of a new connection on the data port");
+    Time incomplete = time_setting("incomplete-frame-timeout-seconds", Store::kIncompleteLimit,
+                                   "How long a client may leave a frame or a block of events incomplete");
+    Time stall = time_setting("write-stall-timeout-seconds", Store::kStallLimit,
+                              "How long a client may go without reading any of its pending replies");
 
     SecuritySettings security{*this};
 
     config::Section storage{*this, "Storage"};
-    Number containers{*this,
-                      "containers",
-                      16,
-                      "Number of containers, the partitions of the store that work in parallel; fixed when the data "
-                      "directory is created",
-                      {.min = 1, .max = kContainersMax}};
-    Bytes journal_file{
-        *this, "journal-file-bytes", {64 << 20}, "Size of each journal file", {.min = ByteSize{4 << 20}, .max = kGiB}};
-    Bytes journal_total{*this,
-                        "journal-total-bytes-max",
-                        {0},
-                        "Maximum total size of the journal; the server throttles writers when data waiting for "
-                        "long-term storage fills three quarters of it. With 0, only the disk limits the size"};
+    Number containers =
+        number_setting("containers", kContainerCount,
+                       "Number of containers, the partitions of the store that work in parallel; fixed when the data "
+                       "directory is created");
+    Bytes journal_file = bytes_setting("journal-file-bytes", Journal::kFileBytes, "Size of each journal file");
+    Bytes journal_total =
+        bytes_setting("journal-total-bytes-max", Journal::kTotalBytesMax,
+                      "Maximum total size of the journal; the server throttles writers when data waiting for "
+                      "long-term storage fills three quarters of it. With 0, only the disk limits the size");
     Text storage_place{*this,
                        "storage",
                        "",
@@ -124,34 +111,21 @@ struct ServerSettings : config::SettingsSet {
         {},
         "Dedicated directory for long-term storage, like storage = file:DIR; defaults to 'storage' in data-dir",
         {.placeholder = "DIR"}};
-    Bytes tiering_window{
-        *this,
-        "tiering-window-bytes",
-        {64 << 20},
-        "Amount of data that a container collects in the journal before moving it to long-term storage",
-        {.min = ByteSize{64 << 10}, .max = kGiB}};
-    Time tiering_age{*this,
-                     "tiering-age-max-seconds",
-                     300 * kSecond,
-                     "Longest time that data waits in the journal before it is moved to long-term storage",
-                     {.min = kSecond, .max = 86'400 * kSecond}};
-    Bytes journal_batch{*this,
-                        "journal-batch-bytes-max",
-                        {2 << 20},
-                        "Maximum amount of data that the journal writes per sync",
-                        {.min = ByteSize{64 << 10}, .max = ByteSize{64 << 20}}};
-    Bytes journal_keep_free{
-        *this,
-        "journal-keep-free-bytes",
-        {64 << 20},
-        "Disk space to leave free when creating a journal file; capped at an eighth of the file system"};
+    Bytes tiering_window =
+        bytes_setting("tiering-window-bytes", Store::kTieringWindowBytes,
+                      "Amount of data that a container collects in the journal before moving it to long-term storage");
+    Time tiering_age =
+        time_setting("tiering-age-max-seconds", Store::kTieringAgeMax,
+                     "Longest time that data waits in the journal before it is moved to long-term storage");
+    Bytes journal_batch = bytes_setting("journal-batch-bytes-max", Journal::kBatchBytesMax,
+                                        "Maximum amount of data that the journal writes per sync");
+    Bytes journal_keep_free =
+        bytes_setting("journal-keep-free-bytes", Journal::kKeepFreeBytes,
+                      "Disk space to leave free when creating a journal file; capped at an eighth of the file system");
 
-    Time retention_period{
-        *this,
-        "retention-period-seconds",
-        60 * kSecond,
-        "Interval between retention checks; events may outlive their stream's retention policy by this long",
-        {.min = kSecond, .max = 86'400 * kSecond}};
+    Time retention_period = time_setting(
+        "retention-period-seconds", Control::kRetentionPeriod,
+        "Interval between retention checks; events may outlive their stream's retention policy by this long");
 
     config::Section streams{*this, "Scaling and watermarks"};
     config::Setting<config::Choice> scaling{*this,
@@ -160,51 +134,29 @@ struct ServerSettings : config::SettingsSet {
                                             "How streams with a scaling policy follow their load: in seconds, in 10 to "
                                             "20 minutes as in Pravega, or not at all",
                                             {.words = {"fast", "slow", "off"}}};
-    Time scaling_window{*this,
-                        "scaling-window-seconds",
-                        3 * kSecond,
-                        "With fast scaling, how long a segment must exceed its target before it splits; merges wait "
-                        "four times as long",
-                        {.min = kSecond, .max = 300 * kSecond}};
-    Number scaling_segments_max{*this,
-                                "scaling-segments-max",
-                                1000,
-                                "Automatic scaling splits no stream into more segments than this",
-                                {.min = 1, .max = 10'000}};
-    Time watermark_period{*this,
-                          "watermark-period-seconds",
-                          10 * kSecond,
-                          "Interval between the watermarks of a stream whose writers note their time",
-                          {.min = kSecond, .max = 3600 * kSecond}};
+    Time scaling_window =
+        time_setting("scaling-window-seconds", Scaling::kWindow,
+                     "With fast scaling, how long a segment must exceed its target before it splits; merges wait "
+                     "four times as long");
+    Number scaling_segments_max = number_setting("scaling-segments-max", Scaling::kSegmentsMax,
+                                                 "Automatic scaling splits no stream into more segments than this");
+    Time watermark_period = time_setting("watermark-period-seconds", Control::kWatermarkPeriod,
+                                         "Interval between the watermarks of a stream whose writers note their time");
 
     config::Section transactions{*this, "Transactions"};
-    Time transaction_lease_max{*this,
-                               "transaction-lease-max-seconds",
-                               600 * kSecond,
-                               "Longest lease that a client may ask for: how long a transaction lives without a ping",
-                               {.min = 10 * kSecond, .max = 7 * 24 * 3600 * kSecond}};
+    Time transaction_lease_max =
+        time_setting("transaction-lease-max-seconds", Control::kTransactionLeaseMax,
+                     "Longest lease that a client may ask for: how long a transaction lives without a ping");
 
     config::Section memory{*this, "Memory"};
-    Bytes cache{*this,
-                "cache-bytes",
-                {256 << 20},
-                "Size of the in-memory cache of events for readers",
-                {.min = ByteSize{8 << 20}, .max = ByteSize{64ull << 30}}};
-    Bytes admitted{*this,
-                   "admitted-bytes-max",
-                   {64 << 20},
-                   "Limit on events accepted but not yet on disk; above it, the server throttles writers",
-                   {.min = ByteSize{32 << 20}, .max = ByteSize{16ull << 30}}};
-    Bytes received{*this,
-                   "receive-memory-bytes",
-                   {512 << 20},
-                   "Total memory for receive buffers, in addition to 16 KiB per connection",
-                   {.min = ByteSize{64 << 20}, .max = ByteSize{64ull << 30}}};
-    Bytes unsent{*this,
-                 "unsent-memory-bytes",
-                 {256 << 20},
-                 "Limit on unsent data across all connections; above it, reads wait",
-                 {.min = ByteSize{16 << 20}, .max = ByteSize{64ull << 30}}};
+    Bytes cache = bytes_setting("cache-bytes", Store::kCacheBytes, "Size of the in-memory cache of events for readers");
+    Bytes admitted =
+        bytes_setting("admitted-bytes-max", Store::kAdmittedBytesMax,
+                      "Limit on events accepted but not yet on disk; above it, the server throttles writers");
+    Bytes received = bytes_setting("receive-memory-bytes", Store::kReceivedBytesMax,
+                                   "Total memory for receive buffers, in addition to 16 KiB per connection");
+    Bytes unsent = bytes_setting("unsent-memory-bytes", Store::kUnsentBytesMax,
+                                 "Limit on unsent data across all connections; above it, reads wait");
     Bytes table_memory{*this,
                        "table-memory-bytes",
                        {128 << 20},
@@ -227,18 +179,12 @@ struct ServerSettings : config::SettingsSet {
                                               config::Choice{"info"},
                                               "Lowest level of the messages logged to stderr",
                                               {.words = {"debug", "info", "warn", "error"}}};
-    Number http_connections{
-        *this, "http-connections-max", 64, "Maximum number of connections on the HTTP port", {.min = 1, .max = 10'000}};
-    Time http_request{*this,
-                      "http-request-timeout-seconds",
-                      10 * kSecond,
-                      "Time limit from accepting an HTTP connection to the end of the response",
-                      {.min = 100 * kMillisecond, .max = 600 * kSecond}};
-    Time stop_grace{*this,
-                    "stop-grace-seconds",
-                    5 * kSecond,
-                    "How long a shutdown waits for running controller calls to finish",
-                    {.max = 3600 * kSecond}};
+    Number http_connections =
+        number_setting("http-connections-max", Http::kConnectionsMax, "Maximum number of connections on the HTTP port");
+    Time http_request = time_setting("http-request-timeout-seconds", Http::kRequestTime,
+                                     "Time limit from accepting an HTTP connection to the end of the response");
+    Time stop_grace = time_setting("stop-grace-seconds", Control::kStopGrace,
+                                   "How long a shutdown waits for running controller calls to finish");
 
     // REQUIRES: loaded.
     bool binds_all_addresses() const;
@@ -260,6 +206,11 @@ struct ServerSettings : config::SettingsSet {
 protected:
     explicit ServerSettings(bool requires_storage) : needs_storage{requires_storage} {}
     Result<void> validate() const override;
+
+    // These declare a setting whose default and bounds come from a room.
+    Number number_setting(std::string name, const TunableNumber& tunable, std::string about);
+    Bytes bytes_setting(std::string name, const TunableNumber& tunable, std::string about);
+    Time time_setting(std::string name, const TunableTime& tunable, std::string about);
 };
 
 }  // namespace millrace::cli

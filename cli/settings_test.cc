@@ -121,38 +121,12 @@ TEST_F(SettingsOfTheProgram, BecomeTheOptionsOfTheStore) {
     EXPECT_EQ(options.cache_bytes, 9u << 20);
     EXPECT_EQ(options.connections_max, 77u);
     EXPECT_EQ(options.stall_limit, std::chrono::seconds{90});
-    EXPECT_EQ(options.journal_batch_bytes_max, 1u << 20);
+    EXPECT_EQ(options.journal.batch_bytes_max, 1u << 20);
     EXPECT_EQ(settings.engine().cache_bytes, 3u << 20);
 }
 
-TEST_F(SettingsOfTheProgram, HaveTheDefaultsOfTheRooms) {
-    CommandLine line;
-    line.flags = {{"data-dir", "/d"}};
-    ServerSettings settings;
-    ASSERT_TRUE(load_settings(line, settings).ok());
-    const segmentstore::SegmentStoreOptions options = settings.segment_store();
-    const segmentstore::SegmentStoreOptions standard;
-    EXPECT_EQ(options.containers, standard.containers);
-    EXPECT_EQ(options.cache_bytes, standard.cache_bytes);
-    EXPECT_EQ(options.journal_file_bytes, standard.journal_file_bytes);
-    EXPECT_EQ(options.journal_total_bytes_max, standard.journal_total_bytes_max);
-    EXPECT_EQ(options.journal_batch_bytes_max, standard.journal_batch_bytes_max);
-    EXPECT_EQ(options.journal_keep_free_bytes, standard.journal_keep_free_bytes);
-    EXPECT_EQ(options.storage_directory, standard.storage_directory);
-    EXPECT_EQ(options.tiering_window_bytes, standard.tiering_window_bytes);
-    EXPECT_EQ(options.tiering_age_max, standard.tiering_age_max);
-    EXPECT_EQ(options.connections_max, standard.connections_max);
-    EXPECT_EQ(options.admitted_bytes_max, standard.admitted_bytes_max);
-    EXPECT_EQ(options.received_bytes_max, standard.received_bytes_max);
-    EXPECT_EQ(options.unsent_bytes_max, standard.unsent_bytes_max);
-    EXPECT_EQ(options.send_queue_bytes, standard.send_queue_bytes);
-    EXPECT_EQ(options.first_frame_limit, standard.first_frame_limit);
-    EXPECT_EQ(options.incomplete_limit, standard.incomplete_limit);
-    EXPECT_EQ(options.stall_limit, standard.stall_limit);
-    EXPECT_EQ(std::chrono::nanoseconds{*settings.retention_period}, controller::ControllerOptions{}.retention_period);
-    EXPECT_EQ(settings.http().connections_max, telemetry::HttpServerOptions{}.connections_max);
-    EXPECT_EQ(settings.http().request_time, telemetry::HttpServerOptions{}.request_time);
-    // Either a setting's name or its value must state the unit.
+TEST_F(SettingsOfTheProgram, HaveNamesThatStateTheirUnit) {
+    const ServerSettings settings;
     for (const config::SettingBase* setting : settings.all()) {
         if (setting->type() == "bytes") EXPECT_NE(setting->name().find("-bytes"), std::string::npos) << setting->name();
         if (setting->type().starts_with("time")) EXPECT_TRUE(setting->name().ends_with("-seconds")) << setting->name();

@@ -13,6 +13,7 @@
 
 #include "cli/node/node_bookie.h"
 #include "cli/node/node_metrics.h"
+#include "common/base/tunable.h"
 #include "common/cluster/membership.h"
 #include "common/telemetry/health.h"
 #include "controller/server/controller.h"
@@ -25,15 +26,17 @@ namespace millrace::cli {
 class DiskGuard;
 
 struct ClusterNodeOptions {
+    static constexpr TunableTime kLeaveTime{.initial = std::chrono::seconds{60}, .max = std::chrono::hours{1}};
+
     cluster::NodeId id = cluster::kNoNode;
     std::uint64_t place = 0;  // see Registration::place
     std::uint32_t containers = 0;
     std::string advertise;         // the host for clients
     std::string advertise_inside;  // the host for other nodes
     controller::FailoverTimes times;
-    std::chrono::nanoseconds stop_grace = std::chrono::seconds{5};  // for running controller calls
+    std::chrono::nanoseconds stop_grace = controller::ControllerOptions::kStopGrace.initial;
     // A node that ends waits this long for others to take its containers.
-    std::chrono::nanoseconds leave_time = std::chrono::seconds{60};
+    std::chrono::nanoseconds leave_time = kLeaveTime.initial;
     std::string software{};     // the version of Millrace
     DiskGuard* disk = nullptr;  // optional; it outlives the node
 };

@@ -11,8 +11,10 @@
 
 #include "cli/node/identity.h"
 #include "common/base/result.h"
+#include "common/base/tunable.h"
 #include "common/cluster/settings.h"
 #include "common/metadata/sessions.h"
+#include "common/model/container_count.h"
 #include "common/runtime/runtime.h"
 #include "proto/records/cluster.pb.h"
 #include "segmentstore/storage/open_storage.h"
@@ -20,14 +22,17 @@
 namespace millrace::cli {
 
 struct ClusterRequest {
+    static constexpr TunableNumber kCopies{.initial = 3, .min = 2, .max = 7};
+    static constexpr TunableNumber kAcks{.initial = 2, .min = 2, .max = 7};
+
     std::string place;                     // of the cluster in ZooKeeper, for messages
     std::string data_directory;            // for messages
     std::optional<NodeIdentity> identity;  // set if the node has joined before
     std::string storage_root;              // empty for a controller, which cannot make a cluster
     // For a new cluster. An existing one must have the same values where the user gave them.
-    std::uint32_t containers = 16;
-    std::uint32_t copies = 3;
-    std::uint32_t acks = 2;
+    std::uint32_t containers = kContainerCount.initial;
+    std::uint32_t copies = kCopies.initial;
+    std::uint32_t acks = kAcks.initial;
     bool containers_given = false;
     bool copies_given = false;
     bool acks_given = false;

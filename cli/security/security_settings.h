@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/auth/tokens.h"
 #include "common/config/settings_set.h"
 
 namespace millrace::cli {
@@ -72,7 +73,7 @@ struct SecuritySettings {
     config::Setting<config::Duration> token_life{
         owner,
         "token-life-seconds",
-        std::chrono::minutes{10},
+        auth::kDefaultTokenLife,
         "How long a delegation token is valid, and so how long a removed user can still read and write",
         {.min = std::chrono::seconds{2}, .max = std::chrono::hours{24}}};
     File jwt_keys_file{owner,

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "common/base/result.h"
+#include "common/base/tunable.h"
 #include "common/runtime/runtime.h"
 
 namespace millrace::telemetry {
@@ -37,15 +38,19 @@ struct HttpRequest {
 using HttpHook = std::function<Task<std::optional<HttpResponse>>(HttpRequest)>;
 
 struct HttpServerOptions {
+    static constexpr TunableNumber kConnectionsMax{.initial = 64, .min = 1, .max = 10'000};
+    static constexpr TunableTime kRequestTime{
+        .initial = std::chrono::seconds{10}, .min = std::chrono::milliseconds{100}, .max = std::chrono::minutes{10}};
+
     // Limit on the request line and headers. A larger request gets status 431.
     std::size_t request_bytes_max = 8 * 1024;
     // Limit on connections served at once. One more waits in the server, and the rest in the kernel's queue.
-    std::size_t connections_max = 64;
+    std::size_t connections_max = kConnectionsMax.initial;
     // While a connection is waiting, the server closes the oldest one once it reaches this age. Slow or stalled clients
     // therefore cannot block health checks.
     std::chrono::nanoseconds yield_after = std::chrono::seconds{1};
     // Time limit from accept to the end of the reply. After it, the server closes the connection.
-    std::chrono::nanoseconds request_time = std::chrono::seconds{10};
+    std::chrono::nanoseconds request_time = kRequestTime.initial;
     HttpHook hook = nullptr;
 };
 

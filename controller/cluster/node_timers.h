@@ -7,15 +7,20 @@
 #include <chrono>
 #include <map>
 
+#include "common/base/tunable.h"
 #include "common/runtime/clock.h"
 #include "controller/cluster/placement.h"
 
 namespace millrace::controller {
 
 struct FailoverTimes {
-    std::chrono::nanoseconds session_timeout = std::chrono::seconds{10};
+    static constexpr TunableTime kSessionTimeout{
+        .initial = std::chrono::seconds{10}, .min = std::chrono::seconds{4}, .max = std::chrono::seconds{40}};
+    static constexpr TunableTime kRebalanceAfter{.initial = std::chrono::seconds{60}, .max = std::chrono::hours{24}};
+
+    std::chrono::nanoseconds session_timeout = kSessionTimeout.initial;
     // A node that returns must stay up this long before containers move back to it. 0: they never do.
-    std::chrono::nanoseconds rebalance_after = std::chrono::seconds{60};
+    std::chrono::nanoseconds rebalance_after = kRebalanceAfter.initial;
 };
 
 class NodeTimers {

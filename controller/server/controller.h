@@ -10,9 +10,11 @@
 #include <string>
 
 #include "common/base/result.h"
+#include "common/base/tunable.h"
 #include "common/cluster/load_report.h"
 #include "common/cluster/view.h"
 #include "common/metadata/metadata_store.h"
+#include "common/model/container_count.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/runtime.h"
 #include "controller/cluster/node_timers.h"
@@ -27,15 +29,24 @@ struct ClusterRole {
 };
 
 struct ControllerOptions {
+    static constexpr TunableTime kRetentionPeriod{
+        .initial = std::chrono::minutes{1}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{24}};
+    static constexpr TunableTime kWatermarkPeriod{
+        .initial = std::chrono::seconds{10}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{1}};
+    static constexpr TunableTime kTransactionLeaseMax{
+        .initial = std::chrono::minutes{10}, .min = std::chrono::seconds{10}, .max = std::chrono::days{7}};
+    // How long a server lets close() wait for running calls.
+    static constexpr TunableTime kStopGrace{.initial = std::chrono::seconds{5}, .max = std::chrono::hours{1}};
+
     Endpoint listen;       // the gRPC address; port 0 picks a free port
     Endpoint advertise{};  // this controller's address for clients; port 0: the real listening port
     // Without a cluster, one segment store serves all containers.
     Endpoint segment_store{};           // the store's address for clients
     Endpoint segment_store_internal{};  // its address for this process; no host: use segment_store
-    std::uint32_t containers = 16;
-    std::chrono::nanoseconds retention_period = std::chrono::minutes{1};
-    std::chrono::nanoseconds watermark_period = std::chrono::seconds{10};
-    std::chrono::nanoseconds transaction_lease_max = std::chrono::minutes{10};
+    std::uint32_t containers = kContainerCount.initial;
+    std::chrono::nanoseconds retention_period = kRetentionPeriod.initial;
+    std::chrono::nanoseconds watermark_period = kWatermarkPeriod.initial;
+    std::chrono::nanoseconds transaction_lease_max = kTransactionLeaseMax.initial;
     scaling::Options scaling{};
     std::optional<ClusterRole> cluster{};
     // Returns the token for one request to a segment store. Empty without security.

@@ -17,61 +17,13 @@ namespace {
 
 Error refuse(std::string what) { return Error{ErrorCode::kInvalidArgument, std::move(what)}; }
 
-Result<void> check_journal_options(const SegmentStoreOptions& options) {
-    if (options.data_directory.empty()) return refuse("the segment store needs a data directory");
-    if (options.journal_file_bytes < SegmentStoreImpl::kMinJournalFileBytes) {
-        return refuse("journal files of " + std::to_string(options.journal_file_bytes) + " bytes: at least " +
-                      std::to_string(SegmentStoreImpl::kMinJournalFileBytes) + " are needed");
-    }
-    return ok();
-}
-
-Result<void> check_store_options(const SegmentStoreOptions& options) {
-    constexpr std::size_t kMiB = 1024 * 1024;
-    if (options.containers < 1 || options.containers > SegmentStoreImpl::kMaxContainers) {
-        return refuse(std::to_string(options.containers) + " containers: it can be 1 to " +
-                      std::to_string(SegmentStoreImpl::kMaxContainers));
-    }
-    if (options.cache_bytes < 8 * kMiB || options.cache_bytes > 64 * 1024 * kMiB) {
-        return refuse("a cache of " + std::to_string(options.cache_bytes) + " bytes: it can be 8 MiB to 64 GiB");
-    }
-    if (options.connections_max < 1) return refuse("no connections at all: at least 1 is needed");
-    if (options.admitted_bytes_max < 32 * kMiB) {
-        return refuse("admitted bytes of " + std::to_string(options.admitted_bytes_max) +
-                      ": at least 32 MiB are needed");
-    }
-    // The largest frame must fit into the half of this memory that is reserved for large frames.
-    if (options.received_bytes_max < 64 * kMiB) {
-        return refuse("memory for received bytes of " + std::to_string(options.received_bytes_max) +
-                      ": at least 64 MiB are needed");
-    }
-    if (options.unsent_bytes_max < 16 * kMiB) {
-        return refuse("unsent bytes of " + std::to_string(options.unsent_bytes_max) + ": at least 16 MiB are needed");
-    }
-    if (options.send_queue_bytes < 64 * 1024) {
-        return refuse("send queues of " + std::to_string(options.send_queue_bytes) +
-                      " bytes: at least 64 KiB are needed");
-    }
-    if (options.tiering_window_bytes < 64 * 1024 || options.tiering_window_bytes > 1024 * kMiB) {
-        return refuse("tiering windows of " + std::to_string(options.tiering_window_bytes) +
-                      " bytes: they can be 64 KiB to 1 GiB");
-    }
-    if (options.tiering_age_max <= std::chrono::nanoseconds{0})
-        return refuse("an age of no time for tiering: it must be positive");
-    return ok();
-}
-
 std::uint64_t window_bytes(const SegmentStoreOptions& options) {
     constexpr std::uint64_t kLeast = 64 * 1024;
-    if (options.journal_total_bytes_max == 0) return options.tiering_window_bytes;
+    if (options.journal.total_bytes_max == 0) return options.tiering_window_bytes;
     // Every container may be filling one window while it writes another.
-    const std::uint64_t share = options.journal_total_bytes_max / options.containers / 6;
+    const std::uint64_t share = options.journal.total_bytes_max / options.containers / 6;
     return std::max(kLeast, std::min(options.tiering_window_bytes, share));
 }
-
-}  // namespace
-
-namespace {
 
 // `opened` is the result of the store's open().
 Task<Result<std::unique_ptr<SegmentStore>>> started(std::unique_ptr<SegmentStoreImpl> store, Result<void> opened) {
@@ -86,8 +38,7 @@ Task<Result<std::unique_ptr<SegmentStore>>> started(std::unique_ptr<SegmentStore
 }  // namespace
 
 Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options) {
-    MR_CO_TRY_VOID(check_journal_options(options));
-    MR_CO_TRY_VOID(check_store_options(options));
+    if (options.data_directory.empty()) co_return refuse("the segment store needs a data directory");
     auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), true);
     Result<void> opened = co_await store->open();
     co_return co_await started(std::move(store), std::move(opened));
@@ -96,9 +47,11 @@ Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime,
 Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options,
                                                                 std::unique_ptr<log::Logs> logs,
                                                                 std::unique_ptr<storage::ObjectStorage> storage) {
-    if (auto checked = check_store_options(options); !checked) {
+    // A node reads this number from ZooKeeper, so no setting has checked it.
+    if (options.containers < *kContainerCount.min || options.containers > *kContainerCount.max) {
         co_await logs->close();
-        co_return std::move(checked).error();
+        co_return refuse(std::to_string(options.containers) + " containers: it can be 1 to " +
+                         std::to_string(*kContainerCount.max));
     }
     auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), false);
     Result<void> opened = co_await store->open(std::move(logs), std::move(storage));
@@ -196,13 +149,9 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
               co_await open_store(runtime_, options_.data_directory, storage_directory, options_.containers));
     storage::LongTermStorage& storage = *opened.storage;
     storage_ = std::move(opened.storage);
-    log::JournalOptions options;
+    log::JournalOptions options = options_.journal;
     options.store = opened.format.journal;
     options.directory = options_.data_directory + "/journal";
-    options.file_bytes = options_.journal_file_bytes;
-    options.total_bytes_max = options_.journal_total_bytes_max;
-    options.batch_bytes_max = options_.journal_batch_bytes_max;
-    options.keep_free_bytes = options_.journal_keep_free_bytes;
     options.reserve_bytes = kJournalReserveBytes;
     options.on_over_limit = [this](ContainerId log) { shorten_log(log); };
     options.on_space_freed = [this] { credits_.changed().notify_all(); };
@@ -212,15 +161,15 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
     journal_ = journal.get();
     logs_ = std::move(journal);
     // The store cannot start without the journal's files, so reserve storage space only after they exist.
-    co_await storage.keep_space(kStorageReserveBytes, options_.journal_keep_free_bytes);
+    co_await storage.keep_space(kStorageReserveBytes, options_.journal.keep_free_bytes);
     if (!opened.format.journal) {
         // Record the journal before acknowledging any write. From now on the store refuses to start without it.
         opened.format.journal = journal_->store();
         MR_CO_TRY_VOID(co_await write_store_format(runtime_, options_.data_directory, opened.format));
     }
 
-    if (options_.journal_total_bytes_max != 0) {
-        credits_.limit_log([this] { return journal_->room(); }, options_.journal_total_bytes_max / 4);
+    if (options_.journal.total_bytes_max != 0) {
+        credits_.limit_log([this] { return journal_->room(); }, options_.journal.total_bytes_max / 4);
     }
     credits_.limit_log([this] { return journal_->room_in_hand(); }, journal_->waste_in_hand(),
                        [this] { return journal_->reserve_in_hand(); });

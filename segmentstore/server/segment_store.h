@@ -13,9 +13,12 @@
 #include <vector>
 
 #include "common/base/result.h"
+#include "common/base/tunable.h"
+#include "common/model/container_count.h"
 #include "common/model/ids.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/container/segment_load.h"
+#include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/logs.h"
 #include "segmentstore/server/container_status.h"
 #include "segmentstore/storage/object_storage.h"
@@ -34,46 +37,59 @@ class ContainerDirectory;
 class TokenVerifier;
 
 struct SegmentStoreOptions {
-    std::string data_directory;     // exists and is locked by the caller; the journal lies in <dir>/journal
-    Endpoint listen;                // port 0 picks a free port
-    std::uint32_t containers = 16;  // fixed when the directory is formatted
-    // The cache for appended data, shared by all containers. 8 MiB .. 64 GiB.
-    std::size_t cache_bytes = 256ull * 1024 * 1024;
-    std::uint64_t journal_file_bytes = 64ull * 1024 * 1024;
-    // The journal's size limit; 0 means that only the disk limits it. Writers are throttled when untiered data takes
-    // three quarters of it.
-    std::uint64_t journal_total_bytes_max = 0;
-    std::size_t journal_batch_bytes_max = 2 * 1024 * 1024;        // the limit on entry bytes in one group commit
-    std::uint64_t journal_keep_free_bytes = 64ull * 1024 * 1024;  // the disk space that a new file must leave free
+    static constexpr TunableNumber kCacheBytes{.initial = 256 << 20, .min = 8 << 20, .max = 64ull << 30};
+    static constexpr TunableNumber kTieringWindowBytes{.initial = 64 << 20, .min = 64 << 10, .max = 1 << 30};
+    static constexpr TunableTime kTieringAgeMax{
+        .initial = std::chrono::minutes{5}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{24}};
+    static constexpr TunableNumber kConnectionsMax{.initial = 10'000, .min = 1, .max = 1'000'000};
+    static constexpr TunableNumber kAdmittedBytesMax{.initial = 64 << 20, .min = 32 << 20, .max = 16ull << 30};
+    static constexpr TunableNumber kReceivedBytesMax{.initial = 512 << 20, .min = 64 << 20, .max = 64ull << 30};
+    static constexpr TunableNumber kUnsentBytesMax{.initial = 256 << 20, .min = 16 << 20, .max = 64ull << 30};
+    static constexpr TunableNumber kSendQueueBytes{.initial = 4 << 20, .min = 64 << 10, .max = 256 << 20};
+    static constexpr TunableTime kFirstFrameLimit{
+        .initial = std::chrono::seconds{60}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{1}};
+    static constexpr TunableTime kIncompleteLimit{
+        .initial = std::chrono::seconds{60}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{1}};
+    static constexpr TunableTime kStallLimit{
+        .initial = std::chrono::seconds{60}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{1}};
+
+    std::string data_directory;  // exists and is locked by the caller; the journal lies in <dir>/journal
+    Endpoint listen;             // port 0 picks a free port
+    std::uint32_t containers = kContainerCount.initial;  // fixed when the directory is formatted
+    // The cache for appended data, shared by all containers.
+    std::size_t cache_bytes = kCacheBytes.initial;
+    // The store sets the journal's directory, id, reserve and callbacks itself. It throttles writers when untiered
+    // data takes three quarters of journal.total_bytes_max.
+    log::JournalOptions journal{};
 
     // The location of long-term storage; defaults to <data_directory>/storage. It is formatted together with the data
     // directory.
     std::string storage_directory;
     // A container moves its data from its log to long-term storage when the untiered data reaches this size or this
-    // age. 64 KiB .. 1 GiB; less if journal_total_bytes_max is small.
-    std::uint64_t tiering_window_bytes = 64ull * 1024 * 1024;
-    std::chrono::nanoseconds tiering_age_max = std::chrono::minutes{5};
+    // age. A small journal.total_bytes_max lowers the size.
+    std::uint64_t tiering_window_bytes = kTieringWindowBytes.initial;
+    std::chrono::nanoseconds tiering_age_max = kTieringAgeMax.initial;
 
-    std::size_t connections_max = 10'000;
+    std::size_t connections_max = kConnectionsMax.initial;
     // The limit on admitted but uncommitted bytes, across all containers.
-    std::size_t admitted_bytes_max = 64ull * 1024 * 1024;
+    std::size_t admitted_bytes_max = kAdmittedBytesMax.initial;
     // Memory for received bytes; see transport::ConnectionResources. Admitted bytes count as well, until they are
     // copied or committed. The default is enough for fifteen of the largest frames, and as much again for ordinary
-    // buffers.
-    std::size_t received_bytes_max = 512ull * 1024 * 1024;
+    // buffers. The minimum leaves room for one such frame.
+    std::size_t received_bytes_max = kReceivedBytesMax.initial;
     // Limits the unsent bytes of all connections together. Above the limit, reads wait, and the store closes
     // connections whose peers read too slowly.
-    std::size_t unsent_bytes_max = 256ull * 1024 * 1024;
+    std::size_t unsent_bytes_max = kUnsentBytesMax.initial;
     // The store stops reading from a connection that has more unsent bytes than this.
-    std::size_t send_queue_bytes = 4ull * 1024 * 1024;
+    std::size_t send_queue_bytes = kSendQueueBytes.initial;
     // Closes a connection that sends no first frame within this time. Clients send Hello as soon as they connect.
-    std::chrono::nanoseconds first_frame_limit = std::chrono::seconds{60};
+    std::chrono::nanoseconds first_frame_limit = kFirstFrameLimit.initial;
     // Closes a connection that leaves a frame or an append block incomplete for this long. Clients send each in one go,
     // or end a block within milliseconds.
-    std::chrono::nanoseconds incomplete_limit = std::chrono::seconds{60};
+    std::chrono::nanoseconds incomplete_limit = kIncompleteLimit.initial;
     // Closes a connection whose peer reads none of its pending bytes for this long. Progress counts in whole writes of
     // up to 256 KiB, so a peer must read 5 KB/s.
-    std::chrono::nanoseconds stall_limit = std::chrono::seconds{60};
+    std::chrono::nanoseconds stall_limit = kStallLimit.initial;
 
     // Called when a container has opened or closed. It must not call the store.
     std::function<void()> container_changed = nullptr;

@@ -25,9 +25,6 @@ namespace millrace::segmentstore {
 
 class SegmentStoreImpl final : public SegmentStore {
 public:
-    static constexpr std::uint32_t kMaxContainers = 1024;
-    // An entry has up to 1 MiB, and a file must hold four entries.
-    static constexpr std::uint64_t kMinJournalFileBytes = 4 * 1024 * 1024;
     static constexpr std::chrono::seconds kHousekeepingEvery{5};
     static constexpr std::chrono::seconds kLookAtSpaceEvery{1};
     // Disk space reserved for operations that free space, capped at 1/16 of each disk.

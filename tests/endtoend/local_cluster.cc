@@ -65,7 +65,7 @@ void LocalCluster::start() {
         store_options.listen = {.host = "127.0.0.1", .port = segment_store_port_};
         store_options.containers = 4;
         store_options.cache_bytes = 8 * 1024 * 1024;
-        store_options.journal_file_bytes = 4 * 1024 * 1024;
+        store_options.journal.file_bytes = 4 * 1024 * 1024;
         server_->store = expect(co_await segmentstore::SegmentStore::start(runtime, store_options), "segment store");
         segment_store_port_ = server_->store->local().port;
         controller::ControllerOptions controller_options;

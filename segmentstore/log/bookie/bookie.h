@@ -19,6 +19,7 @@
 #include "common/base/result.h"
 #include "common/model/ids.h"
 #include "common/runtime/runtime.h"
+#include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/ledger/bookie.h"
 
 namespace millrace::bookie {
@@ -40,11 +41,11 @@ struct BookieOptions {
 
     // Size of each journal file, 1 MiB to 1 GiB. An entry can have at most a quarter of it. A small quota lowers it to
     // an eighth of the quota, but not below 8 MiB.
-    std::uint64_t file_bytes = 64ull * 1024 * 1024;
+    std::uint64_t file_bytes = log::JournalOptions::kFileBytes.initial;
     // Largest total size of the journal's files, at least four files. 0: only the disk limits it.
     std::uint64_t quota_bytes = 0;
     // New files leave this much of the file system free, or an 8th of it if that is less.
-    std::uint64_t keep_free_bytes = 64ull * 1024 * 1024;
+    std::uint64_t keep_free_bytes = log::JournalOptions::kKeepFreeBytes.initial;
     // Space on top of the quota that keeps fences and removals working on a full disk; a 16th of the disk at most.
     std::uint64_t reserve_bytes = 32ull * 1024 * 1024;
     // Memory for the requests and responses of all connections to the port.

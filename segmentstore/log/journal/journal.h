@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/base/result.h"
+#include "common/base/tunable.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/log/logs.h"
@@ -21,6 +22,12 @@
 namespace millrace::log {
 
 struct JournalOptions {
+    // A container's entries have up to 1 MiB, and a file must hold four of them.
+    static constexpr TunableNumber kFileBytes{.initial = 64 << 20, .min = 4 << 20, .max = 1 << 30};
+    static constexpr TunableNumber kBatchBytesMax{.initial = 2 << 20, .min = 64 << 10, .max = 64 << 20};
+    static constexpr TunableNumber kTotalBytesMax{.initial = 0};
+    static constexpr TunableNumber kKeepFreeBytes{.initial = 64 << 20};
+
     std::string directory;
     // The store that the files must belong to. If empty, the journal accepts any store's files, and starts a new
     // journal if there are none.
@@ -28,18 +35,18 @@ struct JournalOptions {
     // Size of each preallocated file; a multiple of 4 KiB, 1 MiB .. 1 GiB. The first file after a
     // start is smaller, so that starting is quick. If this is less than 4 MiB, an entry can have at
     // most a quarter of it.
-    std::uint64_t file_bytes = 64ull * 1024 * 1024;
+    std::uint64_t file_bytes = kFileBytes.initial;
     // A batch takes at most this many bytes of entries, but at least one entry.
-    std::size_t batch_bytes_max = 2 * 1024 * 1024;
+    std::size_t batch_bytes_max = kBatchBytesMax.initial;
     // The limit on the total size of the files; beyond it, appends fail with kNoSpace. 0 means no limit. Startup may
     // exceed the limit by the one file that it needs.
-    std::uint64_t total_bytes_max = 0;
+    std::uint64_t total_bytes_max = kTotalBytesMax.initial;
     // The limit on the total size of queued appends; beyond it, an append fails with kTooLarge. Callers throttle
     // themselves, so they never reach it.
     std::size_t queue_bytes_max = 256ull * 1024 * 1024;
     // Creating a file must leave this much of the file system free, or 1/8 of it if that is less. Startup may use this
     // space.
-    std::uint64_t keep_free_bytes = 64ull * 1024 * 1024;
+    std::uint64_t keep_free_bytes = kKeepFreeBytes.initial;
     // The size of a disk reserve, capped at 1/16 of the disk; 0 disables it. When the disk or total_bytes_max is
     // exhausted, the journal uses the reserve to create small files for records that free space.
     std::uint64_t reserve_bytes = 0;

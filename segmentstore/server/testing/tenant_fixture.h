@@ -39,7 +39,7 @@ protected:
         options_.listen = {"127.0.0.1", 0};
         options_.containers = 2;
         options_.cache_bytes = 64 << 20;
-        options_.journal_file_bytes = 8 << 20;
+        options_.journal.file_bytes = 8 << 20;
         options_.table_engine = keyvalue::make_fake_engine();
     }
     ~TenantTest() override {

@@ -121,8 +121,8 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         options.listen = {.host = "0.0.0.0", .port = kStorePort};
         options.containers = options_.containers;
         options.cache_bytes = 8 * 1024 * 1024;
-        options.journal_file_bytes = 4 * 1024 * 1024;
-        options.journal_keep_free_bytes = 0;
+        options.journal.file_bytes = 4 * 1024 * 1024;
+        options.journal.keep_free_bytes = 0;
         options.received_bytes_max = 128 * 1024 * 1024;
         MR_CO_TRY(process->store, co_await segmentstore::SegmentStore::start(process->runtime, options));
         process->reporter.emplace(process->runtime, *process->store, [this](const cluster::LoadReport& report) {
