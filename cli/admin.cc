@@ -263,7 +263,8 @@ Task<inspect::VerifyReport> look_at_metadata(Runtime runtime, std::string direct
     if (const auto names = co_await runtime.disk.list(directory); !names) {
         if (names.error().is(ErrorCode::kNotFound)) {
             report.looked_at_all = true;
-            report.remarks.push_back("there is no metadata store, as where 'millrace segmentstore' ran alone");
+            report.remarks.push_back(
+                "no metadata store found; that is normal for 'millrace segmentstore --standalone'");
         } else {
             note(names.error());
         }
@@ -312,10 +313,11 @@ Task<int> verify(Runtime runtime, const CommandLine& line, const AdminArguments&
     report.append(co_await look_until_sure(
         runtime, running, [&] { return look_at_metadata(runtime, place.data_directory + "/metadata"); }));
     if (running) {
-        report.remarks.push_back("a store runs on it (" + exclusion->server() +
-                                 "): what came and went meanwhile was not looked at");
+        report.remarks.push_back("a server is running on it (" + exclusion->server() +
+                                 "): files created or removed during the check were skipped");
     } else if (exclusion && !exclusion->held()) {
-        report.remarks.push_back("nothing kept a server from starting on it meanwhile: " + exclusion->trouble());
+        report.remarks.push_back("the directory could not be locked against a starting server: " +
+                                 exclusion->trouble());
     }
     const std::string sum = with_commas(report.containers) + " containers, " + with_commas(report.segments) +
                             " segments, " + with_commas(report.log_entries) + " log entries, " +
@@ -368,7 +370,8 @@ void add_admin_commands(CLI::App& root, CommandLine& line) {
             "--storage-dir", arguments->place.storage_directory,
             "The server's long-term storage directory, if it is not the default one inside the data directory");
         command
-            ->add_option("--storage", arguments->place.storage_directory, "The same as file:DIR or s3://BUCKET/PREFIX")
+            ->add_option("--storage", arguments->place.storage_directory,
+                         "The long-term storage, as file:DIR or s3://BUCKET/PREFIX")
             ->type_name("PLACE")
             ->excludes(directory);
         add_output_option(*command, line);

@@ -25,7 +25,8 @@ Result<void> read_load(const BenchReadArguments& arguments, EventReader& reader,
         MR_TRY(const EventReader::Next next, reader.next(kNextEventMax));
         if (next.outcome == EventReader::Outcome::kEndOfStream) break;
         if (next.outcome == EventReader::Outcome::kTimedOut) {
-            return Error{ErrorCode::kTimedOut, "no event came for two minutes after " + std::to_string(report.events)};
+            return Error{ErrorCode::kTimedOut,
+                         "no event arrived for two minutes after " + std::to_string(report.events)};
         }
         ++report.events;
         report.bytes += next.event.payload.size();

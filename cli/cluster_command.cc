@@ -125,7 +125,7 @@ void add_placement_commands(CLI::App& commands, CommandLine& line, const SharedA
     add_wait_options(move, *arguments);
 
     CLI::App& drain = add_cluster_command(
-        commands, line, "drain", "Move all containers away from a node, and keep them away",
+        commands, line, "drain", "Move all containers off a node, and assign it no new ones",
         "The command waits until the node has no container. The node stays drained when it restarts, until 'undrain'.\n"
         "It gets containers only if no other node can serve them.\n"
         "Examples:\n"
@@ -148,14 +148,13 @@ void add_placement_commands(CLI::App& commands, CommandLine& line, const SharedA
                                           "  millrace cluster undrain 3",
                                           change_of_node(ClusterChange::kUndrain)),
                       *arguments);
-    add_node_argument(
-        add_cluster_command(
-            commands, line, "remove", "Forget a node that is gone for good",
-            "The node leaves the status, and 'wait-healthy' no longer waits for it. Drain and stop it first.\n"
-            "Examples:\n"
-            "  millrace cluster remove 3",
-            change_of_node(ClusterChange::kRemove)),
-        *arguments);
+    add_node_argument(add_cluster_command(commands, line, "remove", "Forget a node that is permanently gone",
+                                          "The node disappears from 'cluster status', and 'wait-healthy' no longer "
+                                          "waits for it. Drain and stop it first.\n"
+                                          "Examples:\n"
+                                          "  millrace cluster remove 3",
+                                          change_of_node(ClusterChange::kRemove)),
+                      *arguments);
 }
 
 void add_maintenance_commands(CLI::App& commands, CommandLine& line, const SharedArguments& arguments) {
@@ -177,8 +176,8 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
 
     CLI::App& set = add_cluster_command(
         commands, line, "set", "Change a setting of the whole cluster",
-        "'log' says which bookies take new events: built-in, bookkeeper or both. The command refuses a kind with too "
-        "few\n"
+        "'log' selects the bookies that store new events: built-in, bookkeeper or both. It fails if there are too few "
+        "such\n"
         "bookies. Keep the old bookies running until 'wait-healthy' returns.\n"
         "Examples:\n"
         "  millrace cluster set log built-in && millrace cluster wait-healthy",
@@ -186,15 +185,15 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
             const cluster::LogKind log = cluster::parse_log_kind(arguments->value).value();
             return make_cluster_change(line, *arguments, {.kind = ClusterChange::kSetLog, .log = log});
         });
-    set.add_option("SETTING", arguments->setting, "Its name")->required()->check(CLI::IsMember({"log"}));
-    set.add_option("VALUE", arguments->value, "Its new value")
+    set.add_option("SETTING", arguments->setting, "The setting's name")->required()->check(CLI::IsMember({"log"}));
+    set.add_option("VALUE", arguments->value, "The setting's new value")
         ->required()
         ->check(CLI::IsMember({"built-in", "bookkeeper", "both"}));
 
     add_cluster_command(
-        commands, line, "finish-upgrade", "Turn on the features of the version that all nodes run",
+        commands, line, "finish-upgrade", "Enable the new features after all nodes have been upgraded",
         "The command raises the cluster's feature level. Older versions cannot join afterwards, and there\n"
-        "is no way back. It refuses while a node is older or gone.\n"
+        "is no way back. It fails while any node is gone or runs an older version.\n"
         "Examples:\n"
         "  millrace cluster finish-upgrade",
         [&line, arguments] { return make_cluster_change(line, *arguments, {.kind = ClusterChange::kFinishUpgrade}); });
@@ -205,15 +204,16 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
 void add_cluster_commands(CLI::App& root, CommandLine& line) {
     CLI::App* commands = root.add_subcommand("cluster", "Inspect and change a cluster");
     commands->require_subcommand(1);
-    add_cluster_command(*commands, line, "status", "Show the nodes, their containers and the leader",
-                        "Any controller answers. A node is starting, serving, leaving or gone; one that crashed counts "
-                        "as gone once its\n"
-                        "session with ZooKeeper has ended. A container is under-replicated while too few bookies hold "
-                        "its newest events.\n"
-                        "Examples:\n"
-                        "  millrace cluster status\n"
-                        "  millrace cluster status --controller node1:9090,node2:9090,node3:9090 --output json",
-                        [&line] { return show_cluster_status(line); });
+    add_cluster_command(
+        *commands, line, "status", "Show the nodes, their containers and the leader",
+        "Any controller can answer. A node is starting, serving, leaving or gone; one that crashed counts "
+        "as gone once its\n"
+        "session with ZooKeeper has ended. A container is under-replicated while too few bookies hold "
+        "its newest events.\n"
+        "Examples:\n"
+        "  millrace cluster status\n"
+        "  millrace cluster status --controller node1:9090,node2:9090,node3:9090 --output json",
+        [&line] { return show_cluster_status(line); });
     const auto arguments = std::make_shared<ClusterArguments>();
     add_placement_commands(*commands, line, arguments);
     add_maintenance_commands(*commands, line, arguments);

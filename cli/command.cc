@@ -77,8 +77,7 @@ int fail(const CommandLine& line, const Error& error) {
     const bool asked_controller = line.settings == &line.client && error.detail().starts_with("controller");
     if (asked_controller && error.is(ErrorCode::kUnavailable)) {
         std::cerr << "'millrace standalone --data-dir DIR' starts a server; --controller HOST:PORT or "
-                     "MILLRACE_CONTROLLER says where "
-                     "another one is."
+                     "MILLRACE_CONTROLLER names another one."
                   << std::endl;
     }
     if (const std::string advice = login_advice(line, error); !advice.empty()) std::cerr << advice << std::endl;
@@ -192,8 +191,8 @@ Result<Position> parse_position(const std::string& text, const std::optional<Str
             (text.starts_with('@') ? "file '" + text.substr(1) + "': " : std::string{}) + position.error().detail()};
     }
     if (stream && position->stream != *stream) {
-        return Error{ErrorCode::kInvalidArgument, "the position '" + text + "' is of stream " +
-                                                      position->stream.to_string() + ", not of " + stream->to_string()};
+        return Error{ErrorCode::kInvalidArgument, "the position '" + text + "' belongs to stream " +
+                                                      position->stream.to_string() + ", not to " + stream->to_string()};
     }
     return position;
 }

@@ -188,7 +188,7 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     };
 
     CLI::App* create = add("create", &GroupCommand::create, "Create a reader group over one or more streams",
-                           "'millrace read --group' creates a plain group by itself.\n"
+                           "'millrace read --group' creates a missing group automatically, with default options.\n"
                            "Examples:\n"
                            "  millrace group create logs/indexer web dpkg --from tail\n"
                            "  millrace group create logs/archive logs/web --subscriber");
@@ -216,7 +216,7 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     CLI::App* checkpoint = add("checkpoint", &GroupCommand::checkpoint, "Record the position of a whole group",
                                "The command waits up to --timeout for every reader to confirm.\n"
                                "Examples:\n  millrace group checkpoint logs/indexer --save before-upgrade");
-    checkpoint->add_option("--name", arguments->name, "Name that the readers see; random by default")
+    checkpoint->add_option("--name", arguments->name, "Checkpoint name that the readers receive; random by default")
         ->type_name("NAME");
     add_text_option(*checkpoint, "--save", arguments->checkpoint_file,
                     "Save the checkpoint in the Java client's format")
@@ -230,15 +230,15 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
                           "  millrace group reset logs/indexer --checkpoint before-upgrade");
     CLI::Option* to = reset
                           ->add_option("--to", arguments->reset_to,
-                                       "Where to continue; checkpoint is the newest one, automatic ones included, and "
-                                       "a position moves only its own stream")
+                                       "Where to continue. 'checkpoint' means the newest checkpoint, manual or "
+                                       "automatic. A position moves only the stream that it names")
                           ->type_name("head|tail|checkpoint|TIME|POSITION|@FILE");
     add_text_option(*reset, "--checkpoint", arguments->checkpoint_file, "Continue at a checkpoint that --save wrote")
         ->type_name("FILE")
         ->excludes(to);
 
     add("remove-reader", &GroupCommand::remove_reader, "Give a dead reader's segments to the other readers",
-        "Only Java readers need this; the group replaces a dead 'millrace read' or C++ reader by itself.\n"
+        "Only Java readers need this; the group replaces a dead 'millrace read' or C++ reader automatically.\n"
         "Examples:\n  millrace group remove-reader logs/indexer worker-3")
         ->add_option("READER", arguments->name, "The reader's name")
         ->required();

@@ -130,7 +130,7 @@ void check_memory_settings(const ServerSettings& settings, const std::optional<M
     }
     if (!limit || sum <= limit->bytes) return;
     constexpr std::uint64_t kMiB = 1 << 20;
-    MR_LOG_WARN("the settings allow more memory than there is; under load the kernel may end the server",
+    MR_LOG_WARN("the settings allow more memory than is available; under load the kernel may kill the server",
                 {"allowed_mib", sum / kMiB}, {"there_is_mib", limit->bytes / kMiB}, {"says", limit->set_by},
                 {"settings", names});
 }

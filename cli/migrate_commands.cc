@@ -146,16 +146,16 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
 void add_import_commands(CLI::App& cluster, CommandLine& line) {
     const auto tool = std::make_shared<Tool>(true);
     CLI::App* command =
-        add_tool(cluster, line, tool, "import", "Make a new cluster from a stopped standalone server", import_action);
+        add_tool(cluster, line, tool, "import", "Create a new cluster from a stopped standalone server", import_action);
     command->add_option("DATA-DIR", tool->data_directory, "The data directory of the standalone server")->required();
     command
         ->add_option("--from-storage", tool->source_storage,
                      "The server's long-term storage, if it is neither inside DATA-DIR nor that of --storage")
         ->type_name("PLACE");
     command->footer(
-        "Needs ZooKeeper with an unused path, and no node or bookie. --storage names the server's own long-term "
+        "Needs an unused path in ZooKeeper; nodes and bookies need not run. --storage names the server's own long-term "
         "storage,\n"
-        "or an empty one that gets a copy. Afterwards no server starts on DATA-DIR. If the command fails or is "
+        "or an empty one that gets a copy. Afterwards servers refuse to start on DATA-DIR. If the command fails or is "
         "killed,\n"
         "run it again. docs/operate/import.md has the steps.\n"
         "Examples:\n"
@@ -163,7 +163,7 @@ void add_import_commands(CLI::App& cluster, CommandLine& line) {
     add_tool(cluster, line, std::make_shared<Tool>(false), "save-metadata",
              "Store a copy of the cluster's metadata in long-term storage now", save_metadata_action)
         ->footer(
-            "A running cluster does this by itself every 5 minutes. 'millrace admin recover' needs such a copy.\n"
+            "A running cluster does this automatically every 5 minutes. 'millrace admin recover' needs such a copy.\n"
             "Examples:\n"
             "  millrace cluster save-metadata --zookeeper zk1:2181/millrace --storage file:/mnt/millrace");
 }
@@ -171,12 +171,12 @@ void add_import_commands(CLI::App& cluster, CommandLine& line) {
 void add_recover_command(CLI::App& admin, CommandLine& line) {
     const auto tool = std::make_shared<Tool>(true);
     CLI::App* command = add_tool(admin, line, tool, "recover",
-                                 "Make a new cluster from the long-term storage of a lost one", recover_action);
+                                 "Create a new cluster from the long-term storage of a lost one", recover_action);
     command->add_flag("--dry-run", tool->dry_run, "Only print the report; needs no ZooKeeper and changes nothing");
-    command->add_flag("--verify", tool->verify, "Read all events, and leave damaged objects out");
+    command->add_flag("--verify", tool->verify, "Read all events, and skip damaged objects");
     add_output_option(*command, line);
     command->footer(
-        "Use it only when ZooKeeper or the nodes' disks are lost for good. The storage then belongs to the new "
+        "Use it only when ZooKeeper or the nodes' disks are permanently lost. The storage then belongs to the new "
         "cluster:\n"
         "the old nodes can never use it again, and events that only they had are lost. The report says up to when "
         "each\n"

@@ -56,7 +56,7 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
     if (!result && server.disk_failed()) {
         // The containers have moved. An orderly stop could hang on the same disk.
         (void)log_line::flush(kLogPatience);
-        fail(line, {ErrorCode::kIo, result.error().detail() + "; restart the node once the disk is well"});
+        fail(line, {ErrorCode::kIo, result.error().detail() + "; fix the disk, then restart the node"});
         exit_at_once(kDiskFailed);
     }
     // kClosed: it was asked to stop while it started.
@@ -100,7 +100,7 @@ void add_node_command(CLI::App& root, CommandLine& line) {
         "The nodes share the containers, and take over those of a node that is lost. They keep new events on\n"
         "bookies, by default their own, streams in ZooKeeper, and older events in a storage that they all share.\n"
         "Prints one line 'ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT bookie=HOST:PORT' when it\n"
-        "serves. At SIGTERM or SIGINT it passes its containers on and ends. It exits with code 74 if its journal "
+        "serves. On SIGTERM or SIGINT it hands its containers over and exits. It exits with code 74 if its journal "
         "fails.\n"
         "docs/operate/cluster.md says how to run a cluster.\n"
         "Examples:\n"

@@ -53,7 +53,7 @@ NodeBookieOptions bookie_options(const NodeSettings& settings, const records::Cl
     options.listen = {*settings.bind, port_of(settings.ledger_port)};
     options.log = cluster::to_log_kind(shared.log());
     if (settings.log.given() && settings.log->word != to_string(options.log)) {
-        MR_LOG_WARN("--log only counts for a new cluster; 'millrace cluster set log' changes this one",
+        MR_LOG_WARN("--log applies only to a new cluster; 'millrace cluster set log' changes this one",
                     {"log", to_string(options.log)});
     }
     return options;

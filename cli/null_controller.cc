@@ -22,7 +22,7 @@ Task<Result<std::string>> answer_segments(rpc::Request request) {
 }
 
 Task<Result<std::string>> refuse(rpc::Request request) {
-    co_return Error{ErrorCode::kUnsupported, request.method + " is more than a null controller knows"};
+    co_return Error{ErrorCode::kUnsupported, request.method + " is not supported by the null controller"};
 }
 
 }  // namespace

@@ -62,7 +62,7 @@ private:
     template <class M>
     Result<void> on(M message) {
         return Error{ErrorCode::kUnsupported,
-                     wire::to_string(wire::type_of(message)) + " is more than a null server knows"};
+                     wire::to_string(wire::type_of(message)) + " is not supported by the null server"};
     }
     Result<void> on(wire::Hello message) { return transport::answer_hello(connection_, message); }
     Result<void> on(wire::KeepAlive message) {

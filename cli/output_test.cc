@@ -122,7 +122,7 @@ TEST_F(SavedFileTest, KeepsItsOtherNames) {
 
 TEST_F(SavedFileTest, StaysAPipeWhenItIsOne) {
     ASSERT_EQ(::mkfifo(path("fifo").c_str(), 0600), 0);
-    EXPECT_NE(why_not("fifo").find("nobody reads it"), std::string::npos);
+    EXPECT_NE(why_not("fifo").find("the pipe has no reader"), std::string::npos);
     const Descriptor reader{::open(path("fifo").c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)};
     auto file = SavedFile::open(path("fifo"));
     ASSERT_TRUE(file.ok());

@@ -52,11 +52,11 @@ Result<void> read_events(const ReadArguments& arguments, EventReader& reader, co
             // No event is ready, so flush the output before waiting.
             MR_TRY_VOID(printer.flush());
             MR_TRY_VOID(printer.save_now_and_then());
-            if (output.closed()) return Error{ErrorCode::kClosed, "nobody reads the output any more"};
+            if (output.closed()) return Error{ErrorCode::kClosed, "the output was closed"};
             next = reader.next(kTurn);
         }
         if (!next && next.error().is(ErrorCode::kTruncated)) {
-            std::cerr << "millrace read: " << next.error().detail() << "; going on at the oldest event there is"
+            std::cerr << "millrace read: " << next.error().detail() << "; continuing at the oldest remaining event"
                       << std::endl;
             continue;
         }
@@ -79,10 +79,9 @@ int fail_to_read(const CommandLine& line, const Error& error) {
     const bool is_about_until = error.detail().starts_with("the position to end at");
     // The start position or the current position is no longer valid for the stream.
     if (error.is(ErrorCode::kFailedPrecondition) && !is_about_until) {
-        std::cerr
-            << "Go on with --from head to get all events there are, some of them perhaps again, or with --from tail to "
-               "get only new ones."
-            << std::endl;
+        std::cerr << "Use --from head to get all remaining events, possibly with repeats, or --from tail to get only "
+                     "new ones."
+                  << std::endl;
     }
     return code;
 }

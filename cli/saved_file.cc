@@ -100,7 +100,7 @@ Result<SavedFile> SavedFile::open(const std::string& path) {
         (!S_ISREG(about.st_mode) || ::stat(file.target_.c_str(), &target) != 0 || !same_file(about, target))) {
         file.target_.clear();
         const int fd = ::open(path.c_str(), O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-        if (fd < 0 && errno == ENXIO) return Error{ErrorCode::kNotFound, doing + ": nobody reads it"};
+        if (fd < 0 && errno == ENXIO) return Error{ErrorCode::kNotFound, doing + ": the pipe has no reader"};
         if (fd < 0) return system_error(doing, errno);
         file.opened_ = Descriptor{fd};
         return file;

@@ -65,10 +65,10 @@ Result<void> ServerSettings::validate() const {
         return conflict(journal_total, journal_file, "the journal should have room for two files");
     }
     if (*journal_batch > *admitted) {
-        return conflict(journal_batch, admitted, "no sync can take more than may wait for it");
+        return conflict(journal_batch, admitted, "a journal batch cannot be larger than the limit on admitted bytes");
     }
     if (*journal_batch > ByteSize{journal_file->bytes / 2}) {
-        return conflict(journal_batch, journal_file, "one sync should take at most half of a file");
+        return conflict(journal_batch, journal_file, "a journal batch should fill at most half of a file");
     }
     return ok();
 }

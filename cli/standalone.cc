@@ -56,8 +56,8 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
         // Exit without an orderly stop, because nothing still in memory may be acknowledged.
         const auto die = [&line](std::string_view what, const Error& error) {
             (void)log_line::flush(kLogPatience);
-            fail(line, {error.code(), std::string{what} + " failed: " + error.detail() +
-                                          "; restart the server once the disk is well"});
+            fail(line, {error.code(),
+                        std::string{what} + " failed: " + error.detail() + "; fix the disk, then restart the server"});
             exit_at_once(kDiskFailed);
         };
         spawn(runtime.executor,

@@ -151,15 +151,15 @@ const telemetry::Health& StandaloneServer::health() {
     // The components may not exist yet during startup, and may be closed during shutdown.
     if (now != State::kServing && now != State::kDegraded) return health_;
     if (metadata_ && metadata_->stopped())
-        health_.failed("metadata store", "a write failed; restart the server once the disk is well");
+        health_.failed("metadata store", "a write failed; fix the disk, then restart the server");
     using Store = segmentstore::SegmentStore::Health;
     const Store store = store_->health();
-    if (store == Store::kFailed) health_.failed("journal", "a write failed; restart the server once the disk is well");
+    if (store == Store::kFailed) health_.failed("journal", "a write failed; fix the disk, then restart the server");
     // Reads go on.
     health_.degraded("segment store",
                      store == Store::kFull ? "the disk is full; appends are refused until there is space"
                      : store == Store::kShort
-                         ? "the journal has no room; appends wait until the disk or long-term storage takes more: " +
+                         ? "the journal has no room; appends wait until the disk or long-term storage has space: " +
                                store_->journal_trouble()
                          : "");
     if (metadata_) health_.degraded("metadata store", metadata_->lack_of_space());

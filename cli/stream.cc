@@ -135,7 +135,7 @@ int scale_stream(const CommandLine& line, const StreamArguments& arguments) {
 
 int update_stream(const CommandLine& line, const StreamArguments& arguments) {
     if (arguments.policy.empty()) {
-        return fail_usage(line, {ErrorCode::kInvalidArgument, "nothing is to be changed; say what"});
+        return fail_usage(line, {ErrorCode::kInvalidArgument, "nothing to change; give at least one option"});
     }
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const auto before = streams.configuration(name);

@@ -123,7 +123,7 @@ TEST(WireStream, SaysWhereAStreamWasCut) {
     EXPECT_EQ(checked(bytes.view().first(70)).error,
               "byte 16: the stream ends inside this SetupAppend: it announces a payload of 53 bytes and 46 are there");
     EXPECT_EQ(checked(bytes.view().first(127)).error,
-              "byte 127: the stream ends where the AppendBlockEnd was expected of the AppendBlock at byte 77");
+              "byte 127: the stream ends before the AppendBlockEnd of the AppendBlock at byte 77");
 }
 
 TEST(WireStream, SaysWhatIsWrongAndWhatWasExpected) {
@@ -153,9 +153,9 @@ TEST(WireStream, KnowsWhoSendsWhat) {
     EXPECT_EQ(checked(request, WireSide::kClient).error, "");
     EXPECT_EQ(checked(reply, WireSide::kServer).error, "");
     EXPECT_EQ(checked(request, WireSide::kServer).error,
-              "byte 0: SealSegment is what clients send; a frame that servers send was expected");
+              "byte 0: SealSegment is a client's frame; expected a server's frame");
     EXPECT_EQ(checked(reply, WireSide::kClient).error,
-              "byte 0: SegmentSealed is what servers send; a frame that clients send was expected");
+              "byte 0: SegmentSealed is a server's frame; expected a client's frame");
     ByteBuffer both;
     wire::encode(wire::Hello{}, both);
     wire::encode(wire::KeepAlive{}, both);
@@ -174,8 +174,8 @@ TEST(WireStream, FollowsAppendsWhoseSetUpItHasNotSeen) {
 
 TEST(WireStream, FindsDamageInAppendBlocks) {
     const std::string block = "00000003 0000001d 112233445566778899aabbccddeeff00 00000000 00000005 68656c6c6f ";
-    EXPECT_THAT(checked_hex(block + block).error,
-                AllOf(StartsWith("byte 37: writer " + std::string{kWireWriter}), HasSubstr("AppendBlockEnd was due")));
+    EXPECT_THAT(checked_hex(block + block).error, AllOf(StartsWith("byte 37: writer " + std::string{kWireWriter}),
+                                                        HasSubstr("arrived instead of the block's AppendBlockEnd")));
     const std::string end_of_14 =
         "00000004 0000002c 112233445566778899aabbccddeeff00 0000000e 00000000 00000001 0000000000000001"
         "0000000100000000";
@@ -193,7 +193,7 @@ TEST(WireStream, FindsDamageInAppendBlocks) {
         "00000004 0000002c 112233445566778899aabbccddeeff00 00000003 00000000 00000001"
         "0000000000000001 0000000100000000");
     EXPECT_EQ(raw.error, "");
-    EXPECT_THAT(raw.lines.at(0), HasSubstr("(holds 0 events in 0 bytes, 3 bytes that are no events)"));
+    EXPECT_THAT(raw.lines.at(0), HasSubstr("(holds 0 events in 0 bytes, 3 bytes that are not events)"));
 }
 
 TEST(WireStream, StopsWhenItsLinesCannotBePrinted) {

@@ -49,11 +49,11 @@ std::string nesting_of(ByteView data) {
         if (is_nested && nested.length >= 0 && static_cast<std::size_t>(nested.length) <= room) {
             const auto length = static_cast<std::size_t>(nested.length);
             text += ", " + to_string(nested.type) + " of " + counted(length, "byte");
-            if (length < room) text += ", " + counted(room - length, "byte") + " that mean nothing";
+            if (length < room) text += ", " + counted(room - length, "byte") + " of unused space";
             return text;
         }
     }
-    return text + ", " + counted(tail.size(), "byte") + " that are no events";
+    return text + ", " + counted(tail.size(), "byte") + " that are not events";
 }
 
 }  // namespace
@@ -90,7 +90,7 @@ Result<void> WireStream::finish() {
                       std::to_string(wire::kFrameHeaderBytes) + " were expected");
     }
     if (open_block_) {
-        return damage("the stream ends where the AppendBlockEnd was expected of the AppendBlock at byte " +
+        return damage("the stream ends before the AppendBlockEnd of the AppendBlock at byte " +
                       std::to_string(*open_block_));
     }
     return ok();
@@ -99,10 +99,10 @@ Result<void> WireStream::finish() {
 Result<void> WireStream::check_side(wire::FrameType type) const {
     const wire::Sender sender = sender_of(type);
     if (side_ == WireSide::kClient && sender == wire::Sender::kServer) {
-        return damage(to_string(type) + " is what servers send; a frame that clients send was expected");
+        return damage(to_string(type) + " is a server's frame; expected a client's frame");
     }
     if (side_ == WireSide::kServer && (sender == wire::Sender::kClient || sender == wire::Sender::kNested)) {
-        return damage(to_string(type) + " is what clients send; a frame that servers send was expected");
+        return damage(to_string(type) + " is a client's frame; expected a server's frame");
     }
     return ok();
 }

@@ -67,11 +67,10 @@ std::chrono::nanoseconds WriteProgress::stalled() {
 void WriteProgress::warn(std::int64_t stalled_ns) {
     warned_ = true;
     wipe();
-    std::cerr
-        << "millrace write: nothing was acknowledged for " << stalled_ns / 1'000'000'000
-        << " s: the server is gone, or its disk is full (its /health says so). Still trying; Ctrl-C ends it and tells "
-           "what is stored"
-        << std::endl;
+    std::cerr << "millrace write: nothing was acknowledged for " << stalled_ns / 1'000'000'000
+              << " s: the server is gone, or its disk is full (its /health says so). Still trying; Ctrl-C stops the "
+                 "command and shows what is stored"
+              << std::endl;
 }
 
 }  // namespace millrace::cli

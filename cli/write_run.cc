@@ -128,11 +128,11 @@ std::string WriteRun::how_to_go_on() const {
     const std::uint64_t last = acknowledged().all_up_to;
     std::string text =
         last == 0 ? "no " + noun + " is stored for certain: begin again"
-                  : noun + "s 1 to " + std::to_string(last) + " are stored: go on with --skip " + std::to_string(last);
+                  : noun + "s 1 to " + std::to_string(last) + " are stored: resume with --skip " + std::to_string(last);
     const std::uint64_t sent_behind = totals_.events - (last - arguments_.skip);
     if (sent_behind == 0) return text;
     return text + ". Of the " + std::to_string(sent_behind) + " " + noun +
-           "s behind that some may be stored, too, and would then be there twice";
+           "s after that, some may also be stored, and resuming would duplicate them";
 }
 
 }  // namespace millrace::cli

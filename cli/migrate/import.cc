@@ -71,7 +71,7 @@ private:
         // A copy of the source's storage has its id too, but only the right one has the cluster's first metadata.
         MR_CO_TRY(const std::vector<CopyName> copies, co_await list_copies(*target_));
         if (target_->id() == moved.storage && !copies.empty()) co_return ok();
-        co_return refuse_import("the unfinished import has used another storage than '" + target_->place() + "'");
+        co_return refuse_import("the unfinished import used a storage other than '" + target_->place() + "'");
     }
 
     Task<Result<void>> prepare() {

@@ -241,10 +241,11 @@ void ClusterNode::report(telemetry::Health& health) const {
         return count == 0 ? "" : what + " " + std::to_string(count) + (count == 1 ? " container" : " containers");
     };
     const std::string away = view_.trouble();
-    health.degraded("ZooKeeper", away.empty() ? ""
-                                              : away +
-                                                    "; running writers and readers go on, but new ones cannot start, "
-                                                    "streams cannot change, and no node can take over");
+    health.degraded("ZooKeeper", away.empty()
+                                     ? ""
+                                     : away +
+                                           "; running writers and readers continue, but new ones cannot start, "
+                                           "streams cannot change, and no node can take over");
     health.degraded("node", membership_ ? membership_->conflict() : "");
     const cluster::Status status = cluster::status_of(view_.state());
     const std::string lack =

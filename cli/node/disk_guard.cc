@@ -106,7 +106,7 @@ Task<Result<void>> DiskGuard::wait_until_alone(metadata::SettledStore& store) {
                                   other.address().to_string();
         const bool may_be_ours = is_recorded_incarnation() && !is_copy() && stored_.record.sequence() == first_sequence;
         if (!may_be_ours && expiry.passed(runtime_.clock)) {
-            co_return refuse_disk(rival + ", with another data directory than '" + options_.directory +
+            co_return refuse_disk(rival + ", with a data directory other than '" + options_.directory +
                                   "'. Stop that process first, or give this one an empty directory and an unused "
                                   "--node-id");
         }
@@ -131,7 +131,7 @@ std::string DiskGuard::reason_to_doubt() const {
         return "is an older copy of the node's disk";
     }
     // The record trails a running node, so it cannot tell a recent copy from the original.
-    return is_copy() && !record.stopped() ? "is a copy of the disk of a node that did not stop in order" : "";
+    return is_copy() && !record.stopped() ? "is a copy of the disk of a node that did not shut down cleanly" : "";
 }
 
 Task<Result<void>> DiskGuard::claim(bookie::Bookie& bookie) {
@@ -167,7 +167,7 @@ Task<Result<void>> DiskGuard::take_record(metadata::SettledStore& store, std::ui
 
     records::DiskRecord next = stored_.record;
     if (stored_.exists() && next.journal() != as_text(bookie_->instance()) && !may_replace()) {
-        co_return refuse_disk(named_directory() + " has another journal than the one that node " +
+        co_return refuse_disk(named_directory() + " does not have the journal that node " +
                               std::to_string(options_.node) + " used last. " + mount_or_replace(options_.node));
     }
     doubt_ = reason_to_doubt();
@@ -231,7 +231,7 @@ Task<Result<void>> DiskGuard::update_record() {
         MR_CO_TRY_VOID(co_await confirm_disk_record(store, options_.node, found));
         if (is_older) co_return restored_zookeeper(found);
         co_return refuse_disk("another process has started as node " + std::to_string(options_.node) +
-                              ", with another data directory than '" + options_.directory +
+                              ", with a data directory other than '" + options_.directory +
                               "'. Run only one of the two");
     }
     if (found.record.sequence() > std::max(sent_sequence_, stored_.record.sequence()))

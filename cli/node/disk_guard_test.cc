@@ -213,7 +213,7 @@ TEST_F(DiskGuardTest, AnEmptyDiskNeedsTheOperatorsWord) {
     stop(replacement);
 
     options_.replace = false;
-    EXPECT_TRUE(has(start(a_).refusal, "has another journal"));
+    EXPECT_TRUE(has(start(a_).refusal, "does not have the journal"));
     // The old disk may have the last copy of something.
     options_.replace = true;
     GuardedProcess& old = start(a_);

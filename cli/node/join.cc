@@ -123,9 +123,8 @@ private:
         }
         MR_CO_TRY_VOID(cluster::check_level(settings.version(), "the cluster at " + request_.place));
         if (request_.identity && request_.identity->cluster != cluster.id()) {
-            co_return refuse("the data directory '" + request_.data_directory +
-                             "' belongs to another cluster than the one at " + request_.place +
-                             ". Check --zookeeper, or use another data directory");
+            co_return refuse("the data directory '" + request_.data_directory + "' does not belong to the cluster at " +
+                             request_.place + ". Check --zookeeper, or use another data directory");
         }
         MR_CO_TRY_VOID(agree("containers", settings.containers(), request_.containers, request_.containers_given));
         MR_CO_TRY_VOID(agree("copies", settings.copies(), request_.copies, request_.copies_given));
@@ -259,7 +258,7 @@ Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions&
                 if (!node && !node.error().is(ErrorCode::kNotFound)) co_return node.error();
                 records::Counter counter;
                 if (node && !counter.ParseFromString(node->value)) {
-                    co_return Error{ErrorCode::kCorrupt, path + " in ZooKeeper is no counter"};
+                    co_return Error{ErrorCode::kCorrupt, path + " in ZooKeeper is not a valid counter"};
                 }
                 if (wanted != 0 && wanted < counter.next()) co_return wanted;
                 const auto number = static_cast<std::uint32_t>(std::max<std::uint64_t>({counter.next(), wanted, 1}));

@@ -75,7 +75,7 @@ TEST_F(ClusterTest, TheFirstNodeMakesWhatOthersJoin) {
         "the cluster at zk:2181/m was made with --containers 16, which cannot change; this node has --containers 8");
     other = request();
     other.identity = NodeIdentity{.node = 1};
-    EXPECT_NE(answer(a_, other).find("'/data' belongs to another cluster"), std::string::npos);
+    EXPECT_NE(answer(a_, other).find("'/data' does not belong to the cluster"), std::string::npos);
     // This machine has not mounted the storage.
     EXPECT_NE(answer(b_, request()).find("/shared"), std::string::npos);
 }

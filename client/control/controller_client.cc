@@ -119,7 +119,7 @@ Result<std::vector<SegmentRange>> tiling(const pb::SegmentRanges& reply, const s
 Error refusal(Error error, Fate before) {
     if (before == Fate::kNotApplied) return error;
     return Error{error.code(),
-                 error.detail() + "; an earlier attempt may have been carried out all the same: its reply was lost",
+                 error.detail() + "; an earlier attempt may have taken effect, because its reply was lost",
                  Fate::kUnknown};
 }
 
@@ -128,7 +128,7 @@ Result<Reply> parsed(const std::string& body, const std::string& controller, std
     Reply reply;
     if (reply.ParseFromString(body)) return reply;
     return Error{ErrorCode::kBadRequest,
-                 "controller " + controller + " answered " + std::string{name} + " with bytes that are no reply",
+                 "controller " + controller + " answered " + std::string{name} + " with a malformed reply",
                  Fate::kUnknown};
 }
 
@@ -222,7 +222,7 @@ Task<Result<void>> ControllerClient::delete_scope(std::string scope) {
                     return no_such_scope(scope);
                 case pb::DeleteScopeStatus::SCOPE_NOT_EMPTY:
                     return Error{ErrorCode::kFailedPrecondition,
-                                 "scope " + scope + " is not empty; delete what is in it before"};
+                                 "scope " + scope + " is not empty; delete its contents first"};
                 default:
                     return refused("delete scope " + scope, reply.status());
             }
@@ -335,9 +335,8 @@ Task<Result<void>> ControllerClient::truncate(StreamName stream, std::map<Segmen
                 default:
                     return Error{ErrorCode::kFailedPrecondition,
                                  "stream " + stream.to_string() +
-                                     " cannot be truncated there: the position lies before its head, beyond its end or "
-                                     "where no reader "
-                                     "could be, or another truncation is under way"};
+                                     " cannot be truncated there: the position is before its head, beyond its end or "
+                                     "invalid, or another truncation is in progress"};
             }
         });
 }
@@ -392,15 +391,16 @@ Task<Result<StreamEpoch>> ControllerClient::start_scale(StreamName stream, std::
                 case pb::ScaleResponse::STARTED:
                     return StreamEpoch{reply.epoch()};
                 case pb::ScaleResponse::PRECONDITION_FAILED:
-                    return Error{ErrorCode::kFailedPrecondition,
-                                 "stream " + stream.to_string() +
-                                     " cannot be scaled so: a segment is no longer current, or fewer segments than the "
-                                     "stream's minimum would be left"};
+                    return Error{
+                        ErrorCode::kFailedPrecondition,
+                        "stream " + stream.to_string() +
+                            " cannot be scaled this way: a segment is no longer current, or fewer segments than the "
+                            "stream's minimum would be left"};
                 default:
                     return Error{
                         ErrorCode::kFailedPrecondition,
                         "the controller refused to scale stream " + stream.to_string() +
-                            ": another scale is under way, the stream is being sealed, or the ranges do not fit"};
+                            ": another scale is in progress, the stream is being sealed, or the ranges do not fit"};
             }
         });
 }

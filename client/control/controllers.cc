@@ -50,7 +50,7 @@ std::vector<Endpoint> listed_in(const std::string& body) {
 Error not_offered(const std::string& controller, const std::string& method, const Error& answer) {
     return Error{ErrorCode::kUnsupported,
                  "controller " + controller + " does not offer " + method.substr(method.rfind('/') + 1) +
-                     "; is it one, and of a version that fits?" +
+                     ". Check that it is a controller of a compatible version." +
                      (answer.detail().empty() ? "" : " It answered: " + answer.detail()),
                  answer.fate()};
 }
@@ -64,7 +64,7 @@ Error none_reached(const std::map<std::string, std::string>& failures, std::chro
         addresses += (addresses.empty() ? "" : ", ") + address;
         reasons += (reasons.empty() ? "" : "; ") + reason;
     }
-    if (changes && fate == Fate::kUnknown) reasons += "; it may have been carried out all the same";
+    if (changes && fate == Fate::kUnknown) reasons += "; it may have taken effect anyway";
     return Error{ErrorCode::kUnavailable,
                  (failures.size() == 1 ? "controller " : "controllers ") + addresses + " could not be reached for " +
                      spell_duration(tried_for) + ": " + reasons,

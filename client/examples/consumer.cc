@@ -58,7 +58,7 @@ int main(int argc, char** argv) {
     for (;;) {
         const auto next = (*reader)->next(patience);
         if (!next && next.error().is(millrace::ErrorCode::kTruncated)) {
-            std::cerr << "consumer: " << next.error().detail() << "; going on behind the gap" << std::endl;
+            std::cerr << "consumer: " << next.error().detail() << "; continuing after the gap" << std::endl;
             continue;
         }
         if (!next) return fail("reading", next.error());

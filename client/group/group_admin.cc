@@ -213,7 +213,7 @@ Task<Result<void>> GroupAdmin::reset(GroupName group, GroupConfig config) {
 
 Task<Result<void>> GroupAdmin::reset_to_checkpoint(GroupName group, Checkpoint checkpoint) {
     MR_CO_TRY(Config config, co_await stored_config(group));
-    const std::string foreign = "the checkpoint belongs to another group than " + group.to_string() + ": it ";
+    const std::string foreign = "the checkpoint does not belong to group " + group.to_string() + ": it ";
     for (auto& [stream, cut] : config.from) cut.clear();
     for (const auto& [stream, offsets] : checkpoint.positions) {
         if (!config.from.contains(stream)) {

@@ -80,7 +80,7 @@ Result<void> check_position(std::string_view what, const Position& position, con
     const std::string name{what};
     if (position.stream != stream) {
         return Error{ErrorCode::kInvalidArgument,
-                     name + " is of stream " + position.stream.to_string() + ", not of " + stream.to_string()};
+                     name + " belongs to stream " + position.stream.to_string() + ", not to " + stream.to_string()};
     }
     if (position.offsets.empty()) return Error{ErrorCode::kInvalidArgument, name + " names no segment"};
     for (const auto& [segment, offset] : position.offsets) {

@@ -29,7 +29,7 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
         // The stream was recreated, so all its events are unread.
         if (standing == Standing::kEarlierStream) {
             skipped.emplace(ErrorCode::kTruncated,
-                            "the position is of an earlier stream " + stream.to_string() + ", which was deleted");
+                            "the position belongs to an earlier stream " + stream.to_string() + ", which was deleted");
             MR_CO_TRY(start, co_await admin.head(stream));
         }
     } else if (options.from == ReaderOptions::From::kTail) {
@@ -42,7 +42,7 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
         MR_CO_TRY(const Standing standing, co_await find_saved_position(client, what, *options.until));
         if (standing == Standing::kEarlierStream) {
             co_return Error{ErrorCode::kFailedPrecondition,
-                            what + " is of an earlier stream " + stream.to_string() + ", which was deleted"};
+                            what + " belongs to an earlier stream " + stream.to_string() + ", which was deleted"};
         }
     }
     auto reader = std::make_shared<ReaderCore>(client, std::move(stream), std::move(options), std::move(start));

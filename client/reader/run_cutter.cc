@@ -27,8 +27,8 @@ Result<std::size_t> framed_event_bytes(ByteView header) {
     if (type != 0 || length < 0 || static_cast<std::size_t>(length) > kMaxEventBytes) {
         return Error{ErrorCode::kCorrupt, "no event begins here (type " + std::to_string(type) + ", length " +
                                               std::to_string(length) +
-                                              "): the bytes were not written by an event writer, or the server came "
-                                              "back from an older copy and took other events since"};
+                                              "): the bytes were not written by an event writer, or the server was "
+                                              "restored from an older copy and has stored other events since"};
     }
     return wire::kEventHeaderBytes + static_cast<std::size_t>(length);
 }

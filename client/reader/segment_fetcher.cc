@@ -188,7 +188,7 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::segment_missing() {
     if (!followers && !followers.error().is(ErrorCode::kNotFound)) co_return followers.error();
     if (!followers || followers->empty()) {
         co_return Error{ErrorCode::kNotFound, "segment " + name_ + " is gone: stream " + stream_.to_string() +
-                                                  " was deleted, and perhaps made anew"};
+                                                  " was deleted, and perhaps recreated"};
     }
     retry_.worked();
     co_return Fetched{.truncated = Error{ErrorCode::kTruncated, "segment " + name_ + " was truncated away"},

@@ -63,7 +63,7 @@ Task<void> AppendConnection::receive_replies() {
                 flow->second->on_reply(reply);
             } else if (id < 1 || id > last_flow_) {
                 shut(Error{ErrorCode::kUnavailable,
-                           "segment store " + link_->peer() + " sent a message that answers no append"});
+                           "segment store " + link_->peer() + " sent a message that is not a reply to an append"});
                 co_return;
             }
         }

@@ -64,10 +64,9 @@ Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
             auto message = wire::decode(frame);
             if (!message) {
                 // Report a transient error, because a new connection may work.
-                Error garbled{
-                    ErrorCode::kUnavailable,
-                    "segment store " + peer() + " sent a frame that is no message: " + message.error().to_string(),
-                    Fate::kUnknown};
+                Error garbled{ErrorCode::kUnavailable,
+                              "segment store " + peer() + " sent a malformed frame: " + message.error().to_string(),
+                              Fate::kUnknown};
                 shut(garbled);
                 co_return garbled;
             }

@@ -15,7 +15,7 @@ constexpr std::chrono::seconds kRevisionedReplyMax{5};
 constexpr std::int64_t kRevisionedReadBytes = 1024 * 1024;
 
 Error unexpected_store_reply() {
-    return {ErrorCode::kBadRequest, "the segment store's reply does not fit the request"};
+    return {ErrorCode::kBadRequest, "the segment store's reply does not match the request"};
 }
 
 }  // namespace

@@ -52,8 +52,8 @@ Task<Result<void>> check_place(SegmentQuestions& ask, std::string what, StreamNa
     if (begins) co_return ok();
     co_return does_not_fit(
         what + " lies inside an event: at offset " + std::to_string(offset) + " of segment " + info.segment +
-        ". The server came back from an older copy and took other events since, or the position is of another "
-        "server, or the bytes there were not written by an event writer");
+        ". The server was restored from an older copy and has stored other events since, or the position comes from "
+        "another server, or the bytes there were not written by an event writer");
 }
 
 // Checks that a segment that no longer exists once belonged to this stream. The controller remembers truncated
@@ -62,10 +62,9 @@ Task<Result<void>> check_gone_segment(ClientCore& client, std::string what, Stre
     const auto successors = co_await client.controller.successors(stream, segment, client.controller.normally());
     if (successors) co_return ok();
     if (!successors.error().is(ErrorCode::kNotFound)) co_return successors.error();
-    co_return does_not_fit(
-        what + " names segment " + segment_name(stream, segment) +
-        ", which the stream never had. The server came back from an older copy, or the position is of "
-        "another server");
+    co_return does_not_fit(what + " names segment " + segment_name(stream, segment) +
+                           ", which the stream never had. The server was restored from an older copy, or the position "
+                           "comes from another server");
 }
 
 }  // namespace
@@ -84,7 +83,7 @@ Result<void> check_end(std::string_view what, const wire::StreamSegmentInfo& inf
     if (offset <= info.write_offset) return ok();
     return does_not_fit(std::string{what} + " lies beyond the end of the stream: at offset " + std::to_string(offset) +
                         " of segment " + info.segment + ", which ends at " + std::to_string(info.write_offset) +
-                        ". The server came back from an older copy, or the position is of another server");
+                        ". The server was restored from an older copy, or the position comes from another server");
 }
 
 Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what, Position position) {

@@ -44,7 +44,7 @@ Task<Result<wire::StreamSegmentInfo>> SegmentQuestions::info(StreamName stream, 
     auto make = [name](wire::RequestId id) -> wire::Message { return wire::GetStreamSegmentInfo{id, name, ""}; };
     MR_CO_TRY(const wire::Message reply, co_await ask(std::move(stream), segment, doing, std::move(make)));
     if (const auto* info = std::get_if<wire::StreamSegmentInfo>(&reply)) co_return *info;
-    co_return Error{ErrorCode::kBadRequest, doing + ": the reply is no segment information"};
+    co_return Error{ErrorCode::kBadRequest, doing + ": the reply has an unexpected type"};
 }
 
 Task<Result<ByteBuffer>> SegmentQuestions::bytes(StreamName stream, SegmentId segment, std::int64_t offset,

@@ -41,18 +41,18 @@ Result<void> check_config(const StreamConfig& config) {
     if (config.scaling.by != ScalingPolicy::By::kHand) {
         if (config.scaling.target_rate < 1) {
             return wrong("scaling.target_rate is " + std::to_string(config.scaling.target_rate) +
-                         "; by rate it is at least 1");
+                         "; scaling by rate needs at least 1");
         }
         if (config.scaling.split_max < 1) {
             return wrong("scaling.split_max is " + std::to_string(config.scaling.split_max) +
-                         "; by rate it is at least 1");
+                         "; scaling by rate needs at least 1");
         }
     }
     if (config.writer_timeout && config.writer_timeout->count() < 0) return wrong("writer_timeout is negative");
     if (config.retention.by != RetentionPolicy::By::kNothing) {
         if (config.retention.least < 0 || config.retention.most < 0) {
-            return wrong("retention keeps less than nothing: least " + std::to_string(config.retention.least) +
-                         ", most " + std::to_string(config.retention.most));
+            return wrong("retention cannot be negative: least " + std::to_string(config.retention.least) + ", most " +
+                         std::to_string(config.retention.most));
         }
         if (config.retention.most != 0 && config.retention.most < config.retention.least) {
             return wrong("retention.most is " + std::to_string(config.retention.most) +
@@ -310,7 +310,7 @@ Task<Result<std::map<SegmentId, std::int64_t>>> StreamAdmin::checked_cut(std::st
     MR_CO_TRY(const Standing standing, co_await find_saved_position(client_, what, position));
     if (standing == Standing::kEarlierStream) {
         co_return Error{ErrorCode::kFailedPrecondition,
-                        what + " is of an earlier stream " + stream.to_string() + ", which was deleted"};
+                        what + " belongs to an earlier stream " + stream.to_string() + ", which was deleted"};
     }
     MR_CO_TRY(const auto ranges, co_await ranges_of(position));
     std::vector<Successor> successors;

@@ -22,7 +22,7 @@ Error upload_refusal(const wire::Message& reply) {
         return {ErrorCode::kWrongHost, "the segment store does not serve the segment now" + reason};
     }
     if (std::holds_alternative<wire::OperationUnsupported>(reply)) {
-        return {ErrorCode::kUnsupported, "the segment store takes no events above 8 MiB; upgrade it"};
+        return {ErrorCode::kUnsupported, "the segment store does not accept events above 8 MiB; upgrade it"};
     }
     if (const auto* refused = std::get_if<wire::ErrorMessage>(&reply)) {
         if (auto limit = limit_refusal(refused->message)) return std::move(*limit);
@@ -129,7 +129,7 @@ Task<Result<bool>> LargeEvent::is_stored() {
     const std::int64_t stored = std::max<std::int64_t>(counter.value, 0);
     if (stored < number_ - 1) {
         co_return Error{ErrorCode::kTruncated,
-                        "the segment has lost acknowledged events: the server came back from an older copy"};
+                        "the segment has lost acknowledged events: the server was restored from an older copy"};
     }
     co_return stored >= number_;
 }

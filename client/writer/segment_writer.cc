@@ -270,7 +270,7 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle(const wire::Message& 
     if (const auto* refused = std::get_if<wire::OperationUnsupported>(&message)) {
         return broken("does not support " + refused->operation_name);
     }
-    return broken("sent a message that answers no append");
+    return broken("sent a message that is not a reply to an append");
 }
 
 std::optional<SegmentWriter::Ending> SegmentWriter::handle_setup(const wire::AppendSetup& setup) {
@@ -311,7 +311,7 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle_acknowledgement(const
         return block->last_event_number() >= appended.event_number;
     });
     if (last == sent_end || (*last)->last_event_number() != appended.event_number) {
-        return broken("acknowledged an event that ends no block");
+        return broken("acknowledged an event that is not the last of a block");
     }
     retry_.worked();
     const std::int64_t offset = appended.current_segment_write_offset;

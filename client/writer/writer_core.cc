@@ -37,7 +37,7 @@ Result<void> check_writer_memory(std::string_view option, std::size_t bytes) {
 }
 
 Error sealed_stream_error(const StreamName& stream) {
-    return {ErrorCode::kSealed, "stream " + stream.to_string() + " is sealed; it takes no more events"};
+    return {ErrorCode::kSealed, "stream " + stream.to_string() + " is sealed; it accepts no more events"};
 }
 
 Task<Result<std::shared_ptr<WriterCore>>> WriterCore::open(ClientCore& client, StreamName stream,
@@ -178,7 +178,7 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     if (gone && sealed.waits_for_acknowledgements()) {
         // Resending the events to the successors could duplicate them, and dropping them could lose them.
         co_return Error{ErrorCode::kTruncated,
-                        name + " was truncated away before it said which of the last events it had stored"};
+                        name + " was truncated away before the segment store confirmed the last events"};
     }
     if (successors.empty()) {
         // The stream is sealed. Its other segments may still have stored their in-flight events.

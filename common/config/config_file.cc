@@ -64,7 +64,7 @@ Result<std::optional<FileEntry>> parse_line(std::string_view text) {
     if (trimmed(without_comment(text)).empty()) return std::optional<FileEntry>{};
     const bool control = std::ranges::any_of(
         text, [](char c) { return (static_cast<unsigned char>(c) < 0x20 && c != '\t') || c == 0x7f; });
-    if (control) return wrong("a control character; a config file is text");
+    if (control) return wrong("found a control character; a config file must be plain text");
     const std::size_t equals = text.find('=');
     if (equals == std::string_view::npos)
         return wrong("a line should be 'name = value', a comment after '#', or blank");

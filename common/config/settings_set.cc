@@ -78,7 +78,7 @@ Result<void> SettingsSet::load(const Sources& sources) {
     for (const SettingBase* setting : settings_) {
         if (!setting->required() || setting->given() || sources.allow_missing) continue;
         return wrong_setting(setting->flag() + " is required; " + setting->variable() + ", or '" + setting->name() +
-                             " = ...' in a config file, will do too");
+                             " = ...' in a config file, also works");
     }
     return validate();
 }

@@ -117,7 +117,7 @@ TEST(Settings, NameTheCulpritItsValueAndWhatWouldBeRight) {
     EXPECT_EQ(error_of(with({{"patience-seconds", "2h"}})), "--patience-seconds 2h: it should be 1ms to 1h");
     EXPECT_NE(error_of(with({{"peer", "nonsense"}})).find("--peer nonsense: "), std::string::npos);
     EXPECT_EQ(error_of({}),
-              "--data-dir is required; MILLRACE_DATA_DIR, or 'data-dir = ...' in a config file, will do too");
+              "--data-dir is required; MILLRACE_DATA_DIR, or 'data-dir = ...' in a config file, also works");
     // An overridden value is still checked, because it applies once the override is removed.
     EXPECT_NE(error_of(with({{"port", "3"}}, {}, "port = x\n")).find("m.conf:1: port = x"), std::string::npos);
 }

@@ -21,8 +21,8 @@ Error too_large(const char* what, std::size_t bytes, std::size_t most) {
 }  // namespace
 
 Error lack_of_space(const std::string& directory, std::uint64_t free, std::uint64_t keep_free) {
-    return {ErrorCode::kNoSpace, "the disk is full: that of " + directory + " has " + std::to_string(free) +
-                                     " bytes free, and takes nothing new below " + std::to_string(keep_free) +
+    return {ErrorCode::kNoSpace, "the disk is full: the disk of " + directory + " has " + std::to_string(free) +
+                                     " bytes free, and accepts no new data below " + std::to_string(keep_free) +
                                      "; free some space, or truncate and delete streams"};
 }
 
@@ -59,7 +59,7 @@ Task<Result<void>> WriteQueue::write(WriteBatch batch, Durability durability, Pu
     if (!waiting_.empty() && (waiting_.size() >= kQueuedBatchesMax || waiting_bytes_ + bytes > kQueuedBytesMax)) {
         co_return Error{ErrorCode::kUnavailable, std::to_string(waiting_.size()) + " batches of " +
                                                      std::to_string(waiting_bytes_) +
-                                                     " bytes wait to be written already"};
+                                                     " bytes are already waiting to be written"};
     }
     auto mine = std::make_shared<Waiting>();
     mine->batch = std::move(batch);

@@ -102,7 +102,7 @@ Task<Result<std::optional<ChangeId>>> EnsembleSession::fate_of(Nonce nonce) {
     }
     if (!WriteSlots::is_legal(reply.node->value)) {
         co_return Error{ErrorCode::kCorrupt, *where + " has " + std::to_string(reply.node->value.size()) +
-                                                 " bytes that are no nonce, so the fate of a write cannot be known"};
+                                                 " bytes that are not a nonce, so the fate of a write cannot be known"};
     }
     slots_->settled(nonce);
     if (!WriteSlots::tells_of(reply.node->value, nonce)) co_return std::optional<ChangeId>{};

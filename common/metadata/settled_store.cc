@@ -42,7 +42,7 @@ Task<Result<std::optional<ChangeId>>> settle(MetadataStore& store, Clock& clock,
         const bool go_on = co_await pauses.next();
         if (go_on) continue;
         const ErrorCode code = store.state() == SessionState::kExpired ? ErrorCode::kClosed : ErrorCode::kTimedOut;
-        co_return Error{code, "what became of a write could not be found out: " + fate.error().detail()};
+        co_return Error{code, "cannot determine the outcome of a write: " + fate.error().detail()};
     }
 }
 

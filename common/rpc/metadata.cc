@@ -37,8 +37,8 @@ Result<void> check_metadata(const Metadata& metadata) {
         if (!is_key(key)) {
             return Error{ErrorCode::kInvalidArgument,
                          "'" + key +
-                             "' cannot be a key of metadata: a-z 0-9 - _ . without grpc- "
-                             "at the begin and -bin at the end, and no header of HTTP's own"};
+                             "' cannot be a key of metadata: a-z 0-9 - _ . without the prefix grpc- or the suffix "
+                             "-bin, and not a standard HTTP header"};
         }
         if (!is_value(value)) {
             return Error{ErrorCode::kInvalidArgument,

@@ -145,7 +145,7 @@ Task<Result<MemoryBudget::Grant>> MemoryBudget::take(std::size_t bytes, Clock& c
     const auto what = [&] {
         return std::to_string(bytes) + " bytes of a budget of " + std::to_string(core_->bytes_max());
     };
-    if (bytes > core_->bytes_max()) co_return Error{ErrorCode::kTooLarge, what() + " can never be had"};
+    if (bytes > core_->bytes_max()) co_return Error{ErrorCode::kTooLarge, what() + " can never be granted"};
     if (wait.cancelled_) co_return Error{ErrorCode::kCancelled, "waiting for " + what() + " was given up"};
     auto waiter = std::make_shared<Waiter>();
     waiter->core = core_;

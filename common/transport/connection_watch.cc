@@ -76,8 +76,8 @@ bool Connection::look_at_receiving(MonotonicTime now) {
         if (now - opened_at_ >= options_.first_frame_limit) {
             MR_PROBE("transport.nothing_came");
             end(EndReason::kNothingCame,
-                Error{ErrorCode::kTimedOut,
-                      peer_ + " began no frame within " + seconds(options_.first_frame_limit) + " of connecting"});
+                Error{ErrorCode::kTimedOut, peer_ + " did not start a frame within " +
+                                                seconds(options_.first_frame_limit) + " of connecting"});
             return false;
         }
     }
@@ -175,7 +175,7 @@ bool Connection::look_at_sending(MonotonicTime now) {
     } else if (options_.write_limit.count() > 0 && now - watch_.write_since >= options_.write_limit) {
         MR_PROBE("transport.write_stalled");
         end(EndReason::kWriteStalled,
-            Error{ErrorCode::kTimedOut, peer_ + " took nothing for " + seconds(options_.write_limit) + " while " +
+            Error{ErrorCode::kTimedOut, peer_ + " read nothing for " + seconds(options_.write_limit) + " while " +
                                             std::to_string(queue_.bytes()) + " bytes wait for it"});
     }
     return queue_.bytes() > 0;

@@ -20,7 +20,7 @@ Result<void> add_tail(const Bytes& tail, const AppendBlockEnd& end, AppendData& 
     const FrameHeader nested = read_frame_header(tail.view().first(kFrameHeaderBytes));
     if (nested.type != FrameType::kPadding && nested.type != FrameType::kPartialEvent) {
         return bad_append(end.writer_id, "AppendBlock ends in a nested " + to_string(nested.type) +
-                                             "; only Padding and PartialEvent may stand there");
+                                             "; only Padding and PartialEvent are allowed there");
     }
     const std::size_t room = tail.size() - kFrameHeaderBytes;
     if (nested.length < 0 || static_cast<std::size_t>(nested.length) > room) {
@@ -154,7 +154,7 @@ std::shared_ptr<const AppendWriter> AppendAssembler::find(const WriterId& writer
 
 Result<void> AppendAssembler::refuse_if_open(FrameType type) const {
     if (!block_) return ok();
-    return bad_append(block_->writer_id, to_string(type) + " came where the block's AppendBlockEnd was due");
+    return bad_append(block_->writer_id, to_string(type) + " arrived instead of the block's AppendBlockEnd");
 }
 
 Result<AppendAssembler::State*> AppendAssembler::state_of(const WriterId& writer, FrameType type) {

@@ -50,14 +50,14 @@ public:
     void operator()(const char* name, WriterId& v) { id(name, v.bytes); }
     void operator()(const char* name, AttributeId& v) { id(name, v.bytes); }
     void operator()(const char* name, std::string& text) {
-        begin(name, "a string: its length in 2 bytes and so many bytes of UTF-8");
+        begin(name, "a string: its length in 2 bytes, then that many bytes of UTF-8");
         const std::size_t size = reader_.u16();
         const ByteView raw = reader_.bytes(size);
         if (raw.size() == size && !decode_utf(raw, text)) reader_.fail();
     }
     void token(const char* name, std::string& text) { (*this)(name, text); }
     void operator()(const char* name, Bytes& data) {
-        begin(name, "a length of 0 or more in 4 bytes and so many bytes");
+        begin(name, "a length of 0 or more in 4 bytes, then that many bytes");
         const std::int32_t size = reader_.i32();
         if (size < 0)
             reader_.fail();
@@ -68,7 +68,7 @@ public:
     void zeros(const char*, std::int32_t& length) { length = static_cast<std::int32_t>(reader_.rest().size()); }
 
     void event(const char* name, Bytes& data) {
-        begin(name, "an event: type 0 in 4 bytes, its length in 4 bytes, and so many bytes");
+        begin(name, "an event: type 0 in 4 bytes, its length in 4 bytes, then that many bytes");
         BigEndianReader ahead = reader_;
         const std::int32_t type = ahead.i32();
         const std::int32_t size = ahead.i32();
@@ -80,7 +80,7 @@ public:
 
     template <class E>
     void list(const char* name, std::vector<E>& items, std::size_t most = SIZE_MAX) {
-        begin(name, "a count of 0 or more in 4 bytes and so many elements");
+        begin(name, "a count of 0 or more in 4 bytes, then that many elements");
         const std::int32_t count = reader_.i32();
         // Check that the payload can hold `count` elements before allocating them.
         const std::size_t fit = reader_.remaining() / least_bytes_of<E>();
@@ -204,7 +204,7 @@ Result<Message> decode(const Frame& frame) { return decode(frame.type, frame.pay
 Result<Message> decode(FrameType type, ByteView payload, const Bytes& memory) {
     switch (type) {
         case FrameType::kEvent:
-            return Error{ErrorCode::kBadRequest, "Event came as a frame of its own; it belongs into an AppendBlock"};
+            return Error{ErrorCode::kBadRequest, "Event came as a frame of its own; it belongs inside an AppendBlock"};
 #define MR_WIRE_DECODE(name, code, sender) \
     case FrameType::k##name:               \
         return decode_any<name>(payload, memory);

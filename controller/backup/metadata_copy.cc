@@ -21,7 +21,7 @@ constexpr std::size_t kCopyChecksumBytes = 4;
 Result<ByteView> checked_body(ByteView bytes) {
     LittleEndianReader in{bytes};
     if (as_text(in.bytes(kCopyMagic.size())) != kCopyMagic || bytes.size() < kCopyHeadBytes + kCopyChecksumBytes) {
-        return Error{ErrorCode::kCorrupt, "it does not begin as a copy of the metadata does"};
+        return Error{ErrorCode::kCorrupt, "it does not start with the header of a metadata copy"};
     }
     const ByteView covered = bytes.first(bytes.size() - kCopyChecksumBytes);
     if (LittleEndianReader{bytes.last(kCopyChecksumBytes)}.u32() != crc32c(covered)) {

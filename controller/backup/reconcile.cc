@@ -288,7 +288,7 @@ private:
             has_gap = has_gap || (kept != readable.end() && kept->second != start);
         }
         if (has_gap) {
-            note("stream", name, "a truncation is recovered only in part, so readers will be told of truncated events");
+            note("stream", name, "a truncation is recovered only in part, so readers will get a truncation error");
         }
     }
 

@@ -41,7 +41,7 @@ Task<Result<void>> AgeClock::look() {
     if (std::abs(jumped) >= kJumpMs) {
         // Round, because both clocks are truncated to milliseconds and a jump can appear 1 ms shorter.
         MR_LOG_WARN("the wall clock jumped", {"by_seconds", std::lround(static_cast<double>(jumped) / 1000)},
-                    {"retention", "no event gets older or younger by it"});
+                    {"retention", "the ages of events do not change"});
         even_since_ms_ = uptime;
         record = true;
     }
@@ -108,7 +108,7 @@ std::int64_t AgeClock::off_ms_until(std::uint32_t run) const {
 Task<Result<void>> AgeClock::begin() {
     Result<records::AgeClockRecord> stored = co_await store_.age_clock();
     if (!stored && !stored.error().is(ErrorCode::kCorrupt)) co_return std::move(stored).error();
-    if (!stored) MR_LOG_WARN("the ages of events are estimated anew", {"reason", stored.error().to_string()});
+    if (!stored) MR_LOG_WARN("the ages of events are estimated again", {"reason", stored.error().to_string()});
     // The stored record is up to ten minutes old. A follower that has become the leader knows a more recent value of
     // the previous leader's clock.
     const bool followed = source_ == Source::kLeader && stored && stored->run() == now_.run();
@@ -139,8 +139,7 @@ Task<Result<void>> AgeClock::begin() {
         } else if (now_.unmeasured_run() == 0) {
             now_.set_unmeasured_run(now_.run());
             MR_LOG_INFO(
-                "events have not aged since a server last ran; they will when the wall clock has gone evenly for an "
-                "hour");
+                "the downtime counts towards the age of events only after the wall clock has run steadily for an hour");
         }
         now_.set_boot_id(boot);
         now_.set_uptime_ms(uptime);
@@ -158,9 +157,11 @@ void AgeClock::measure(std::int64_t wall_ms) {
         records::OffTimeRecord& off = *now_.add_off();
         off.set_run(now_.unmeasured_run());
         off.set_off_ms(off_ms);
-        MR_LOG_INFO("events aged by the time that no server ran", {"seconds", off_ms / 1000});
+        MR_LOG_INFO("the downtime was added to the age of events", {"seconds", off_ms / 1000});
     } else {
-        MR_LOG_WARN("the wall clock does not say for how long no server ran: events have not aged meanwhile");
+        MR_LOG_WARN(
+            "the wall clock does not show how long the server was down, so the downtime does not count towards the age "
+            "of events");
     }
     if (now_.off_size() > kOffTimesMax) {
         // Merge the two oldest downtimes. Cuts taken between them then appear younger than they are, which is safe.

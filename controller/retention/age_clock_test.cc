@@ -124,7 +124,7 @@ TEST_F(Aging, AMachineThatNeverGotTheTimeSaysNothingOfHowLongItWasOff) {
     cluster_.node().jump_wall_clock(-kSince1970);
     begin();
     cluster_.node().jump_wall_clock(kSince1970);
-    const LoggedLines logged{"does not say for how long no server ran"};
+    const LoggedLines logged{"does not show how long the server was down"};
     start_machine_after(2s);
     pass(61min);
     EXPECT_EQ(logged.lines.size(), 1u);

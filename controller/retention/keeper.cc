@@ -118,7 +118,7 @@ Task<Result<Keeper::KeptFor>> Keeper::keep_listed(StreamName name, store::Stored
         if (tail.lies_before_since) {
             // This happens after restoring a backup of a running server. Discard the cuts: a truncation beyond the tail
             // would never succeed, and the subscribers' positions there refer to lost data.
-            MR_LOG_WARN("stream is shorter than it was: its retention begins anew", {"stream", name.to_string()});
+            MR_LOG_WARN("stream has become shorter, so its retention starts over", {"stream", name.to_string()});
             const Result<void> begun =
                 co_await store_.update_retention(name, std::move(set), store::no_cuts(stream->record));
             if (!begun && !meant_another(begun.error())) co_return begun.error();

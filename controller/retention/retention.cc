@@ -129,7 +129,7 @@ void Retention::tell(const Tally& tally, const Result<void>& listed) {
 
 void Retention::tell_kept(const StreamName& stream, const stream::ReaderGroupName& group) {
     if (!told_kept_.insert(stream).second) return;
-    MR_LOG_INFO("events stay longer than their policy asks for: a reader group has not read them",
+    MR_LOG_INFO("events are kept beyond their retention policy, because a reader group has not read them",
                 {"stream", stream.to_string()}, {"group", group.to_string()});
 }
 

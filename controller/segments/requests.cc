@@ -40,8 +40,7 @@ Error refusal(const std::string& what, const wire::Message& reply) {
             } else if constexpr (std::is_same_v<Kind, wire::ErrorMessage>) {
                 return {ErrorCode::kInternal, what + ": the store says: " + m.message, Fate::kUnknown};
             } else {
-                return {ErrorCode::kInternal, what + ": the store sent a reply that does not belong to it",
-                        Fate::kUnknown};
+                return {ErrorCode::kInternal, what + ": the store's reply does not match the request", Fate::kUnknown};
             }
         },
         reply);
@@ -50,7 +49,7 @@ Error refusal(const std::string& what, const wire::Message& reply) {
 Task<Result<wire::StreamSegmentInfo>> info(Segments& store, std::string segment, Deadline deadline) {
     const wire::GetStreamSegmentInfo request{0, segment, ""};
     MR_CO_TRY(auto found, expect<wire::StreamSegmentInfo>(co_await store.ask(segment, request, deadline),
-                                                          "looking at segment " + segment));
+                                                          "inspecting segment " + segment));
     if (!found.exists || found.is_deleted)
         co_return Error{ErrorCode::kNotFound, "the store does not have the segment " + segment};
     co_return found;

@@ -151,7 +151,7 @@ Task<Result<pb::StreamCutRangeResponse>> Service::get_segments_between(pb::Strea
             bytes += id.ByteSizeLong() + 5;  // 5 bytes for the field's tag and length
             if (bytes > rpc::kMaxMessageBytes) {
                 co_return Error{ErrorCode::kTooLarge,
-                                "there are more segments between these stream cuts than fit a reply"};
+                                "the segments between these stream cuts do not fit into one reply"};
             }
         }
     }

@@ -99,7 +99,7 @@ Result<records::ConfigRecord> to_config(const pb::StreamConfig& config) {
     // Type UNKNOWN means none; some clients send it with every stream.
     if (retention.retentiontype() != pb::RetentionPolicy::UNKNOWN) {
         if (retention.retentionparam() < 0 || retention.retentionmax() < 0) {
-            return bad_config("a retention policy cannot keep less than nothing");
+            return bad_config("the limits of a retention policy cannot be negative");
         }
         record.set_retention_type(static_cast<std::uint32_t>(retention.retentiontype()));
         record.set_retention_param(retention.retentionparam());

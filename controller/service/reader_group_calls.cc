@@ -99,7 +99,7 @@ bool legal(const ReaderGroupName& name) {
     return check_internal_name("scope", name.scope).ok() && check_user_name("reader group", name.group).ok();
 }
 
-Error no_uuid(const std::string& text) { return bad_group("its id '" + text.substr(0, 80) + "' is no UUID"); }
+Error no_uuid(const std::string& text) { return bad_group("its id '" + text.substr(0, 80) + "' is not a UUID"); }
 
 }  // namespace
 

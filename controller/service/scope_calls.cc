@@ -121,7 +121,7 @@ Task<Result<bool>> Service::has_tag(StreamName name, std::string tag) {
     if (!stream && stream.error().is(ErrorCode::kNotFound)) co_return false;  // deleted meanwhile
     if (!stream && stream.error().is(ErrorCode::kCorrupt)) {
         // One corrupt stream must not fail the whole listing.
-        MR_LOG_WARN("stream is not looked at for its tags", {"stream", name.to_string()},
+        MR_LOG_WARN("cannot read the tags of a stream; skipping it", {"stream", name.to_string()},
                     {"reason", stream.error().to_string()});
         co_return false;
     }

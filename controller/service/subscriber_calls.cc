@@ -42,13 +42,13 @@ Task<Result<pb::UpdateSubscriberStatus>> Service::update_subscriber_stream_cut(p
     const std::optional<std::string> id = parse_uuid(request.readergroupid());
     if (!id) {
         co_return Error{ErrorCode::kInvalidArgument,
-                        "subscriber: its id '" + request.readergroupid().substr(0, 80) + "' is no UUID"};
+                        "subscriber: its id '" + request.readergroupid().substr(0, 80) + "' is not a UUID"};
     }
     records::SubscriberCutRecord read;
     read.set_generation(request.generation());
     *read.mutable_cut() = to_cut(request.streamcut().cut());
     const auto refused = [&](const std::string& why) {
-        MR_LOG_INFO("what a reader group has read is refused", {"stream", name.to_string()},
+        MR_LOG_INFO("refused the position of a reader group", {"stream", name.to_string()},
                     {"group", request.subscriber()}, {"reason", why});
         return answer(Status::STREAM_CUT_NOT_VALID);
     };
@@ -91,7 +91,7 @@ Task<Result<pb::UpdateSubscriberStatus>> Service::update_subscriber_stream_cut(p
             }
             if (same_cut(reader.cut(), read.cut())) co_return answer(Status::SUCCESS);
             MR_CO_TRY(const stream::Cut before, co_await store::accepted_cut(store_, name, shared, reader.cut()));
-            if (!cut->at_or_after(before)) co_return refused("the group has read more than that before");
+            if (!cut->at_or_after(before)) co_return refused("the group has already reported a later position");
         }
         *now.add_readers() = read;
         const Result<void> updated = co_await store_.update_retention(name, std::move(*set), std::move(now));

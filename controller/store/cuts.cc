@@ -61,7 +61,7 @@ Task<Result<std::vector<stream::Segment>>> created_in_epoch(StreamStore& store, 
     if (epoch > static_cast<std::int32_t>(stream->record.current().epoch())) {
         if (epoch != newest_told_epoch(stream->record)) {
             co_return Error{ErrorCode::kCorrupt, "stream '" + name.to_string() + "' has segments of epoch " +
-                                                     std::to_string(epoch) + ", which is yet to come"};
+                                                     std::to_string(epoch) + ", which does not exist yet"};
         }
         created = to_segments(stream->record.scale().created());
     } else {

@@ -72,7 +72,7 @@ Result<void> check_sound(const records::StreamRecord& record) {
     };
     if (!fits(record.has_scale(), StreamRecord::SCALING) || !fits(record.has_seal(), StreamRecord::SEALING) ||
         !fits(record.has_truncate(), StreamRecord::TRUNCATING) || !fits(record.has_update(), StreamRecord::UPDATING)) {
-        return Error{ErrorCode::kCorrupt, "its state is not that of what is being done"};
+        return Error{ErrorCode::kCorrupt, "its state does not match the change in progress"};
     }
     const std::int64_t least = record.config().min_segments();
     if (record.has_update() && (least < 1 || least > static_cast<std::int64_t>(stream::kMaxSegments))) {
@@ -94,7 +94,7 @@ Result<void> check_sound(const records::RetentionSetRecord& record) {
             return Error{ErrorCode::kCorrupt, "one of its cuts lacks a segment or an offset"};
         }
         if (cut.time_ms() < 0 || std::any_of(offsets.begin(), offsets.end(), [](std::int64_t at) { return at < 0; })) {
-            return Error{ErrorCode::kCorrupt, "one of its cuts lies before everything"};
+            return Error{ErrorCode::kCorrupt, "one of its cuts has a negative offset"};
         }
         if (cut.bytes() < bytes || cut.bytes() > kBytesMax) {
             return Error{ErrorCode::kCorrupt, "its cuts are not in order"};

@@ -60,7 +60,7 @@ Task<Result<records::AgeClockRecord>> StreamStore::age_clock() {
     const bool sound =
         record.time_ms() >= 0 && record.uptime_ms() >= 0 && record.wall_ms() >= 0 &&
         std::all_of(record.off().begin(), record.off().end(), [](const auto& off) { return off.off_ms() >= 0; });
-    if (!sound) co_return Error{ErrorCode::kCorrupt, "the record at " + path + " has a time before everything"};
+    if (!sound) co_return Error{ErrorCode::kCorrupt, "the record at " + path + " has a negative time"};
     co_return record;
 }
 
@@ -110,7 +110,7 @@ Task<Result<void>> StreamStore::list_retention(StreamName name) {
     if (!stream) {
         // One corrupt stream must not make the others unavailable.
         if (!stream.error().is(ErrorCode::kCorrupt)) co_return stream.error();
-        MR_LOG_WARN("stream gets no retention", {"stream", name.to_string()}, {"reason", stream.error().to_string()});
+        MR_LOG_WARN("retention skips a stream", {"stream", name.to_string()}, {"reason", stream.error().to_string()});
         co_return ok();
     }
     if (!has_retention(stream->record)) co_return ok();

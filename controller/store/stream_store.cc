@@ -86,7 +86,7 @@ Task<Result<Check>> StreamStore::same_node(StreamName name, std::string path, me
     if (!removals) MR_CO_TRY_VOID(co_await ensure(buckets_of(retired), Purpose::kMakesRoom));
     MR_CO_TRY(const std::optional<metadata::Stat> now, co_await metadata_.stat(path));
     if (!now) co_return Error{ErrorCode::kNotFound, path + " was deleted"};
-    if (now->created != created) co_return Error{ErrorCode::kVersionMismatch, path + " was deleted and made again"};
+    if (now->created != created) co_return Error{ErrorCode::kVersionMismatch, path + " was deleted and recreated"};
     co_return Check{retired.bucket, removals ? removals->version : metadata::Version{0}};
 }
 

@@ -59,7 +59,7 @@ Task<Result<std::shared_ptr<const Subscribers>>> StreamStore::subscribers() {
             if (!group) {
                 if (group.error().is(ErrorCode::kNotFound)) continue;  // deleted meanwhile
                 if (!group.error().is(ErrorCode::kCorrupt)) co_return group.error();
-                MR_LOG_WARN("no events stay for a reader group", {"group", name.to_string()},
+                MR_LOG_WARN("retention keeps no events for a reader group", {"group", name.to_string()},
                             {"reason", group.error().to_string()});
                 continue;
             }

@@ -77,7 +77,7 @@ Task<Result<StoredTransactions>> TransactionStore::load(StreamName name) {
     if (node && state.record.stream() != stream.record.nonce()) {
         // The record is left over: an older version without transaction support deleted its stream.
         MR_CO_TRY_VOID(co_await remove(name, std::move(state)));
-        co_return Error{ErrorCode::kVersionMismatch, "stream '" + name.to_string() + "' was made again"};
+        co_return Error{ErrorCode::kVersionMismatch, "stream '" + name.to_string() + "' was recreated"};
     }
     state.record.set_version(kRecordVersion);
     state.record.set_stream(stream.record.nonce());

@@ -61,7 +61,7 @@ Result<Cut> Cut::of(std::vector<CutEntry> entries) {
 
     Cut cut;
     const std::vector<double> bounds = bounds_of(entries);
-    if (bounds.front() != 0.0 || bounds.back() != 1.0) return no_cut("its segments have not all of the keys");
+    if (bounds.front() != 0.0 || bounds.back() != 1.0) return no_cut("its segments do not cover all keys");
     cut.pieces_.resize(bounds.size() - 1);
     for (std::size_t i = 0; i < cut.pieces_.size(); ++i) cut.pieces_[i].low = bounds[i];
     FreePlaces free{cut.pieces_.size()};
@@ -84,7 +84,7 @@ Result<Cut> Cut::of(std::vector<CutEntry> entries) {
             if (!waiting && taken != end - begin) return no_cut("two of its segments are read for the same keys");
         }
     }
-    if (free.from(0) != cut.pieces_.size()) return no_cut("nothing is to be read for some of the keys");
+    if (free.from(0) != cut.pieces_.size()) return no_cut("no segment is read for some of the keys");
     cut.entries_ = std::move(entries);
     cut.index_pieces();
     for (const CutEntry& entry : cut.entries_) {

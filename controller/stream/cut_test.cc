@@ -75,10 +75,10 @@ TEST(Cut, TellsWhatHasBeenRead) {
 
 TEST(Cut, IsRefusedWhereNobodyCanBe) {
     EXPECT_EQ(reading({}), "stream cut: it names no segment");
-    EXPECT_EQ(reading({{0, 0}}), "stream cut: its segments have not all of the keys");
-    EXPECT_EQ(reading({{2, 0}, {4, 0}}), "stream cut: nothing is to be read for some of the keys");
+    EXPECT_EQ(reading({{0, 0}}), "stream cut: its segments do not cover all keys");
+    EXPECT_EQ(reading({{2, 0}, {4, 0}}), "stream cut: no segment is read for some of the keys");
     EXPECT_EQ(reading({{0, 0}, {1, 0}, {2, 0}}), "stream cut: two of its segments are read for the same keys");
-    EXPECT_EQ(reading({{1, 0}, {2, 0}}), "stream cut: nothing is to be read for some of the keys") << "3 is missing";
+    EXPECT_EQ(reading({{1, 0}, {2, 0}}), "stream cut: no segment is read for some of the keys") << "3 is missing";
     EXPECT_EQ(reading({{0, -1}, {2, 0}, {3, 0}, {4, 0}}).substr(0, 11 + 12), "stream cut: segment 0 c")
         << "0 is not behind 2";
     std::vector<CutEntry> many(kMaxCutSegments + 1, {kSegments.at(0), 0});

@@ -70,11 +70,12 @@ std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const Sca
 
     const std::size_t count = current.segments.size() - plan.sealed.size() + request.ranges.size();
     if (count < min_segments) {
-        return precondition(std::to_string(count) + " segments would remain; the stream's least is " +
+        return precondition(std::to_string(count) + " segments would remain; the stream's minimum is " +
                             std::to_string(min_segments));
     }
     if (count > kMaxSegments) {
-        return failure(std::to_string(count) + " segments would result; the most is " + std::to_string(kMaxSegments));
+        return failure(std::to_string(count) + " segments would result; the maximum is " +
+                       std::to_string(kMaxSegments));
     }
 
     if (current.epoch.number() >= kMaxEpoch) {

@@ -104,16 +104,16 @@ Task<Result<void>> Engine::settled(StreamName name, Deadline deadline) {
         const bool notified = co_await run->ended.wait_until(runtime_.clock, deadline.when());
         if (stopped_) break;
         if (!notified && !run->over) {
-            std::string detail = "the change of stream '" + name.to_string() + "' is still under way";
+            std::string detail = "the change of stream '" + name.to_string() + "' is still in progress";
             if (run->last_error) detail += "; held up by " + run->last_error->to_string();
             co_return Error{ErrorCode::kTimedOut, std::move(detail), Fate::kUnknown};
         }
     }
     if (stopped_) {
-        co_return Error{
-            ErrorCode::kClosed,
-            "the controller is shutting down; the change of stream '" + name.to_string() + "' goes on when it is back",
-            Fate::kUnknown};
+        co_return Error{ErrorCode::kClosed,
+                        "the controller is shutting down; the change of stream '" + name.to_string() +
+                            "' continues after the restart",
+                        Fate::kUnknown};
     }
     co_return ok();
 }

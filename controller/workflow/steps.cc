@@ -162,7 +162,7 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
                                          runtime_.clock.wall_now().time_since_epoch().count());
     if (const auto* refused = std::get_if<stream::ScaleRefused>(&plan)) {
         // The update passed this check when it was accepted. Skip the scale rather than leave the stream stuck.
-        MR_LOG_WARN("segments stay as they are", {"stream", name.to_string()}, {"reason", refused->why});
+        MR_LOG_WARN("segments are left unchanged", {"stream", name.to_string()}, {"reason", refused->why});
         const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kEnds);
         co_return moved_on(updated, Progress::all());
     }

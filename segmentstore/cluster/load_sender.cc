@@ -51,7 +51,7 @@ Task<void> LoadSender::call(std::shared_ptr<Link> link, std::string body) {
         std::string{cluster::kReportLoadMethod}, std::move(body), Deadline::after(runtime_.clock, kCallTime));
     link->failures = reply ? 0 : link->failures + 1;
     if (reply || link->failures % kFailuresToWarn != 0) co_return;
-    MR_LOG_WARN("a controller takes no load reports, so its streams do not scale",
+    MR_LOG_WARN("a controller does not accept load reports, so its streams do not scale",
                 {"reason", reply.error().to_string()});
 }
 

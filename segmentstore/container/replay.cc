@@ -29,7 +29,7 @@ Result<void> check_follows(const Segment& segment, const char* what, std::int64_
     const std::int64_t end = segment.extents.end();
     if (offset == end || (segment.extents.empty() && offset > end)) return ok();
     return replay_mismatch(segment, std::string{what} + " at offset " + std::to_string(offset) +
-                                        ", the log goes on at " + std::to_string(end));
+                                        ", the log continues at " + std::to_string(end));
 }
 
 // Before anything is admitted, the admitted state is the committed one.
@@ -147,7 +147,7 @@ Result<void> Replay::check(const CreateSegment& create, Lsn lsn, TableChange& ch
     change.type = OperationType::kCreateSegment;
     if (create.segment.number() != lsn.number()) {
         return Error{ErrorCode::kCorrupt, "it creates segment " + to_string(create.segment) + " at LSN " +
-                                              to_string(lsn) + "; operations are missing or doubled"};
+                                              to_string(lsn) + "; operations are missing or duplicated"};
     }
     if (table_.find(create.name)) {
         return Error{ErrorCode::kCorrupt, "it creates segment '" + create.name + "', which exists"};

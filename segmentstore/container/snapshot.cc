@@ -143,7 +143,7 @@ Result<std::pair<std::uint64_t, std::uint32_t>> decode_snapshot_end(ByteView byt
     const std::uint32_t crc = in.u32();
     const std::uint64_t body_bytes = in.u64();
     if (in.failed() || as_text(magic) != kSnapshotEndMagic || version != kSnapshotEndVersion) {
-        return snapshot_corrupt("the snapshot does not end as one");
+        return snapshot_corrupt("the snapshot has no valid trailer");
     }
     return std::pair{body_bytes, crc};
 }
@@ -166,7 +166,7 @@ Result<Snapshot> decode_snapshot(ByteView body) {
     // Reject counts that the remaining bytes cannot hold.
     if (in.failed() || version == 0 || snapshot.head.segments > in.remaining() / kMinSegmentBytes ||
         snapshot.head.objects > in.remaining() / kObjectBytes) {
-        return snapshot_corrupt("the head of the snapshot does not fit its size");
+        return snapshot_corrupt("the head of the snapshot does not match its size");
     }
     snapshot.segments.reserve(snapshot.head.segments);
     for (std::uint64_t i = 0; i < snapshot.head.segments; ++i) {
@@ -229,8 +229,7 @@ Result<Snapshot> decode_snapshot(ByteView body) {
         object.live_extents = in.u64();
         object.dead_since = Lsn{in.u64()};
     }
-    if (in.failed() || in.remaining() > 0)
-        return snapshot_corrupt("the snapshot is longer or shorter than what it holds");
+    if (in.failed() || in.remaining() > 0) return snapshot_corrupt("the snapshot's length does not match its contents");
     return snapshot;
 }
 

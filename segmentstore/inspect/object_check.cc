@@ -29,7 +29,7 @@ Task<Result<container::Snapshot>> check_snapshot(storage::ObjectStorage& storage
     if (!said) co_return damaged(name, end_at, said.error().detail());
     const auto [body_bytes, body_crc] = *said;
     if (body_bytes != end_at - tiering::kObjectHeaderBytes) {
-        co_return damaged(name, end_at, "the body has another length than its end says");
+        co_return damaged(name, end_at, "the body's length does not match the trailer");
     }
     ByteBuffer body;
     while (body.size() < body_bytes) {

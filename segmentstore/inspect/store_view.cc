@@ -29,9 +29,9 @@ Task<Result<std::unique_ptr<StoreView>>> StoreView::open(Runtime runtime, StoreP
     std::unique_ptr<StoreView> view{new StoreView};
     MR_CO_TRY(view->storage_, co_await storage::open_storage(runtime, place.storage()));
     if (view->storage_->id() != format.storage) {
-        co_return Error{
-            ErrorCode::kFailedPrecondition,
-            "'" + place.storage() + "' is the long-term storage of another store than '" + place.data_directory + "'"};
+        co_return Error{ErrorCode::kFailedPrecondition, "'" + place.storage() +
+                                                            "' is the long-term storage of another store, not of '" +
+                                                            place.data_directory + "'"};
     }
     MR_CO_TRY(view->journal_, co_await log::JournalView::open(runtime, place.journal(), format.journal));
     view->slots_.resize(format.containers);

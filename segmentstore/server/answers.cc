@@ -67,8 +67,8 @@ wire::ErrorMessage error_message(wire::RequestId request, const std::string& seg
 }
 
 std::string illegal_name(const std::string& segment) {
-    return "'" + segment.substr(0, 200) + "' is no name for a segment: 1 to " + std::to_string(kMaxSegmentNameBytes) +
-           " printable ASCII characters without blanks";
+    return "'" + segment.substr(0, 200) + "' is not a valid segment name: use 1 to " +
+           std::to_string(kMaxSegmentNameBytes) + " printable ASCII characters without blanks";
 }
 
 }  // namespace millrace::segmentstore

@@ -20,7 +20,7 @@ inline constexpr std::int32_t kTokenCheckFailed = 0;
 inline constexpr std::int32_t kTokenExpired = 1;
 
 inline constexpr const char* kFullMessage =
-    "the segment store's disk is full: nothing new is taken; free some space, it goes on by itself";
+    "the segment store's disk is full and accepts no new data; free some space, and it resumes automatically";
 inline constexpr const char* kStoppedMessage =
     "the segment's container has closed here; ask the controller where it serves";
 

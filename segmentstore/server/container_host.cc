@@ -166,7 +166,7 @@ void ContainerHost::give_up_or_retry(Place& place, Error error) {
         }
         place.wanted = false;
     } else {
-        MR_LOG_WARN("container opens again soon", {"container", place.id.number()}, {"reason", error.to_string()});
+        MR_LOG_WARN("container will be reopened soon", {"container", place.id.number()}, {"reason", error.to_string()});
     }
 }
 

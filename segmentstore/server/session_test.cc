@@ -360,7 +360,7 @@ TEST_F(SessionTest, FieldsOutOfRangeHaveTheirDocumentedAnswers) {
     for (const std::string& name : {std::string{}, std::string{" "}, std::string{"a b"}, std::string{"\xc3\xa9"},
                                     std::string("a\0b", 3), std::string{"a\x7f"}, too_long}) {
         expect(one(wire::CreateSegment{1, name, 0, 0, "", 0}), answer(FrameType::kErrorMessage),
-               "no name for a segment");
+               "not a valid segment name");
     }
 
     std::int64_t made = 0;
@@ -603,7 +603,7 @@ TEST_F(SessionTest, WhatStaysIncompleteForTooLongEndsItsConnection) {
     EXPECT_EQ(bad_peers_.size(), 4u);
     EXPECT_EQ(reported("inside a frame"), 2);
     EXPECT_EQ(reported("left an append block incomplete for 60 s"), 1);
-    EXPECT_EQ(reported("began no frame within 60 s of connecting"), 1);
+    EXPECT_EQ(reported("did not start a frame within 60 s of connecting"), 1);
 }
 
 TEST_F(SessionTest, AFailedLogEndsItsWritersWithoutAnotherAck) {

@@ -162,7 +162,7 @@ Task<Result<OpenedStore>> open_store(Runtime runtime, std::string directory, std
         if (storage->id() != format->storage) {
             co_return Error{
                 ErrorCode::kFailedPrecondition,
-                "'" + storage_root + "' is the long-term storage of another store than '" + directory + "'"};
+                "'" + storage_root + "' is the long-term storage of another store, not of '" + directory + "'"};
         }
         MR_CO_TRY_VOID(co_await storage->claim_for_server(directory, false));
         co_return OpenedStore{*format, std::move(storage)};

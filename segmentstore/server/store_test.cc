@@ -86,7 +86,7 @@ TEST(StoreFormat, BelongsToOneStorage) {
     ASSERT_TRUE(open("/b", "/lts-b").ok());
     const auto swapped = open("/a", "/lts-b");
     ASSERT_FALSE(swapped.ok());
-    EXPECT_EQ(swapped.error().detail(), "'/lts-b' is the long-term storage of another store than '/a'");
+    EXPECT_EQ(swapped.error().detail(), "'/lts-b' is the long-term storage of another store, not of '/a'");
     const auto unmounted = open("/a", "/mnt");
     ASSERT_FALSE(unmounted.ok());
     EXPECT_EQ(unmounted.error().code(), ErrorCode::kNotFound);

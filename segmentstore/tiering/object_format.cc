@@ -129,7 +129,7 @@ Result<ObjectFooter> decode_object_footer(ByteView bytes, const ObjectTrailer& t
         return object_corrupt("the footer of the object fails its checksum");
     }
     if (trailer.extents > bytes.size() / kExtentBytes || trailer.segments > bytes.size() / 10) {
-        return object_corrupt("the footer of the object is too short for what it lists");
+        return object_corrupt("the footer of the object is too short for its list");
     }
     LittleEndianReader reader{bytes};
     ObjectFooter footer;
@@ -167,7 +167,7 @@ Result<ObjectFooter> decode_object_footer(ByteView bytes, const ObjectTrailer& t
         position += extent.length;
     }
     if (reader.failed() || reader.remaining() > 0 || position != trailer.footer_begin) {
-        return object_corrupt("the footer of the object does not fit its trailer");
+        return object_corrupt("the footer of the object does not match its trailer");
     }
     return footer;
 }

@@ -81,7 +81,7 @@ Task<Result<ObjectFooter>> read_footer(storage::ObjectStorage& storage, storage:
     const auto trailer = decode_object_trailer(tail.view());
     if (!trailer) co_return Error{trailer.error()}.while_doing("object " + object.to_string());
     if (trailer->footer_begin + trailer->footer_bytes + kObjectTrailerBytes != size) {
-        co_return object_damaged(object, size - kObjectTrailerBytes, "its trailer does not fit its size");
+        co_return object_damaged(object, size - kObjectTrailerBytes, "its trailer does not match its size");
     }
     MR_CO_TRY(const Bytes listed, co_await storage.read(object, trailer->footer_begin, trailer->footer_bytes));
     Result<ObjectFooter> footer = decode_object_footer(listed.view(), *trailer);

@@ -210,7 +210,7 @@ Result<void> Snapshots::restore(const container::Snapshot& snapshot) {
         segment->extents.restart_at(row.tiered_end);
         if (!table_.restore(segment)) return log_without_state("it lists segment '" + row.name + "' twice");
     }
-    if (!table_.restore_merges()) return log_without_state("its merged segments do not fit their targets");
+    if (!table_.restore_merges()) return log_without_state("its merged segments do not match their targets");
     for (const ObjectTable::Object& object : snapshot.objects) table_.objects().put(object);
     table_.begin_at(snapshot.head.cursor, snapshot.head.wall_ms);
     return ok();

@@ -93,8 +93,8 @@ TEST_F(S3Faults, AServerMayIgnoreConditionsAndRanges) {
 
 TEST_F(S3Faults, AnotherRangeIsRefused) {
     reply("range=", 206, "abc", {{"header", "content-range: bytes 0-2/1000"}});
-    EXPECT_THAT(outcome(run(storage_->read(name_of(1), 10, 3))), HasSubstr("another range"));
-    EXPECT_THAT(outcome(run(storage_->read(name_of(1), 0, 4))), HasSubstr("another range"));
+    EXPECT_THAT(outcome(run(storage_->read(name_of(1), 10, 3))), HasSubstr("the requested range"));
+    EXPECT_THAT(outcome(run(storage_->read(name_of(1), 0, 4))), HasSubstr("the requested range"));
 }
 
 TEST_F(S3Faults, AbandonedUploadsAreAborted) {

@@ -131,7 +131,7 @@ class AdminTest(SystemTest):
         for prefix, options in ways:
             code, unchecked, remarks = self.verify_as(server.directory, *prefix, **options)
             self.assertEqual((code, unchecked), (0, []))
-            self.assertIn(f"a store runs on it (process {server.process.pid})", remarks)
+            self.assertIn(f"a server is running on it (process {server.process.pid})", remarks)
         server.terminate()
         files = sorted(glob.glob(server.directory + "/**", recursive=True))
         for prefix, options in ways:

@@ -41,7 +41,7 @@ class ControllerTroubleTest(SystemTest):
     def test_our_own_other_ports(self):
         server = self.server()
         self.commands_fail(server.http, "does not speak gRPC")
-        self.commands_fail(server.segmentstore, "is it another port?")
+        self.commands_fail(server.segmentstore, "is the port wrong?")
 
     def test_port_that_says_nothing(self):
         address = self.strange(Mute())
@@ -51,7 +51,7 @@ class ControllerTroubleTest(SystemTest):
             run("scope", "list", "--controller", address, "--timeout", "5"),
             1,
             address,
-            "takes connections and says nothing",
+            "accepts connections but does not respond",
         )
 
     def test_list_with_bad_controllers_first(self):
@@ -67,13 +67,13 @@ class ControllerTroubleTest(SystemTest):
             self.assertEqual(self.done(run("scope", "list", "--config", self.path("client.conf"))).out, b"s\n")
 
     def test_another_version(self):
-        self.commands_fail(self.strange(OtherVersion()), "does not offer", "of a version that fits")
+        self.commands_fail(self.strange(OtherVersion()), "does not offer", "of a compatible version")
 
     def test_death_in_the_middle_of_a_call(self):
         server = self.server()
         address = self.strange(DiesInACall(server.controller))
         result = run("scope", "create", "s", "--controller", address, "--timeout", "1")
-        self.refused(result, 1, address, "it may have been carried out all the same")
+        self.refused(result, 1, address, "it may have taken effect anyway")
         # It was, or will be.
         wait_for(
             lambda: self.done(run("scope", "list", controller=server.controller)).out == b"s\n", "the scope is there"
@@ -82,7 +82,7 @@ class ControllerTroubleTest(SystemTest):
         address = self.strange(DiesInACall(server.controller))
         result = run("scope", "list", "--controller", address, "--timeout", "1")
         self.refused(result, 1, address)
-        self.assertNotIn("carried out", result.err)
+        self.assertNotIn("taken effect", result.err)
 
 
 if __name__ == "__main__":

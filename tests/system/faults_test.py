@@ -513,7 +513,7 @@ class FailingDiskTest(FaultTest):
                 self.assertEqual(kind, DATA_APPENDED)
                 acknowledged = struct.unpack_from(">q", payload, 16)[0]
             self.assertEqual(store.wait(), 74)
-            self.assertIn("restart the server once the disk is well", store.log_tail())
+            self.assertIn("fix the disk, then restart the server", store.log_tail())
             self.mend(image, path)
             store.start()
         connection = self.connect(store)

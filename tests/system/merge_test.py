@@ -116,7 +116,7 @@ class MergeTest(StoreTest):
         self.assert_answer(self.merge(SEGMENT), frames.ERROR_MESSAGE, "the source is the target")
         self.assert_answer(self.merge(source, (-1, 0, 0)), frames.ERROR_MESSAGE, "type -1 is unknown")
         self.assert_answer(self.merge(source, *[(ADD, 1, 0)] * 1025), frames.ERROR_MESSAGE, "1024 attribute updates")
-        self.assert_answer(self.merge("x" * 60000), frames.ERROR_MESSAGE, "no name for a segment")
+        self.assert_answer(self.merge("x" * 60000), frames.ERROR_MESSAGE, "not a valid segment name")
         strangers = [f"other/stream/{number}" for number in range(20)]
         self.assert_answer(self.batch(source, *strangers), frames.ERROR_MESSAGE, "another container")
         self.link.truncate(source, 9)

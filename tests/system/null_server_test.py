@@ -129,7 +129,7 @@ class NullServerTest(SystemTest):
         self.assertEqual(json.loads(report.out)["events"], 100000)
         refused = run("stream", "describe", "any/stream", controller=ready[1])
         self.assertEqual(refused.code, 1)
-        self.assertIn("more than a null controller knows", refused.err)
+        self.assertIn("not supported by the null controller", refused.err)
 
     def test_a_signal_stops_it(self):
         self.process.send_signal(signal.SIGTERM)

@@ -50,7 +50,9 @@ class ReadTest(SystemTest):
         ):
             read = self.done(self.cli("read", "s/t", *arguments))
             self.assertEqual(read.out, b"new\n")
-            self.assertIn("an earlier stream s/t, which was deleted; going on at the oldest event there is", read.err)
+            self.assertIn(
+                "an earlier stream s/t, which was deleted; continuing at the oldest remaining event", read.err
+            )
         self.assertEqual(self.done(self.cli("read", "s/t", "--from", "@" + self.place)).out, b"")
         self.refused(self.cli("read", "s/t", "--until", earlier), 1, "an earlier stream s/t")
         self.refused(self.cli("stream", "truncate", "s/t", "--at", earlier), 1, "an earlier stream s/t")
@@ -95,9 +97,9 @@ class ReadTest(SystemTest):
         self.write(b"longer than all that was lost " * 10 + b"\n")
         out, err = follower.communicate(timeout=PATIENCE_S)
         self.assertEqual((follower.returncode, out), (1, b""), err)
-        self.assertIn(b"came back from an older copy", err)
+        self.assertIn(b"was restored from an older copy", err)
         self.refused(
-            self.cli("read", "s/t", "--from", "@" + self.place), 1, "came back from an older copy", "--from head"
+            self.cli("read", "s/t", "--from", "@" + self.place), 1, "was restored from an older copy", "--from head"
         )
 
     def test_a_reader_ends_with_its_pipe(self):
@@ -219,7 +221,7 @@ class ReadTest(SystemTest):
         told = writer.communicate(timeout=PATIENCE_S)[1]
         os.close(write_end)
         self.assertEqual(writer.returncode, 1)
-        self.assertIn(b"go on with --skip 2", told)
+        self.assertIn(b"resume with --skip 2", told)
 
 
 if __name__ == "__main__":

@@ -59,7 +59,7 @@ class RetentionTest(SystemTest):
         self.assertGreaterEqual(len(there), 256)
         self.assertLess(len(there), 500)
         result = self.done(run("read", "s/kept", "--from", "@" + self.path("early"), controller=self.at.controller))
-        self.assertIn("going on at the oldest event there is", result.err)
+        self.assertIn("continuing at the oldest remaining event", result.err)
         early = {int(line.split()[0]) for line in result.out.splitlines()}
         self.assertGreaterEqual(len(early), 256)
         self.assertLessEqual(early, set(there))

@@ -34,7 +34,7 @@ class StreamTest(SystemTest):
         self.refused(self.cli("scope", "delete", "a b"), 2, "a b")
 
     def test_configurations_change(self):
-        self.refused(self.cli("stream", "update", "s/t"), 2, "nothing is to be changed")
+        self.refused(self.cli("stream", "update", "s/t"), 2, "nothing to change")
         self.refused(self.cli("stream", "update", "s/nothing", "--min-segments", "2"), 1, "s/nothing")
         self.refused(self.cli("stream", "update", "s/t", "--target-rate", "5"), 2, "--scaling")
         described = json.loads(
@@ -84,7 +84,7 @@ class StreamTest(SystemTest):
         # Again is fine; backwards is not.
         self.done(self.cli("stream", "truncate", "s/t", "--at", "@" + self.path("here")))
         before = "s/t:" + ",".join(f"0.{n}@0" for n in range(4))
-        self.refused(self.cli("stream", "truncate", "s/t", "--at", before), 1, "the position lies before its head")
+        self.refused(self.cli("stream", "truncate", "s/t", "--at", before), 1, "the position is before its head")
         head = json.loads(self.done(self.cli("stream", "truncate", "s/t", "--at", "tail", "--output", "json")).out)[
             "head"
         ]
@@ -94,7 +94,7 @@ class StreamTest(SystemTest):
         # Who was before it is told, and goes on.
         result = self.done(self.cli("read", "s/t", "--from", before))
         self.assertEqual(result.out, b"four\n")
-        self.assertIn("going on at the oldest event there is", result.err)
+        self.assertIn("continuing at the oldest remaining event", result.err)
 
         self.refused(self.cli("stream", "truncate", "s/t"), 2, "--at")
         self.refused(self.cli("stream", "truncate", "s/t", "--at", "nowhere"), 2, "--at", "nowhere")

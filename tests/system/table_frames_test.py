@@ -167,7 +167,7 @@ class TableFramesTest(SystemTest):
         self.connection.create("stream")
         for use in self.every_use(Table(self.connection, "stream")):
             self.illegal("not a table", use)
-        for name, why in ((self.hashed.name, "is a table"), ("#internal table-changes", "no name for a segment")):
+        for name, why in ((self.hashed.name, "is a table"), ("#internal table-changes", "not a valid segment name")):
             self.illegal(why, self.connection.set_up, name, bytes(16))
             self.illegal(why, self.connection.read, name, 0)
             self.illegal(why, self.connection.truncate, name, 0)
@@ -175,8 +175,8 @@ class TableFramesTest(SystemTest):
             for kind in (MERGE, MERGE_BATCH):
                 self.illegal(why, self.merge, kind, name, "stream")
                 self.illegal(why, self.merge, kind, "stream", name)
-        self.illegal("no name", self.connection.seal, "#internal table-changes")
-        self.illegal("no name", self.connection.set_attribute, "#internal table-changes", bytes(16), 9, 1)
+        self.illegal("valid segment name", self.connection.seal, "#internal table-changes")
+        self.illegal("valid segment name", self.connection.set_attribute, "#internal table-changes", bytes(16), 9, 1)
         self.assertEqual(self.hashed.put(b"k", b"w", 0), 1)
 
 

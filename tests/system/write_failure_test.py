@@ -12,7 +12,7 @@ import unittest
 from harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 
 LINES = [b"key%d of line %d %s" % (n % 97, n, b"x" * 200) for n in range(1, 60_001)]
-GO_ON = re.compile(r"lines 1 to (\d+) are stored: go on with --skip (\d+)")
+GO_ON = re.compile(r"lines 1 to (\d+) are stored: resume with --skip (\d+)")
 
 
 class WriteFailureTest(SystemTest):
@@ -142,7 +142,7 @@ class WriteFailureTest(SystemTest):
         self.assertEqual(writer.wait(timeout=PATIENCE_S), 1, said)
         self.assertIn("interrupted", said)
         self.assertIn(
-            "lines 1 to 1 are stored: go on with --skip 1. Of the 1 lines behind that some may be stored", said
+            "lines 1 to 1 are stored: resume with --skip 1. Of the 1 lines after that, some may also be stored", said
         )
         self.assertTrue(said.endswith("acknowledged 1 events\n"), said)
         server.process.send_signal(signal.SIGCONT)
@@ -204,7 +204,7 @@ class WriteFailureTest(SystemTest):
             file.seek((1 << 30) + 1, os.SEEK_CUR)
             file.write(b"\nthree\n")
         result = run("write", "s/t", file.name, "--key", "k", "--number", controller=at)
-        self.refused(result, 1, "line 2 is longer than 1073741824", "lines 1 to 1 are stored: go on with --skip 1\n")
+        self.refused(result, 1, "line 2 is longer than 1073741824", "lines 1 to 1 are stored: resume with --skip 1\n")
         # The one that does not fit can be left out.
         self.done(run("write", "s/t", "--key", "k", "--number", "--skip", "2", file.name, controller=at))
         self.assertEqual(self.done(run("read", "s/t", controller=at)).out, b"1 one\n3 three\n")
@@ -225,7 +225,7 @@ class WriteFailureTest(SystemTest):
         ):
             result = run("write", "s/t", "--framing", "length", "--key", "k", controller=at, stdin=framed + end)
             self.refused(
-                result, 1, f"event 5 at byte {len(framed)}", what, "events 1 to 4 are stored: go on with --skip 4"
+                result, 1, f"event 5 at byte {len(framed)}", what, "events 1 to 4 are stored: resume with --skip 4"
             )
         self.refused(
             run("read", "s/t", "--framing", "length", "--output", "json", controller=at), 2, "exclude each other"

@@ -159,7 +159,7 @@ Task<Result<void>> Core::write(WriteBatch batch, Durability durability, Purpose 
     }
     if (batch.removes_ranges() && !options_.removes_ranges) {
         co_return Error{ErrorCode::kInvalidArgument,
-                        "the store " + options_.directory + " was opened to remove no ranges"};
+                        "the store " + options_.directory + " was opened without support for range removal"};
     }
     MR_CO_TRY(const Gate::Pass pass, enter());
     co_return co_await queue_.write(std::move(batch), durability, purpose);

@@ -35,7 +35,8 @@ Result<void> check_format(DbHandle& handle) {
     first->SeekToFirst();
     if (!first->status().ok()) return to_error(first->status(), "reading the format of " + directory);
     if (first->Valid())
-        return Error{ErrorCode::kUnsupported, "the database in " + directory + " is none of ours: no format"};
+        return Error{ErrorCode::kUnsupported,
+                     "the database in " + directory + " was not created by Millrace: it has no format record"};
     // The database is new: no data can be written before the format marker is durable.
     if (handle.options.read_only) return ok();
     rocksdb::WriteOptions options;

@@ -58,7 +58,7 @@ public:
     Result<void> result() const {
         if (!lost_) return ok();
         return Error{ErrorCode::kCorrupt, "the log " + path_ + " is damaged at offset " + std::to_string(*broken_at_) +
-                                              ", in what was synced before"};
+                                              ", in data that was already synced"};
     }
 
 private:

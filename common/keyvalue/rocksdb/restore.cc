@@ -81,7 +81,7 @@ public:
 
     Task<Result<void>> write(std::string name, Bytes piece) override {
         if (!name_of_a_pin(name))
-            co_return Error{ErrorCode::kInvalidArgument, "\"" + name + "\" is no file of a store"};
+            co_return Error{ErrorCode::kInvalidArgument, "\"" + name + "\" is not a file of a store"};
         co_return co_await step([name = std::move(name), piece](Restoring& state) { return state.write(name, piece); });
     }
     Task<Result<void>> finish() override {

@@ -85,7 +85,7 @@ public:
         }
         if (batch.removes_ranges() && !options_.removes_ranges) {
             co_return Error{ErrorCode::kInvalidArgument,
-                            "the store " + options_.directory + " was opened to remove no ranges"};
+                            "the store " + options_.directory + " was opened without support for range removal"};
         }
         MR_CO_TRY(const Gate::Pass pass, enter());
         co_return co_await queue_.write(std::move(batch), durability, purpose);
@@ -484,7 +484,7 @@ public:
     Task<Result<void>> write(std::string name, Bytes piece) override {
         const bool layer = name.ends_with(".layer") && name.find('/') == std::string::npos;
         if (!layer && name != kFakeManifestName) {
-            co_return Error{ErrorCode::kInvalidArgument, "\"" + name + "\" is no file of a store"};
+            co_return Error{ErrorCode::kInvalidArgument, "\"" + name + "\" is not a file of a store"};
         }
         if (!lock_) co_return Error{ErrorCode::kClosed, "the restore has finished"};
         files_[name].append(piece.view());

@@ -86,7 +86,7 @@ Result<std::optional<Stat>> stat_of(std::string_view path, const std::optional<s
 }
 
 Result<ChangeId> position_of(const std::optional<std::string>& row) {
-    if (!row) return Error{ErrorCode::kCorrupt, "the metadata store does not tell its last change"};
+    if (!row) return Error{ErrorCode::kCorrupt, "the metadata store has no record of its last change"};
     return decode_position(*row);
 }
 
@@ -278,7 +278,7 @@ Task<Result<void>> EmbeddedStore::begin() {
     if (!found[0]) {
         MR_CO_TRY(const keyvalue::Page page, co_await rows_->scan("", "", {.rows = 1}));
         if (!page.rows.empty()) {
-            co_return Error{ErrorCode::kUnsupported, options_.directory + " holds something else than metadata"};
+            co_return Error{ErrorCode::kUnsupported, options_.directory + " holds something other than metadata"};
         }
         batch.put(kFormatKey, kFormatValue);
         batch.put(kPositionKey, encode_position(published_));
@@ -548,13 +548,13 @@ Task<Result<std::unique_ptr<EmbeddedMetadataStore>>> EmbeddedMetadataStore::open
         co_return Error{names.error()}.while_doing("the metadata store");
     if (options.was_used && (!names || is_fresh(*names))) {
         co_return Error{ErrorCode::kNotFound,
-                        "'" + directory + "' is empty or missing, but there was something; is it mounted?"};
+                        "'" + directory + "' is empty or missing, but it held data before; is it mounted?"};
     }
     if (names && std::binary_search(names->begin(), names->end(), "CURRENT")) {
-        co_return Error{ErrorCode::kUnsupported,
-                        "the metadata in " + directory +
-                            " is that of a version before the first release, which this one cannot "
-                            "read; begin with an empty data directory"};
+        co_return Error{
+            ErrorCode::kUnsupported,
+            "the metadata in " + directory +
+                " comes from a pre-release version, which this one cannot read; start with an empty data directory"};
     }
     keyvalue::StoreOptions rows;
     rows.directory = directory;

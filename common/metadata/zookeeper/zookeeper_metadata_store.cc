@@ -105,7 +105,7 @@ Error refused(int code, const std::string& path, const Operation* operation) {
         case ZNODEEXISTS:
             return {ErrorCode::kAlreadyExists, path + " exists already"};
         case ZBADVERSION:
-            return {ErrorCode::kVersionMismatch, path + " has another version than the one expected"};
+            return {ErrorCode::kVersionMismatch, path + " does not have the expected version"};
         case ZNOTEMPTY:
             return {ErrorCode::kFailedPrecondition, path + " has children"};
         case ZNOCHILDRENFOREPHEMERALS:
@@ -116,7 +116,7 @@ Error refused(int code, const std::string& path, const Operation* operation) {
         case ZBADARGUMENTS:
             return {ErrorCode::kInvalidArgument, "ZooKeeper does not accept the path " + path};
         case ZTHROTTLEDOP:
-            return {ErrorCode::kUnavailable, "ZooKeeper has too much to do; try again"};
+            return {ErrorCode::kUnavailable, "ZooKeeper is overloaded; try again"};
         default:
             break;
     }
@@ -573,7 +573,7 @@ Task<Result<std::unique_ptr<ZooKeeperMetadataStore>>> ZooKeeperMetadataStore::op
     const MonotonicTime began = runtime.clock.now();
     MonotonicTime notice = began + kFirstNotice;
     for (;;) {
-        if (opening && opening->stopped()) co_return Error{ErrorCode::kClosed, "no session is wanted any more"};
+        if (opening && opening->stopped()) co_return Error{ErrorCode::kClosed, "the metadata sessions are closed"};
         auto session = std::make_shared<ZooKeeperSession>(runtime, options);
         if (opening) opening->waits_for(session);
         Result<void> opened = co_await session->open(began, notice, deadline);

@@ -11,16 +11,16 @@ bool is_not_grpc(std::string_view library_text) {
 std::string connect_failure(const std::string& address, std::string_view library_text) {
     const auto says = [&](std::string_view part) { return library_text.find(part) != std::string_view::npos; };
     if (says("Connection refused")) return "nothing listens at " + address + " (connection refused)";
-    if (is_not_grpc(library_text)) return "what listens at " + address + " does not speak gRPC; is it another port?";
+    if (is_not_grpc(library_text)) return "the server at " + address + " does not speak gRPC; is the port wrong?";
     if (says("before receiving SETTINGS frame")) {
-        return "what listens at " + address +
-               " takes connections and says nothing; is it another port, or a server that hangs?";
+        return "the server at " + address +
+               " accepts connections but does not respond; is the port wrong, or does the server hang?";
     }
     if (says("handshaker shutdown") || says("timed out")) {
-        return "nothing answers at " + address + "; is the machine off, or does a firewall drop what is sent there?";
+        return "nothing answers at " + address + "; is the machine off, or does a firewall drop the packets?";
     }
     if (says("Socket closed") || says("Connection reset"))
-        return "the connection to " + address + " broke; did a server end there, or is it another port?";
+        return "the connection to " + address + " broke; did the server stop, or is the port wrong?";
     return address + " cannot be reached: " + std::string{library_text};
 }
 

@@ -13,7 +13,7 @@ TEST(ConnectFailure, SaysWhatIsAtTheAddress) {
               "nothing listens at h:9090 (connection refused)");
     EXPECT_NE(of("Failed parsing HTTP/2").find("h:9090 does not speak gRPC"), std::string::npos);
     EXPECT_NE(of("connection attempt timed out before receiving SETTINGS frame")
-                  .find("h:9090 takes connections and says nothing"),
+                  .find("h:9090 accepts connections but does not respond"),
               std::string::npos);
     for (const char* silence : {"tcp handshaker shutdown", "connect() timed out"}) {
         EXPECT_NE(of(silence).find("nothing answers at h:9090"), std::string::npos) << silence;

@@ -290,7 +290,7 @@ void Call::on_read(bool ok) {
     // Check the limit before copying the request out of gRPC's buffer.
     if (!server_.bytes().take(request_.Length())) {
         request_.Clear();
-        finish(Error{ErrorCode::kNoSpace, "the requests that this server works on have " +
+        finish(Error{ErrorCode::kNoSpace, "the requests in progress on this server take " +
                                               std::to_string(kMaxRunningBytes) + " bytes already: try again"});
         return;
     }

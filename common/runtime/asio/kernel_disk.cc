@@ -170,7 +170,8 @@ Result<void> write_fully(OpenFile& file, std::uint64_t offset, ByteView bytes) {
         auto advance = static_cast<std::size_t>(count);
         // After a short direct write, resume at a block boundary.
         if (advance < bytes.size() && file.direct.load()) advance = align_down(advance);
-        if (advance == 0) return disk_error_at(EIO, "write (nothing was taken)", file.path, offset).with_unknown_fate();
+        if (advance == 0)
+            return disk_error_at(EIO, "write (no bytes were written)", file.path, offset).with_unknown_fate();
         bytes = bytes.subspan(advance);
         offset += advance;
     }

@@ -239,7 +239,7 @@ Task<std::vector<Bytes>> BookiePort::answer(bookkeeper::Request request) {
                                   request.ledger,    request.entry,       {}};
     const bool adds = request.operation == Operation::kAddEntry;
     if ((adds || request.fence) && request.master_key != key_) {
-        MR_LOG_WARN("bookie refused a stranger's ledger", {"ledger", request.ledger.number()});
+        MR_LOG_WARN("bookie refused a request with the wrong ledger password", {"ledger", request.ledger.number()});
         response.status = Status::kUnauthorized;
     } else if (adds) {
         if (const auto entry = bookkeeper::decode_entry(request.body); !entry) {

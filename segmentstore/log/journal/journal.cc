@@ -247,7 +247,7 @@ Task<void> JournalImpl::commit_some() {
             // If an entry does not fit, refuse only entries. Records that free space can still use the reserve.
             refuse_queued(rotated
                               ? Error{ErrorCode::kNoSpace, "journal files of " + std::to_string(options_.file_bytes) +
-                                                               " bytes are too small for the number of files there are"}
+                                                               " bytes are too small for the current number of files"}
                               : rotated.error(),
                           queue_.front()->type == RecordType::kEntry);
             co_return;

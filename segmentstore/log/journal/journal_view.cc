@@ -49,7 +49,7 @@ public:
     }
 
 private:
-    static Error refused() { return {ErrorCode::kFailedPrecondition, "the log was opened for looking at it"}; }
+    static Error refused() { return {ErrorCode::kFailedPrecondition, "the log was opened read-only"}; }
 
     const ViewedLog& log_;
     EntryReader& reader_;

@@ -271,7 +271,7 @@ private:
             }
             if (item.file_seq >= newest_) return damaged(files_.at(newest_).path, kBlockBytes, "it lists itself");
             if (found->second.header.salt != item.salt) {
-                return damaged(path, 0, "this is another file than the one meant where " + by);
+                return damaged(path, 0, "this is a different file from the expected one; " + by);
             }
             if (found->second.size < item.end) {
                 MR_TRY_VOID(tolerate(damaged(
@@ -321,7 +321,7 @@ private:
             const bool describes =
                 record.header.type == RecordType::kLogState || record.header.type == RecordType::kFileList;
             if (describes && offset != kBlockBytes) {
-                return damaged(found.path, offset, "only the first batch of a file says what was before it");
+                return damaged(found.path, offset, "only the first batch of a file may describe the earlier files");
             }
             if (record.header.type == RecordType::kLogState) {
                 MR_TRY(const auto states, decode_log_states(record.body));
@@ -398,7 +398,7 @@ private:
         }
         if (record.type == RecordType::kEntry && record.index != log.next) {
             return damaged(found.path, body_offset,
-                           name + " goes on with entry " + std::to_string(record.index) + " instead of " +
+                           name + " continues with entry " + std::to_string(record.index) + " instead of " +
                                std::to_string(log.next));
         }
         if (record.type == RecordType::kTruncate && (record.index < log.first || record.index > log.next)) {
@@ -495,10 +495,10 @@ private:
             last_batch_ = batch->header.batch_seq;
             place = {offset + batch->header.padded_bytes, last_batch_ + 1, batch->header.header_crc};
             if (place.offset > item.end)
-                co_return damaged(found.path, item.end, "the last batch goes on beyond its file's end");
+                co_return damaged(found.path, item.end, "the last batch extends beyond the end of its file");
         }
         if (last_batch_ != item.last_batch)
-            co_return damaged(found.path, item.end, "the file ends with another batch than listed");
+            co_return damaged(found.path, item.end, "the file's last batch is not the listed one");
         out_.files.push_back(std::move(sealed));
         out_.total_bytes += found.size;
         co_return ok();

@@ -130,7 +130,7 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::connect(BookieId 
         if (!known.connecting) break;
         if (!co_await connected_.wait_until(runtime_.clock, deadline.when())) {
             co_return Error{ErrorCode::kUnavailable,
-                            "cannot reach bookie " + bookie + ": another attempt is still under way"};
+                            "cannot reach bookie " + bookie + ": another attempt is still in progress"};
         }
         if (gate_.closed()) co_return closed();
     }

@@ -197,11 +197,12 @@ std::string LedgerLog::reason_to_roll() const {
     if (!roll_request_.empty()) return roll_request_;
     // Bookies keep a prepared ledger, and the journal files that hold it, until another roll replaces it.
     if (keeper_->record().prepared) return "an earlier attempt failed";
-    if (context_.watch.sound(options.copies) > current_->run().members.size()) return "there are more bookies again";
+    if (context_.watch.sound(options.copies) > current_->run().members.size())
+        return "more bookies are available again";
     if (next_ == current_first_) return "";
     if (counted_bytes_ >= options.ledger_bytes_max) return "the ledger is large";
     if (context_.runtime.clock.now() - current_since_ >= options.ledger_age_max) return "the ledger is old";
-    if (MR_RARE("ledger.rolls_early")) return "the simulation wants it";
+    if (MR_RARE("ledger.rolls_early")) return "the simulation forced it";
     return "";
 }
 
@@ -226,8 +227,9 @@ Task<void> LedgerLog::roll_loop() {
         changed_.notify_all();
         if (is_over()) co_return;
         if (rolled) {
-            MR_LOG_INFO("log goes on in another ledger", {"log", id_.number()}, {"ledger", current_->run().id.number()},
-                        {"members", current_->run().members.size()}, {"reason", reason});
+            MR_LOG_INFO("log continues in another ledger", {"log", id_.number()},
+                        {"ledger", current_->run().id.number()}, {"members", current_->run().members.size()},
+                        {"reason", reason});
         } else if (rolled.error().is(ErrorCode::kUnavailable) || rolled.error().is(ErrorCode::kClosed)) {
             co_await pause(kRollRetry);
         } else {

@@ -405,7 +405,7 @@ Task<Result<LedgerId>> LogNode::new_ledger() {
         }
         records::Counter counter;
         if (node && !counter.ParseFromString(node->value)) {
-            co_return Error{ErrorCode::kCorrupt, path + " in ZooKeeper is no counter"};
+            co_return Error{ErrorCode::kCorrupt, path + " in ZooKeeper is not a valid counter"};
         }
         const std::uint64_t begin = std::max<std::uint64_t>(counter.next(), lowest);
         counter.set_version(1);

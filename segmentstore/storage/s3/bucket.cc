@@ -68,7 +68,7 @@ Result<Bytes> Bucket::get_range(const std::string& name, std::uint64_t offset, s
     const std::string expected = "bytes " + first + "-" + std::to_string(offset + got - 1) + "/";
     if (!range.starts_with(expected) || got > length ||
         (got < length && whole_number(range.substr(expected.size())) != offset + got)) {
-        return odd_reply(name, "has another range than the request: " + quotable(range));
+        return odd_reply(name, "does not have the requested range: " + quotable(range));
     }
     return Bytes{std::move(reply->body)};
 }

@@ -82,7 +82,7 @@ private:
         }
         if (bytes_ + request.body.size() > rpc::kMaxRunningBytes) {
             return refuse(peer, id, rpc::StatusCode::kResourceExhausted,
-                          "the requests that this server works on have " + std::to_string(rpc::kMaxRunningBytes) +
+                          "the requests in progress on this server take " + std::to_string(rpc::kMaxRunningBytes) +
                               " bytes already: try again");
         }
         const std::size_t length = request.body.size();
