@@ -16,7 +16,7 @@ endif()
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(MillraceCompiler)      # clang 19, C++20, warnings, sanitizers, mold, ccache
-include(MillraceDependencies)  # what comes from Debian
+include(MillraceDependencies)  # libraries from Debian
 include(MillraceRoom)          # millrace_library(), millrace_test()
 
 if(NOT MILLRACE_CLIENT_ONLY)

@@ -21,7 +21,7 @@ millrace_library(cli
 target_sources(millrace_cli PRIVATE client_login.cc client_profile.cc secret_file.cc)
 target_sources(millrace_cli PRIVATE user_command.cc user_command_io.cc)
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
-# Only one small file is compiled again when the commit is another.
+# A new commit recompiles only one small file.
 set(commit_header ${CMAKE_CURRENT_BINARY_DIR}/include/cli/commit.h)
 add_custom_target(millrace_commit BYPRODUCTS ${commit_header}
   COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DOUTPUT=${commit_header} -P ${CMAKE_SOURCE_DIR}/cmake/MillraceCommit.cmake)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace admin verify|journal|containers|segments|extents|objects: a look inside a data directory, stopped or not.
+// millrace admin verify|journal|containers|segments|extents|objects: these commands inspect a data directory, even
+// while a server runs on it.
 #include "cli/command.h"
 
 #include <algorithm>

@@ -72,7 +72,7 @@ Task<Result<void>> with_zookeeper(Runtime runtime, const CommandLine& line, cons
 }
 
 int run_tool(CommandLine& line, const Tool& tool, ToolAction action) {
-    // For --output.
+    // These commands need the client settings only for --output.
     if (const Result<void> loaded = load_settings(line, line.client); !loaded) return fail_usage(line, loaded.error());
     if (!tool.settings.storage_place.given()) {
         return fail_usage(line, {ErrorCode::kInvalidArgument, "--storage is required"});

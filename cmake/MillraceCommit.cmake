@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Run with each build: cmake -DSOURCE=... -DOUTPUT=... -P MillraceCommit.cmake writes the commit that is built into a header, when
-# it is another one than before. Empty without git, and outside of a clone.
+# Runs with each build: cmake -DSOURCE=... -DOUTPUT=... -P MillraceCommit.cmake. Writes the current commit into a header
+# if it has changed. The commit is empty without git, and outside a clone.
 execute_process(COMMAND git describe --always --dirty --abbrev=12 --exclude *
   WORKING_DIRECTORY ${SOURCE} OUTPUT_VARIABLE commit OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET RESULT_VARIABLE failed)
 if(failed)

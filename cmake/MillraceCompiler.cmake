@@ -26,8 +26,8 @@ else()
 endif()
 
 if(MILLRACE_CLIENT_ONLY)
-  # Another project's optimisation, linker and compiler cache are its own affair. Its warnings and linters are not for our sources;
-  # and where it hides its symbols, those of the library still have to be seen.
+  # An enclosing project chooses its own optimisation, linker and compiler cache. Its warnings and linters do not apply
+  # to our sources. The library's symbols must stay visible even if that project hides its own.
   set(strictness -w -fvisibility=default)
   set(linker "")
   set(CMAKE_CXX_CLANG_TIDY "")

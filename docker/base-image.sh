@@ -18,7 +18,7 @@ install_packages "packages that make images" install-images.log debootstrap
 
 tree=$(mktemp -d /var/tmp/millrace-base.XXXXXX)
 trap 'rm -rf --one-file-system "$tree"' EXIT
-# The directory becomes / for users other than root too.
+# Other users need this directory as their root too.
 chmod 755 "$tree"
 debootstrap --variant=minbase "$release" "$tree" "${@:2:1}"
 # A network without registries often has a proxy, so the image trusts the authorities that this machine trusts.

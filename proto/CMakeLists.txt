@@ -23,7 +23,7 @@ if(MILLRACE_CLIENT_ONLY)
   return()
 endif()
 
-# They read the .proto files and the pages: see that what is documented is what is sent.
+# These tests compare the .proto files with the pages that document them.
 millrace_test(proto NO_PCH
   SOURCES proto_test.cc golden_test.cc comments_test.cc methods_test.cc testing/page_tables.cc testing/sample_bytes.cc
   USES proto model base)

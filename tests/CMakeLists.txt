@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# What crosses rooms; unit tests stay beside their code.
+# Tests that span several rooms. Unit tests stay beside their code.
 add_subdirectory(sim)
 add_subdirectory(history)
 add_subdirectory(conformance)

@@ -56,7 +56,7 @@ Generation newest_generation(const Listing& listing) {
 Task<Result<Bytes>> store_image(storage::ObjectStorage& storage, storage::ObjectName name,
                                 const ContainerImage& image) {
     const Bytes body{encode_image(image, id_of(name))};
-    // Find out now, and not when the old server is gone, whether a node could read it.
+    // Check now that a node could read it, while the old server's data still exists.
     MR_CO_TRY_VOID(container::decode_snapshot(body.view()));
     const container::Anchor anchor{id_of(name), image.lsn, body.size(), crc32c(body.view())};
     MR_CO_TRY(const auto writer, co_await storage.create(name, storage::Claim::kProves));

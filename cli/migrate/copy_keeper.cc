@@ -58,7 +58,7 @@ Task<Result<void>> CopyKeeper::save() {
     const std::shared_ptr<metadata::MetadataStore> session = view_.session();
     const Result<StoredCopy> copy = co_await save_metadata(runtime_, *session, *storage_);
     if (!copy) {
-        // Another storage may have been mounted there when we opened it.
+        // A different storage may have been mounted at that path when it was opened.
         storage_.reset();
         co_return copy.error();
     }

@@ -17,7 +17,7 @@ namespace millrace::migrate {
 
 class CopyKeeper {
 public:
-    // `place` is that of the storage.
+    // `place` is the storage's location.
     CopyKeeper(Runtime runtime, const cluster::View& view, cluster::NodeId node, std::string place,
                std::chrono::nanoseconds period);
 

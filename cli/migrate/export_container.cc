@@ -14,7 +14,7 @@ namespace millrace::migrate {
 namespace {
 
 constexpr std::size_t kCopyPieceBytes = 8 * 1024 * 1024;
-// An object ends after the segment with which it reaches this size. Within a segment it ends only at the maximum.
+// An object ends with the segment that takes it to this size. Only the maximum size splits a segment.
 constexpr std::uint64_t kObjectBytes = 64 * 1024 * 1024;
 constexpr std::uint64_t kObjectBytesMax = storage::ObjectStorage::kMaxObjectBytes / 2;
 

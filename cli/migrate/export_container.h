@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Puts all of a standalone server's container into a long-term storage, and changes nothing of the source.
-// Thread rule: the container's executor. Lifetime: all references outlive the call.
+// Exports one container of a standalone server to a long-term storage, without changing the source. Thread rule: the
+// container's executor. Lifetime: all references outlive the call.
 #pragma once
 
 #include <vector>

@@ -15,7 +15,7 @@ namespace millrace::migrate {
 
 struct ImportRequest {
     std::string data_directory;
-    std::string source_storage;  // empty: inside the data directory, or the cluster's own
+    std::string source_storage;  // empty: in the data directory, or the same as the cluster's
     cli::ClusterRequest cluster;
     std::shared_ptr<keyvalue::Engine> engine;
     // Called before the import touches the storage in a directory. It may refuse one that a running server uses.

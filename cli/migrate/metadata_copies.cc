@@ -89,7 +89,7 @@ Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore&
     settings.clear_roll_call();
     MR_CO_TRY(const Generation generation, co_await read_generation(store));
     Result<StoredCopy> stored = co_await store_copy(runtime, store, settings.SerializeAsString(), generation, storage);
-    // Another process has taken the name. Its copy may be older than this call.
+    // Another process has stored a copy under this name, and that copy may predate this call.
     if (!stored && stored.error().is(ErrorCode::kAlreadyExists)) {
         stored = co_await store_copy(runtime, store, settings.SerializeAsString(), generation, storage);
     }

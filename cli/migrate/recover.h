@@ -16,9 +16,9 @@ namespace millrace::migrate {
 struct RecoveryReport {
     struct Container {
         std::string snapshot;          // empty: there is none
-        std::int64_t complete_ms = 0;  // it has everything stored before this wall time; 0: unknown
+        std::int64_t complete_ms = 0;  // all data stored before this wall time is present; 0: unknown
         std::uint64_t segments = 0;
-        std::int64_t lost_bytes = 0;  // known to have existed; the storage cannot know of later ones
+        std::int64_t lost_bytes = 0;  // bytes known to have existed; later ones leave no trace
     };
 
     std::string copy;  // the document with the metadata

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Finds what long-term storage alone has of a container (docs/internals/decisions/recovery.md).
-// Thread rule: one executor. Lifetime: all references outlive the call.
+// Rebuilds a container from long-term storage alone (docs/internals/decisions/recovery.md). Thread rule: one executor.
+// Lifetime: all references outlive the call.
 #pragma once
 
 #include <optional>
@@ -16,14 +16,14 @@ namespace millrace::migrate {
 struct SalvagedContainer {
     ContainerImage image;
     std::optional<storage::ObjectName> snapshot;  // empty: none is intact
-    std::int64_t complete_ms = 0;                 // it has everything stored before this wall time; 0: unknown
-    std::int64_t lost_bytes = 0;                  // that the snapshot counts and the storage lacks
-    controller::backup::SegmentStates states;     // of the image's segments
+    std::int64_t complete_ms = 0;                 // all data stored before this wall time is present; 0: unknown
+    std::int64_t lost_bytes = 0;                  // bytes that the snapshot lists but the storage lacks
+    controller::backup::SegmentStates states;     // the states of the image's segments
     std::vector<controller::backup::Finding> findings;
 };
 
 struct SalvageOptions {
-    Generation generation = 0;  // later ones are from unfinished recoveries
+    Generation generation = 0;  // later generations come from unfinished recoveries
     bool verify = false;        // read all objects, and treat a damaged one as missing
 };
 

@@ -68,7 +68,7 @@ std::vector<BookieId> ClusterBookies::writable() const {
         if (known.report.state == BookieState::kWritable && is_near) writable.push_back(bookie);
         if (known.report.state == BookieState::kRetiring && !known.gone_since) retiring.push_back(bookie);
     }
-    // A retiring bookie is better than a log that stands still.
+    // A retiring bookie is better than a log that stalls.
     if (writable.size() < view_.state().settings.acks)
         writable.insert(writable.end(), retiring.begin(), retiring.end());
     return writable;
@@ -94,7 +94,7 @@ bool ClusterBookies::can_spare(cluster::NodeId drained) const {
     for (const auto& [node, member] : state.members) {
         if (!member.report.bookie || member.state == cluster::NodeState::kLeaving) continue;
         const BookieState its = member.report.bookie->state;
-        // Ignore whether another drained node has retired already. Otherwise two would retire and return in turns.
+        // Ignore whether another drained node has retired already. Otherwise two would keep retiring and returning.
         if (state.map.drained.contains(node)) {
             others += node > drained && (its == BookieState::kWritable || its == BookieState::kRetiring);
         } else {

@@ -46,10 +46,10 @@ public:
                                                                     Deadline deadline) override;
     Task<void> close() override { return listed_->close(); }
 
-    // Whether so many bookies are nearly full that the others make no quorum. Writers must then wait, because a log can
-    // only be truncated after one more entry.
+    // Whether too few bookies have free space to form a quorum. Writers must then wait, because a log can only be
+    // truncated after one more entry.
     bool lack_room() const { return lack_room_; }
-    // Whether `copies` bookies remain without that of a drained node. Of several such nodes the lowest id goes first.
+    // Whether `copies` bookies remain without a drained node's bookie. The lowest drained id retires first.
     bool can_spare(cluster::NodeId drained) const;
 
 private:
@@ -65,7 +65,7 @@ private:
     Clock& clock_;
     const cluster::View& view_;
     const ConnectLocally connect_locally_;
-    // Includes those of nodes that are gone: a node without ZooKeeper still serves at its last address.
+    // Includes the bookies of nodes that are gone: a node without ZooKeeper still serves at its last address.
     std::map<ledger::BookieId, BuiltIn> built_in_;
     const std::unique_ptr<ledger::Bookies> listed_;
     bool lack_room_ = false;

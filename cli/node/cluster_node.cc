@@ -184,7 +184,7 @@ std::vector<cluster::Trouble> ClusterNode::store_troubles() const {
 
 bool ClusterNode::has_its_containers() const {
     const cluster::ClusterState& state = view_.state();
-    // The leader assigns the first containers together with its first mention of the node.
+    // The leader assigns the first containers in the same write that first lists the node.
     if (state.leader() != cluster::kNoNode && !state.map.known.contains(options_.id)) return false;
     for (std::uint32_t number = 0; number < state.containers(); ++number) {
         const bool is_served = registration_.containers.serving.contains(ContainerId{number});

@@ -35,7 +35,7 @@ struct ClusterNodeOptions {
     std::string advertise_inside;  // the host for other nodes
     controller::FailoverTimes times;
     std::chrono::nanoseconds stop_grace = controller::ControllerOptions::kStopGrace.initial;
-    // A node that ends waits this long for others to take its containers.
+    // A node that is shutting down waits this long for others to take its containers.
     std::chrono::nanoseconds leave_time = kLeaveTime.initial;
     std::string software{};     // the version of Millrace
     DiskGuard* disk = nullptr;  // optional; it outlives the node
@@ -53,7 +53,7 @@ public:
     // `sessions` has a session, and the cluster exists.
     ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, ClusterNodeOptions options);
 
-    // Call one or both, the store first: a client that insists on its old address should get an answer there early.
+    // Call one or both, the store first: a client that keeps using its old address should get an answer there early.
     // kInUse: the port is taken. kClosed: end() was called.
     Task<Result<void>> start_store(segmentstore::ClusterStoreOptions options, NodeBookieOptions bookie);
     // Follows start_store(). See NodeBookie::start().
@@ -85,7 +85,7 @@ private:
     Task<void> follow_cluster(std::function<void()> ready);
     Task<void> leave();
     void follow_store();
-    // One for each part of the segment store; without a sentence if all is well.
+    // Returns one entry per part of the segment store. A healthy part has an empty sentence.
     std::vector<cluster::Trouble> store_troubles() const;
     bool has_its_containers() const;
     bool awaits_successors(const std::set<ContainerId>& served) const;
@@ -108,7 +108,7 @@ private:
     std::unique_ptr<controller::Controller> controller_;
     bool ending_ = false;
     std::optional<Error> aborted_;
-    Deadline hurry_from_ = Deadline::never();  // half of the time to leave is over
+    Deadline hurry_from_ = Deadline::never();  // when half of leave_time has passed
     Gate gate_;
 };
 

@@ -19,7 +19,7 @@ namespace millrace::cli {
 class ClusterOperator {
 public:
     static constexpr std::chrono::milliseconds kPoll{200};
-    // A log notices a lost bookie within a second, so a shorter look at a healthy cluster proves little.
+    // A log notices a lost bookie within a second, so the cluster must stay healthy for longer than that.
     static constexpr std::chrono::milliseconds kSteady{1500};
 
     using Call = std::function<Task<Result<std::string>>(std::string method, std::string request)>;

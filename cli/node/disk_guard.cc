@@ -124,7 +124,7 @@ std::string DiskGuard::reason_to_doubt() const {
     const records::DiskRecord& record = stored_.record;
     if (!stored_.exists()) return "";
     if (record.journal() != as_text(bookie_->instance())) {
-        // A new journal has no ledger's header, so no takeover believes it anyway.
+        // A new journal has no ledger's header, so no takeover accepts it as a witness anyway.
         return bookie_->written_before_open() == 0 ? "" : "is not the disk that the node used last";
     }
     if (!is_recorded_incarnation() || bookie_->written_before_open() < record.written()) {
@@ -155,7 +155,7 @@ Task<Result<void>> DiskGuard::take_record(metadata::SettledStore& store, std::ui
     const StoredDisk admitted = stored_;
     MR_CO_TRY(StoredDisk found, co_await read_disk_record(store, options_.node));
     if (found.record.incarnation() != admitted.record.incarnation()) {
-        const bool is_ours = found.record.incarnation() == incarnation;      // an earlier attempt has lost its answer
+        const bool is_ours = found.record.incarnation() == incarnation;      // an earlier attempt's reply was lost
         const bool is_late = found.record.incarnation() == state_.proposed;  // from a start that was interrupted
         if (!is_ours && !is_late) {
             co_return refuse_disk("another process has just started as node " + std::to_string(options_.node) +

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Makes sure that a node's bookie runs on the disk that the cluster knows, in its newest state
-// (docs/internals/decisions/repair.md). A bookie that has lost entries unawares would tell a takeover that they never
-// existed. So each start compares the data directory with its record in ZooKeeper, and a running node keeps that record
-// up to date.
-// Thread rule: one executor. Lifetime: call admit(), open the bookie, call claim(), and only then let the bookie serve.
-// close() must have completed before the guard or the bookie is destroyed; `sessions` outlive the guard.
+// (docs/internals/decisions/repair.md). A bookie that has lost entries without noticing would tell a takeover that they
+// never existed. So each start compares the data directory with its record in ZooKeeper, and a running node keeps that
+// record up to date. Thread rule: one executor. Lifetime: call admit(), open the bookie, call claim(), and only then
+// let the bookie serve. close() must have completed before the guard or the bookie is destroyed; `sessions` outlive the
+// guard.
 #pragma once
 
 #include <chrono>
@@ -27,7 +27,7 @@ struct DiskGuardOptions {
     std::uint32_t node = 0;
     std::uint64_t place = 0;  // see Registration::place
     std::string address{};    // see DiskRecord::address
-    // Accept another disk than the recorded one: --replace-node.
+    // Accept a disk other than the recorded one (--replace-node).
     bool replace = false;
     // The cluster keeps no new events on built-in bookies, so any disk will do.
     bool is_dispensable = false;
@@ -36,7 +36,7 @@ struct DiskGuardOptions {
     std::chrono::nanoseconds session_timeout = std::chrono::seconds{10};
     // See DiskRecord::birth. A copy made file by file has another one.
     std::function<std::uint64_t()> birth = [] { return std::uint64_t{0}; };
-    // Called once if the node must end, because a copy has taken its place, or it or ZooKeeper has gone back in time.
+    // Called once if the node must exit, because a copy has taken its place, or it or ZooKeeper has gone back in time.
     std::function<void(const Error&)> on_lost = [](const Error&) {};
 };
 
@@ -48,7 +48,7 @@ class DiskGuard {
 public:
     // A rollback by less than this may go unnoticed.
     static constexpr std::chrono::seconds kRecordEvery{1};
-    // An idle node reads its record this often. A busy one also notes on its disk how far the record has got.
+    // An idle node reads its record this often. A busy one also saves the record's latest sequence number on its disk.
     static constexpr std::chrono::seconds kCompareEvery{5};
     static constexpr std::chrono::milliseconds kSlowSync{250};
     // How long record_stop() waits for ZooKeeper.
@@ -67,7 +67,7 @@ public:
     // Ends an admit() or claim() that waits for ZooKeeper, with kClosed.
     void interrupt() { interrupted_ = true; }
 
-    // One for each part of /health that concerns the disk; without a sentence if all is well.
+    // Returns one entry per part of /health that concerns the disk. A healthy part has an empty sentence.
     std::vector<cluster::Trouble> troubles() const;
 
     // Records the journal's final state. REQUIRES: the bookie is closed, and the sessions are still open.

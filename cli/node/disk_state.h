@@ -18,9 +18,9 @@ namespace millrace::cli {
 
 struct DiskState {
     std::uint64_t saves = 0;        // tells which slot is the newer one
-    std::uint64_t incarnation = 0;  // the record had this one
+    std::uint64_t incarnation = 0;  // the record has had this incarnation
     std::uint64_t proposed = 0;     // an interrupted start may have written this one instead; 0: none
-    std::uint64_t sequence = 0;     // the record has reached this one
+    std::uint64_t sequence = 0;     // the record has reached this sequence number
     bool operator==(const DiskState&) const = default;
 };
 

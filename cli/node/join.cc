@@ -145,7 +145,7 @@ private:
         const std::string path{kFormingPath};
         const Result<metadata::ChangeId> alone = co_await store_.create(path, "", metadata::Lifetime::kEphemeral);
         if (alone) {
-            // Another node may have made the cluster since we looked.
+            // Another node may have created the cluster since the first check.
             MR_CO_TRY(const auto made, co_await store_.stat(std::string{kSettingsPath}, Freshness::kLatest));
             if (!made) co_return true;
             MR_CO_TRY_VOID(co_await store_.remove(path));

@@ -25,7 +25,7 @@ struct ClusterRequest {
     static constexpr TunableNumber kCopies{.initial = 3, .min = 2, .max = 7};
     static constexpr TunableNumber kAcks{.initial = 2, .min = 2, .max = 7};
 
-    std::string place;                     // of the cluster in ZooKeeper, for messages
+    std::string place;                     // the cluster's ZooKeeper address, for messages
     std::string data_directory;            // for messages
     std::optional<NodeIdentity> identity;  // set if the node has joined before
     std::string storage_root;              // empty for a controller, which cannot make a cluster

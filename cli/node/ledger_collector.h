@@ -61,8 +61,8 @@ private:
     metadata::Sessions& sessions_;
     bookie::Bookie& bookie_;
     const CollectorOptions options_;
-    std::map<ContainerId, Log> logs_;  // those that have had a ledger here
-    std::set<ContainerId> present_;    // those that have one now
+    std::map<ContainerId, Log> logs_;  // logs that have had a ledger here
+    std::set<ContainerId> present_;    // logs that have a ledger here now
     std::map<ledger::LedgerId, MonotonicTime> ownerless_since_;
     bool hurries_ = false;
     bool has_hurried_ = false;  // a whole round has run since hurry()

@@ -17,7 +17,8 @@ constexpr std::chrono::seconds kCountEvery{10};
 constexpr std::chrono::seconds kCrowdingEvery{1};
 // Ending a smaller ledger early is not worth an object in long-term storage.
 constexpr std::uint64_t kCrowdingBytesMin = 64 * 1024;
-// Writers may add this much before all nodes know that a bookie is nearly full. A fifth of a small journal is less.
+// Writers may add this much before all nodes know that a bookie is nearly full. A small journal uses a fifth of its
+// size instead.
 constexpr std::uint64_t kMarginBytes = 512ull * 1024 * 1024;
 
 bool is_nearly_full(const bookie::BookieStatus& status) {
@@ -146,7 +147,8 @@ std::optional<cluster::BookieReport> NodeBookie::follow(bool leaving) {
     return report_;
 }
 
-// Without ZooKeeper no log is truncated, and no news of other bookies arrives. They fill at about the pace of this one.
+// Without ZooKeeper no log is truncated, and no news of other bookies arrives. Assume that they fill as fast as this
+// one.
 bool NodeBookie::lacks_room() const { return bookies_.lack_room() || (report_.nearly_full && !view_.is_current()); }
 
 cluster::BookieState NodeBookie::state(const bookie::BookieStatus& status, bool leaving) const {

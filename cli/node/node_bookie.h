@@ -30,7 +30,7 @@ struct NodeBookieOptions {
 
 class NodeBookie {
 public:
-    // How long a node that ends waits for logs to leave its bookie.
+    // How long a stopping node waits for logs to leave its bookie.
     static constexpr std::chrono::seconds kReleasePatience{5};
     // The pause after a bookie could not start in a running node.
     static constexpr std::chrono::seconds kStartAgainAfter{5};
@@ -56,7 +56,7 @@ public:
     bookie::Bookie* store() const { return store_.get(); }
     // Empty while the port is closed.
     const std::optional<Endpoint>& address() const { return address_; }
-    // Set when a write or sync has failed. The process must end.
+    // Set when a write or sync has failed. The process must exit.
     const std::optional<Error>& failure() const { return failure_; }
     // Empty: none.
     std::string trouble() const;

@@ -9,7 +9,7 @@ include(CMakePackageConfigHelpers)
 
 set(exports ${CMAKE_CURRENT_BINARY_DIR}/client.exports)
 configure_file(client.exports.in ${exports} @ONLY)
-# What the headers of base and model declare is there for the consumer, also what the client itself does not call.
+# Export everything that the headers of base and model declare, even functions that the client itself does not call.
 add_library(millrace_client_shared SHARED
   $<TARGET_OBJECTS:millrace_client> $<TARGET_OBJECTS:millrace_base> $<TARGET_OBJECTS:millrace_model>)
 # The library's name and the version of its symbols have the minor version: a built program keeps the library that it was built
@@ -67,7 +67,7 @@ foreach(header name IN ZIP_LISTS public_headers installed_names)
 endforeach()
 target_include_directories(millrace_client_shared INTERFACE
   $<BUILD_INTERFACE:${staged}> $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
-# The name that projects know, also where they build us as a part of themselves.
+# Other projects use this name, also when they build Millrace as a subproject.
 add_library(Millrace::client ALIAS millrace_client_shared)
 
 # Programs written for an earlier version compile with each later one: tests/released has one that uses everything.
@@ -83,5 +83,5 @@ function(install_client library development directory)
     DESTINATION ${directory}/cmake/Millrace COMPONENT ${development} ${ARGN})
 endfunction()
 install_client(client client ${CMAKE_INSTALL_LIBDIR})
-# For cmake/debian, which puts programs and what is compiled against into packages of their own.
+# cmake/debian calls this too. It puts the runtime files and the development files into separate packages.
 install_client(libmillrace libmillrace_dev lib/${CMAKE_LIBRARY_ARCHITECTURE} EXCLUDE_FROM_ALL)

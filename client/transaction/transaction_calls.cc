@@ -70,7 +70,7 @@ Task<Result<TransactionStatus>> TransactionCalls::ping(TransactionId id, std::ch
     MR_CO_TRY_VOID(co_await call_into(controller_, "pingTransaction", controller_.briefly(), request, reply));
     switch (reply.status()) {
         case pb::PingTxnStatus::OK:
-        case pb::PingTxnStatus::MAX_EXECUTION_TIME_EXCEEDED:  // open until its last lease expires
+        case pb::PingTxnStatus::MAX_EXECUTION_TIME_EXCEEDED:  // cannot be renewed, but is still open
             co_return TransactionStatus::kOpen;
         case pb::PingTxnStatus::COMMITTED:
             co_return TransactionStatus::kCommitting;

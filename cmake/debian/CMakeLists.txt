@@ -8,12 +8,12 @@ set(CPACK_DEBIAN_MILLRACE_PACKAGE_NAME millrace)
 set(CPACK_DEBIAN_LIBMILLRACE_PACKAGE_NAME libmillrace-client${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
 set(CPACK_DEBIAN_LIBMILLRACE_DEV_PACKAGE_NAME libmillrace-dev)
 
-# Files go where Debian has them, whatever prefix this tree is configured for: rules of their own, which only cpack follows.
-# client/package has those of the library.
+# These install rules use Debian's paths whatever the configured prefix is, and only cpack runs them. client/package has
+# the rules for the library.
 function(install_for package)
   install(${ARGN} COMPONENT ${package} EXCLUDE_FROM_ALL)
 endfunction()
-# What depends on the moment is made by prepare.cmake, when cpack runs: version, changelog, completions.
+# prepare.cmake generates the version, the changelog and the completions when cpack runs.
 set(prepared ${CMAKE_CURRENT_BINARY_DIR}/prepared)
 
 install_for(millrace TARGETS millrace RUNTIME DESTINATION bin)
@@ -47,7 +47,7 @@ set(CPACK_DEBIAN_PACKAGE_GENERATE_SHLIBS ON)
 set(CPACK_DEBIAN_PACKAGE_GENERATE_SHLIBS_POLICY ">=")
 set(CPACK_DEBIAN_ENABLE_COMPONENT_DEPENDS ON)
 set(CPACK_STRIP_FILES ON)
-# Each package has its own.
+# Each package has its own summary.
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "")
 
 set(CPACK_DEBIAN_MILLRACE_PACKAGE_SECTION database)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# cpack reads it when it begins. Sets the version and writes the files that depend on the moment.
+# cpack runs this first. It sets the version, and writes the changelog and the completions.
 cmake_policy(VERSION 3.25)
 
 # Without it cpack would make packages that depend on nothing.
@@ -16,7 +16,8 @@ function(git variable)
   set(${variable} "${text}" PARENT_SCOPE)
 endfunction()
 
-# Of the tag v1.2.3 packages are 1.2.3; of a commit before it 1.2.3~git..., newer ones higher, all below 1.2.3.
+# The tag v1.2.3 gives version 1.2.3. Earlier commits give 1.2.3~git..., which rises with each commit and sorts below
+# 1.2.3.
 if(NOT CPACK_DEBIAN_PACKAGE_VERSION)
   set(version ${CPACK_PACKAGE_VERSION})
   git(tag describe --exact-match --match v${version})
@@ -32,7 +33,7 @@ if(NOT CPACK_DEBIAN_PACKAGE_VERSION)
   set(CPACK_DEBIAN_PACKAGE_VERSION ${version})
 endif()
 
-# Who makes packages says so as for all Debian tools.
+# The maintainer comes from the same environment variables that all Debian tools use.
 if(NOT CPACK_DEBIAN_PACKAGE_MAINTAINER)
   set(name "$ENV{DEBFULLNAME}")
   set(address "$ENV{DEBEMAIL}")

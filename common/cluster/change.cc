@@ -90,7 +90,7 @@ Result<void> change_log(ClusterState& state, LogKind log, std::size_t apache_boo
         return (kind == LogKind::kBuiltIn ? 0 : apache_bookies) +
                (kind == LogKind::kBookKeeper ? 0 : built_in_bookies(state));
     };
-    // The change must not cost a copy that events have now.
+    // The change must not reduce the number of copies that events have now.
     const std::size_t needed = std::max<std::size_t>(
         state.settings.acks, std::min<std::size_t>(state.settings.copies, bookies_for(state.settings.log)));
     if (bookies_for(log) < needed) {
@@ -108,7 +108,7 @@ Result<void> finish_upgrade(ClusterState& state) {
         if (member.report.level >= kNewestLevel) continue;
         return not_allowed(node_name(id) + " runs an older version of Millrace. Upgrade it first");
     }
-    // It may be an old process that has only lost its session.
+    // A missing node may still run an old version, and may only have lost its session.
     for (const auto& [id, address] : state.map.known) {
         if (state.member(id) != nullptr) continue;
         return not_allowed(node_name(id) + " is gone, so its version is unknown. Start it, or run " +

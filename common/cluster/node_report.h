@@ -44,7 +44,7 @@ struct NodeReport {
 
     std::string software{};              // the version of Millrace; nodes of level 1 do not report it
     std::uint32_t level = kNewestLevel;  // the highest feature level that the node knows
-    // The most important first. The cluster does not count as healthy while a node has one.
+    // The node's troubles, most important first. The cluster does not count as healthy while a node has one.
     std::vector<Trouble> troubles{};
     std::optional<BookieReport> bookie{};
     // How many of the node's logs have ledgers on each kind of bookie.

@@ -66,8 +66,8 @@ struct Member : Registration {
 
 struct ContainerMap {
     std::vector<NodeId> assigned;            // by container
-    std::map<NodeId, Endpoint> known;        // nodes that the leader has seen, also those that are gone
-    std::set<NodeId> drained{};              // they should serve no container
+    std::map<NodeId, Endpoint> known;        // nodes that the leader has seen, including those that are gone
+    std::set<NodeId> drained{};              // nodes that should serve no container
     std::map<ContainerId, NodeId> pinned{};  // where operators want containers
 
     // Drops all that the map knows about a node, except for its assignments.

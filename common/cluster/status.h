@@ -21,7 +21,7 @@ struct Status {
         NodeState state = NodeState::kGone;
         std::uint32_t containers = 0;  // how many it serves now
         Endpoint address;
-        NodeReport report{};  // says nothing if the node is gone
+        NodeReport report{};  // empty if the node is gone
         bool drained = false;
         bool operator==(const Node&) const = default;
     };

@@ -15,7 +15,7 @@ void WriteBatch::add(Kind kind, std::string_view key, std::string_view value) {
     key_bytes_most_ = std::max(key_bytes_most_, key.size());
     if (kind == Kind::kRemoveRange) {
         removes_ranges_ = true;
-        // The end of a range is a key.
+        // For a range removal, `value` holds the end key, so it counts as a key.
         key_bytes_most_ = std::max(key_bytes_most_, value.size());
     } else {
         value_bytes_most_ = std::max(value_bytes_most_, value.size());

@@ -25,7 +25,7 @@ struct SegmentState {
     bool sealed = false;
     segments::CreateOptions policy{};
     std::int32_t table_key_bytes = -1;  // -1: it is not a table
-    std::int64_t complete_ms = 0;       // it has all bytes stored before this wall time; 0: unknown
+    std::int64_t complete_ms = 0;       // all bytes stored before this wall time are present; 0: unknown
     bool is_new = false;                // the storage does not have it
     std::string stored_as{};            // its name in the storage, if reconcile() has adopted it under a new one
 };

@@ -11,8 +11,8 @@
 
 namespace millrace::controller {
 
-// The handler of cluster::kChangeMethod. `view` is null in a standalone server, and outlives the call.
-// Errors: those of cluster::apply_change; kUnavailable while ZooKeeper is away.
+// The handler of cluster::kChangeMethod. `view` is null in a standalone server, and outlives the call. Errors: those of
+// cluster::apply_change; kUnavailable while ZooKeeper is unreachable.
 Task<Result<std::string>> change_cluster(Clock& clock, cluster::View* view, std::string request);
 
 }  // namespace millrace::controller

@@ -53,7 +53,7 @@ private:
         };
         const bool is_orphan =
             member != nullptr ? !member->takes_containers() : node == cluster::kNoNode || verdicts_.gone.contains(node);
-        // A drained store is the last resort: availability counts more than the operator's wish.
+        // A drained store is the last resort: availability matters more than the operator's wish.
         const auto unfitness = [&](const Member* one) {
             return std::pair{cannot_serve(one), !state_.may_have_containers(*one)};
         };

@@ -17,9 +17,9 @@ inline constexpr std::size_t kGoneNodesMax = 64;
 
 // The leader's judgements that depend on time.
 struct NodeVerdicts {
-    std::set<cluster::NodeId> gone;        // not registered for so long that their containers move
+    std::set<cluster::NodeId> gone;        // missing so long that their containers move
     std::set<cluster::NodeId> stable;      // registered for so long that rebalancing gives them containers
-    std::set<cluster::NodeId> crashing{};  // they restart again and again, too fast to count as gone
+    std::set<cluster::NodeId> crashing{};  // nodes that keep restarting, too fast to count as gone
 };
 
 // The next map. It equals the present one when nothing should move.

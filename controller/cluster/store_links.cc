@@ -60,7 +60,7 @@ Task<Result<void>> StoreLinks::create(std::string segment, segments::CreateOptio
         Attempts::kOne);
 }
 
-// A controller that slept through its session could bring back a segment that its successor has deleted since.
+// A controller that was paused beyond its session could recreate a segment that its successor has deleted since.
 Task<Result<void>> StoreLinks::create_in_session(Segments& store, std::string segment, segments::CreateOptions options,
                                                  Deadline deadline) {
     MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, kProbeTime)));

@@ -60,7 +60,7 @@ Task<Result<void>> Retention::set_clock() {
     const std::chrono::milliseconds asked = runtime_.clock.uptime();
     Result<records::AgeClockRecord> sample = co_await share_.leaders_age_clock();
     if (sample) age_clock_.follow(std::move(*sample), runtime_.clock.uptime() - asked);
-    // An earlier sample stays valid, because this machine's uptime carries it forward.
+    // An earlier sample stays usable: the clock adds the uptime that has passed on this machine since then.
     if (age_clock_.is_set()) co_return ok();
     co_return std::move(sample).error().while_doing("asking the leader for the age clock");
 }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the directory of a cluster remembers between commands."""
+"""The state that a cluster's directory keeps between commands."""
 
 import dataclasses
 import json

@@ -61,7 +61,7 @@ private:
     const cluster::View& view_;
     const cluster::NodeId node_;
     std::vector<History> history_;  // by container
-    // Waiting before this time was the fault of ZooKeeper or the bookies, not of this node.
+    // Any waiting before this time was caused by ZooKeeper or the bookies, not by this node.
     MonotonicTime excused_until_;
 };
 

@@ -87,8 +87,8 @@ Task<void> ClusterStore::watch_storage() {
     while (co_await wait_for_next_check()) (void)co_await check_storage();
 }
 
-// A node that reaches neither ZooKeeper nor bookies never hears of its successors, and its clients would wait for ever.
-// Without their connections they ask a controller again. The containers stay open, in case there is no successor.
+// A node that reaches neither ZooKeeper nor bookies never learns of its successors, and its clients would wait for
+// ever. Without their connections they ask a controller again. The containers stay open, in case there is no successor.
 Task<void> ClusterStore::watch_isolation() {
     while (co_await wait_for_next_check()) {
         if (!co_await is_isolated()) continue;

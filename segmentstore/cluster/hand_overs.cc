@@ -67,7 +67,7 @@ Task<void> HandOvers::hand_over(Move move) {
     view_.wake();
 }
 
-// Writers go on meanwhile, so each round moves what they have added during the one before.
+// Writers keep writing, so each round moves the data that they added during the previous round.
 Task<void> HandOvers::tier_ahead(Move move, ContainerHandle container, Deadline deadline) {
     std::uint64_t left = std::numeric_limits<std::uint64_t>::max();
     while (left >= kReplayBytes) {
@@ -81,7 +81,7 @@ Task<void> HandOvers::tier_ahead(Move move, ContainerHandle container, Deadline 
 
 Task<bool> HandOvers::tier_once(Move move, ContainerHandle container, Deadline deadline) {
     const container::Lsn end = container->committed();
-    std::optional<std::uint64_t> snapshots;  // how many there were when the data had moved
+    std::optional<std::uint64_t> snapshots;  // the snapshot count when the data had moved
     while (is_under_way(move) && !in_a_hurry_ && !deadline.passed(runtime_.clock)) {
         if (container->stopped() || !container->tiering_trouble().empty()) break;
         if (container->cursor().lsn < end) {

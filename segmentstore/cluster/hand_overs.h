@@ -36,7 +36,7 @@ public:
     // change of the view. `in_a_hurry`: the node ends soon, so it skips the tiering.
     void follow(bool in_a_hurry);
     // For the successor: waits until it should fence the owner, or until the container is no longer assigned here.
-    // Returns false if there was nobody to wait for.
+    // Returns false if there was no owner to wait for.
     Task<bool> await_release(ContainerId container);
 
     const std::set<ContainerId>& released() const { return released_; }

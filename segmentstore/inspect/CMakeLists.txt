@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# inspect: a data directory as it is, looked at and verified without changing it.
+# inspect: inspects and verifies a data directory without changing it.
 millrace_library(inspect
   SOURCES object_check.cc store_view.cc verify.cc
   USES segmentstore container tiering storage log runtime model base)

@@ -14,7 +14,7 @@ function(millrace_bench name)
   target_link_libraries(${target} PRIVATE ${BENCH_LIBRARIES})
   target_compile_options(${target} PRIVATE -fpch-instantiate-templates)
   target_precompile_headers(${target} REUSE_FROM millrace_pch)
-  # Only compiled there, which is cheaper than with optimization.
+  # The sanitizer build only compiles them, which is cheaper than in the optimized build.
   millrace_made_in(asan ${target})
 endfunction()
 
@@ -29,7 +29,7 @@ millrace_bench(transaction SOURCES transaction_bench.cc USES client rpc_grpc rpc
 millrace_bench(table_puts SOURCES table_puts_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(controller SOURCES controller_bench.cc USES server_process proto rpc_grpc rpc runtime_asio base)
 
-# What is made of the figures is tested; what they are is not.
+# These tests check how reports are made from figures. No test checks the figures themselves.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME bench.report COMMAND ${Python3_EXECUTABLE} -B report_test.py)
 set_tests_properties(bench.report PROPERTIES LABELS unit WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The servers that Python's measurements use, and commands against them."""
+"""Starts servers for the Python benchmarks, and runs commands against them."""
 
 import json
 import os
@@ -13,7 +13,7 @@ COMMAND_S = 1800
 
 
 def measured(*arguments, controller=None):
-    """What `millrace ... --output json` says last."""
+    """Runs `millrace ... --output json` and returns its last JSON object."""
     result = run(*arguments, "--output", "json", controller=controller, timeout=COMMAND_S)
     if result.code != 0:
         raise SystemExit(f"millrace {' '.join(arguments)}: {result}")
@@ -21,7 +21,7 @@ def measured(*arguments, controller=None):
 
 
 def new_stream(controller, name, segments, *options):
-    """A new one in each round: what the last left is deleted."""
+    """Creates a new stream for this round, and deletes the stream of the previous round."""
     for arguments in (["seal", f"bench/{name}"], ["delete", f"bench/{name}"]):
         run("stream", *arguments, controller=controller)
     measured("stream", "create", f"bench/{name}", "--segments", str(segments), *options, controller=controller)
@@ -43,7 +43,7 @@ class BenchServer(Server):
 
 
 class NullServer:
-    """Takes what writers write and stores nothing: every stream exists, with one segment."""
+    """A server that acknowledges writes and stores nothing. Every stream exists, with one segment."""
 
     def __init__(self):
         self.process = subprocess.Popen(

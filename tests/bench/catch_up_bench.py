@@ -25,12 +25,12 @@ from process import drop_from_page_cache
 EVENT_BYTES = 10_000
 WRITE_EVENT_BYTES = 1_000
 WRITES_PER_SECOND = 50_000
-# More than any run takes: the writer is ended when the reader is done.
+# Longer than any run takes. The benchmark stops the writer when the reader is done.
 WRITE_SECONDS_MAX = 3600
 
 
 class Writer(threading.Thread):
-    """Writes at a fixed rate until it is ended; what each second was like."""
+    """Writes at a fixed rate until it is stopped, and records the statistics of each second."""
 
     def __init__(self, server):
         super().__init__(daemon=True)
@@ -74,7 +74,7 @@ class Writer(threading.Thread):
 
 
 def p99(seconds):
-    # A second without an acknowledgement is the worst there is.
+    # A second without an acknowledgement counts as the worst possible latency.
     return statistics.median(second["latency_us"]["p99"] if second["events"] else math.inf for second in seconds)
 
 
@@ -84,11 +84,11 @@ def one_round(server, directory, arguments, figures):
     disk = limits(directory)["direct_read_mb_s"]
     writer = Writer(server)
     try:
-        # The first second has connections to make.
+        # Skip the first second, in which the writer opens its connections.
         alone = 1 + arguments.alone_seconds
         writer.wait_for_seconds(alone)
         read = measured("bench", "read", "bench/old", controller=server.controller)
-        # The second in which the reader began counts as the reader's, as far as it has any whole one.
+        # If the reader took less than a second, use the second in which it began.
         until = len(writer.seconds)
         writer.wait_for_seconds(alone + 1)
         before, during = writer.seconds[1:alone], writer.seconds[alone : max(until, alone + 1)]

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""client_bench.py DIRECTORY [SCENARIO...]: how fast the C++ client is, as ratios of neighbours in the same round.
+"""client_bench.py DIRECTORY [SCENARIO...]: measures the C++ client, as ratios between runs of the same round.
 
 Runs `millrace bench` and `millrace write` (MILLRACE names the executable) against a standalone server with its data
 below DIRECTORY and against a null server that has a controller. Prints each round, then median and spread. Scenarios,
@@ -54,7 +54,7 @@ class ClientBench:
         self.bulk_server.close()
 
     def turns(self, number):
-        """Who is first changes, so that nobody profits from the others' warm machine."""
+        """The order rotates, so that no contender always runs on a machine that the others have warmed up."""
         return (self.server, self.null) if number % 2 else (self.null, self.server)
 
     def rate(self, number):
@@ -146,7 +146,7 @@ class ClientBench:
             disk = limits(self.directory)["direct_write_mb_s"]
             server = self.bulk_server.start()
             stream = server.stream("bulk", BULK_SEGMENTS)
-            # Through all files of the journal first, so that none is made while the time counts.
+            # Fill all journal files once, so that the server creates none during the measurement.
             self.written(server, stream, BULK_JOURNAL, size)
             before = cpu_seconds(server.process.pid)
             report = self.written(server, stream, self.bulk_bytes, size)
@@ -194,7 +194,7 @@ class ClientBench:
             before = cpu_seconds(server.process.pid)
             self.written(server, stream, rate * self.cost_seconds * size, size, "--rate", str(rate))
             per_event = (cpu_seconds(server.process.pid) - before) / (rate * self.cost_seconds)
-            # us of an event; of one of 1 KB these are also ms of a MB.
+            # Microseconds per event. For events of 1 KB, that equals milliseconds per MB.
             self.figures.add("B13", f"{name}, C++ client", per_event * 1e6, at_most=target)
 
     def tail(self, _):
@@ -231,7 +231,7 @@ class ClientBench:
             "1000",
             controller=self.server.controller,
         )
-        # The one that finds it all does not have it in memory.
+        # Restart the server, so that it must read the events from disk.
         self.server.terminate()
         self.server.start()
 

@@ -25,7 +25,7 @@ from nodes import NUMBERS, Nodes, ensemble_for
 from process import cpu_seconds
 
 LOGS = ("built-in", "bookkeeper")
-# All of it waits in the logs: neither size nor age moves it to long-term storage.
+# Keep all data in the logs: these limits are too high to start tiering.
 UNTIERED = ("--tiering-window-bytes", "1GiB", "--tiering-age-max-seconds", "24h", "--cache-bytes", "4GiB")
 CONTAINERS = 16
 PROBE_S = 0.005
@@ -93,7 +93,7 @@ class ClusterBench:
         self.in_turns(0, "latency", 5000)
 
     def in_turns(self, number, command, events):
-        """Who is first changes, so that nobody profits from another's warm machine."""
+        """The order rotates, so that no contender always runs on a machine that the others have warmed up."""
         names = list(self.contenders)
         first = number % len(names)
         return {name: self.contenders[name].measure(command, events) for name in names[first:] + names[:first]}

@@ -38,7 +38,7 @@ NODE_OPTIONS = (
     *("--cache-bytes", "32MiB", "--tiering-window-bytes", "2MiB", "--tiering-age-max-seconds", "20"),
     *("--retention-period-seconds", "10", "--rebalance-after-seconds", "1"),
 )
-# What a figure may gain beyond a tenth. Journals grow and shrink by whole files.
+# How much a figure may grow in addition to 10%. Journals grow and shrink by whole files.
 ALLOWANCES = {
     "resident_bytes": 8 * MIB,
     "descriptors": 8,
@@ -63,7 +63,7 @@ class Soak:
         return time.monotonic() - self.begin
 
     def observe(self, seconds):
-        """Takes samples for so long. No fault is under way meanwhile."""
+        """Takes samples for this many seconds, without injecting faults."""
         storage = self.nodes.storage.removeprefix("file:")
         directories = [self.nodes[number].directory for number in NUMBERS]
         for _ in range(max(1, round(seconds / SAMPLE_S))):

@@ -52,7 +52,7 @@ def java_writer(nodes, classpath, stack):
 
 
 def one_round(nodes, classpath, stack):
-    """Returns the seconds by writer."""
+    """Returns the failover time of each writer, in seconds."""
 
     writers = {"Java client, running for long": java_writer(nodes, classpath, stack)}
     time.sleep(JAVA_KEEPS_ADDRESSES_S)  # the age that is measured

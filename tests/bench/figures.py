@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Figures over the rounds of a run, as figure.h has them for the C++ programs."""
+"""Collects figures over the rounds of a run, as figure.h does for the C++ programs."""
 
 import json
 import statistics
@@ -51,7 +51,7 @@ def read_samples(path):
 
 
 def summed_up(samples):
-    """One record for each figure, in the order in which they first came."""
+    """Returns one record per figure, in the order of their first samples."""
     groups = {}
     for sample in samples:
         groups.setdefault((sample["scenario"], sample["figure"]), []).append(sample)

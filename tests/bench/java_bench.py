@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""java_bench.py DIRECTORY: the same of the unmodified Java client as client_bench.py of ours: rate, lone and tail.
+"""java_bench.py DIRECTORY: runs the scenarios rate, lone and tail of client_bench.py with the unmodified Java client.
 
 Runs java/ against a standalone server (MILLRACE names the executable) with its data below DIRECTORY and against a null
 server that has a controller. Needs Java and Maven, and some 4 GB of disk.
@@ -14,7 +14,7 @@ import subprocess
 import tempfile
 
 from bench_server import MILLRACE, BenchServer, NullServer, limits
-import maven  # after bench_server, which knows where it is
+import maven  # bench_server must come first: it sets the module path
 from figures import Figures
 from process import cpu_seconds
 
@@ -67,7 +67,7 @@ class JavaBench:
         for server in (self.server, self.null) if number % 2 else (self.null, self.server):
             before = cpu_seconds(server.process.pid)
             done[server] = self.java(server, "rate", events)
-            # A fifth came before, to warm up.
+            # The client wrote 20% more events to warm up.
             done[server]["server_us"] = (cpu_seconds(server.process.pid) - before) / (1.2 * events) * 1e6
         of_store, of_null = done[self.server], done[self.null]
         add = self.figures.add

@@ -15,7 +15,7 @@ COUNTED = re.compile(r"\b(?:lost|doubled|reordered|damaged)=(\d+)")
 
 
 def wrong_events(loop, kills, directory):
-    """Over everything that the loop read. One that did not come to its end ends this program too."""
+    """Counts over all events that the loop read. If the loop did not finish, this program fails too."""
     done = subprocess.run(
         [sys.executable, "-B", os.path.join(SYSTEM, loop + ".py"), str(kills)],
         stdout=subprocess.PIPE,

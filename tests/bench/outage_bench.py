@@ -94,7 +94,8 @@ class SteadyWriter(threading.Thread):
             self.waits_s.append(interval["latency_us"]["max"] / 1e6 if interval["events"] else 0)
 
     def take_longest_wait(self):
-        """Since the last call. Only an acknowledgement reports a wait, so this watches two more seconds."""
+        """Returns the longest wait since the last call. Only an acknowledgement reports a wait, so this watches two
+        more seconds."""
         enough = len(self.waits_s) + 10
         wait_for(lambda: check_runs(self.process) or len(self.waits_s) >= enough, "acknowledgements")
         waits_s, self.waits_s = self.waits_s, []

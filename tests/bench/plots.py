@@ -36,7 +36,7 @@ def quoted(text):
 
 
 def block(name, rows):
-    """Data of a plot, as $name."""
+    """Formats the rows as the gnuplot data block $name."""
     return f"${name} << EOD\n" + "\n".join(" ".join(str(cell) for cell in row) for row in rows) + "\nEOD\n"
 
 
@@ -54,11 +54,11 @@ def plot_report(report, directory):
 
 
 def plot_targets(report, directory):
-    """Every figure that has a target, as a multiple of it, median and spread: to the right of 1 it is met."""
+    """Plots the median and spread of each figure as a multiple of its target. Values above 1 meet the target."""
     rows = []
     for figure in report["figures"]:
         bound, value = next(iter(figure["target"].items()), (None, 0))
-        # Of a target of 0 nothing is a multiple.
+        # A target of 0 has no multiples.
         if not value or not figure["least"]:
             continue
         shares = [
@@ -94,7 +94,7 @@ def plot_rates(report, directory):
         "Redis": "million e/s of Redis",
     }
     clients = [name.split(", ", 1)[1] for name in of_b1 if name.startswith("million e/s, ")]
-    # What a column has no figure for gnuplot leaves out; a column without any it refuses.
+    # gnuplot skips missing values, but rejects a column that has no values at all.
     servers = {
         name: prefix for name, prefix in servers.items() if any(f"{prefix}, {client}" in of_b1 for client in clients)
     }

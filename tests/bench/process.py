@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the kernel tells of a process."""
+"""Reads a process's statistics from the kernel."""
 
 import contextlib
 import os
@@ -26,7 +26,7 @@ def status(pid):
 
 
 def disk_bytes(directory):
-    """What the files below it take on disk. They come and go meanwhile."""
+    """Returns the disk space of the files in the directory, which may be created and deleted during the call."""
     total = 0
     for path, _, names in os.walk(directory):
         for name in names:
@@ -36,7 +36,7 @@ def disk_bytes(directory):
 
 
 def drop_from_page_cache(directory):
-    """The files below it come from the disk when they are read next. They come and go meanwhile."""
+    """Drops the directory's files from the page cache. Files may be created and deleted during the call."""
     for path, _, names in os.walk(directory):
         for name in names:
             try:

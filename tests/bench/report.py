@@ -151,7 +151,7 @@ def parse():
 
 
 def run_part(part, arguments, directory, samples):
-    """Why it has no figures, or None."""
+    """Runs the part. Returns the reason why it produced no figures, or None."""
     if missing := part.missing():
         return f"{part.name}: left out, because {' and '.join(missing)} are not installed"
     begin = time.monotonic()
@@ -171,7 +171,7 @@ def run_part(part, arguments, directory, samples):
         path = os.path.join(directory, name)
         shutil.rmtree(path) if os.path.isdir(path) else os.remove(path)
     if done.returncode != 0:
-        # Some of its rounds are no medians; they are in its log.
+        # Discard the samples of an incomplete run, because they would distort the medians. The log has them.
         os.truncate(samples, sampled)
         return f"{part.name}: FAILED with exit code {done.returncode}, see {part.name}.log"
     return None

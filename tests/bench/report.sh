@@ -8,7 +8,7 @@ set -euo pipefail
 bench=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$bench/../../scripts/packages.sh"
 
-# Help and bad arguments are told before anything takes long.
+# Report help and bad arguments before the long build starts.
 case " $* " in *" -h "* | *" --help "*) exec python3 -B "$bench/report.py" --help ;; esac
 python3 -B "$bench/report.py" --check "$@"
 install_packages "report packages" install-report.log gnuplot-nox

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the report and the soak make of what was measured."""
+"""Tests how the report and the soak test evaluate their measurements."""
 
 import json
 import os

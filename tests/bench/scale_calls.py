@@ -28,7 +28,7 @@ def field(number: int, value: float | bytes) -> bytes:
 
 
 class Scaler(Http2):
-    """For a stream that has only ever had segment 0."""
+    """Scales a stream that has only ever had segment 0."""
 
     def __init__(self, controller: str, stream: str) -> None:
         super().__init__(controller)
@@ -49,7 +49,7 @@ class Scaler(Http2):
         return self.until(lambda kind, _flags, on, _payload: kind == DATA and on == call)[3][5:]
 
     def start(self, parts: int) -> None:
-        """Begins to replace all segments by so many of equal width."""
+        """Starts replacing all segments with `parts` segments of equal width."""
         sealed = b"".join(field(2, self.epoch << 32 | number) for number in self.numbers)
         ranges = b"".join(field(3, field(1, part / parts) + field(2, (part + 1) / parts)) for part in range(parts))
         if self.ask("scale", sealed + ranges + field(4, int(time.time() * 1000))).startswith(STATUS_TAG):

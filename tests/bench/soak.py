@@ -35,7 +35,7 @@ EVENT_BYTES = 1_000
 SEGMENTS = 4
 GIGABYTE = 10**9
 DISK_BYTES = 30 * GIGABYTE
-# What the server says of itself, each summed over its labels.
+# The server metrics to record, each summed over its labels.
 METRICS = (
     "millrace_segmentstore_cache_bytes",
     "millrace_segmentstore_admitted_bytes",
@@ -51,7 +51,7 @@ QUANTILES = ("p50", "p99", "p999", "max")
 
 
 class Load:
-    """Writes in an open loop and reads at the tail. What each second was like, as the writer tells it."""
+    """Writes in an open loop and reads at the tail. Collects the writer's statistics for each second."""
 
     def __init__(self, server, stream, rate, seconds, log):
         self.seconds = []
@@ -93,7 +93,7 @@ class Load:
             self.seconds.append(json.loads(line))
 
     def ended(self):
-        """Why the load is over, or None."""
+        """Returns the reason why the load has ended, or None."""
         if self.reader.poll() is not None:
             return f"the reader ended with exit code {self.reader.returncode}"
         if self.writer.poll() is not None:
@@ -135,7 +135,7 @@ def observed(server):
 
 
 def observe(server, load, keep_free):
-    """A row each second until the load is over. Rows, and why it ended."""
+    """Records one row per second until the load ends. Returns the rows and the reason for the end."""
     rows = []
     begin = time.monotonic()
     while True:
@@ -151,7 +151,7 @@ def observe(server, load, keep_free):
 
 
 def joined(rows, seconds):
-    """The observations with the writer's seconds beside them; both began within one."""
+    """Joins the observations with the writer's per-second statistics. Both series began within the same second."""
     table = []
     for row, second in zip(rows, seconds, strict=False):
         if "latency_us" not in second or "events_per_second" in second:  # the report at the end
@@ -179,7 +179,7 @@ def calibrated(server, seconds):
 
 
 def slope(values):
-    """By least squares, per step."""
+    """Returns the least-squares slope per step."""
     middle = (len(values) - 1) / 2
     mean = statistics.fmean(values)
     return sum((i - middle) * (value - mean) for i, value in enumerate(values)) / sum(
@@ -188,7 +188,7 @@ def slope(values):
 
 
 def judged(table):
-    """How much the last three quarters climbed, and the last quarter's latency against the first's."""
+    """Returns the growth over the last three quarters, and the last quarter's latency relative to the first's."""
     quarter = len(table) // 4
     late = table[quarter:]
     climbs = {}
@@ -294,14 +294,14 @@ def parse():
     parser.add_argument("--keep-at-most", default="8GiB")
     parser.add_argument("--keep-free", type=float, default=10, metavar="GB")
     parser.add_argument("--work", metavar="DIRECTORY", help="for the data; default OUT_DIRECTORY")
-    # What is behind -- is millrace standalone's.
+    # The options after -- go to millrace standalone.
     own, options = (
         (sys.argv[1:], [])
         if "--" not in sys.argv
         else (sys.argv[1 : sys.argv.index("--")], sys.argv[sys.argv.index("--") + 1 :])
     )
     arguments = parser.parse_args(own)
-    # Between two looks at the policy there comes more than it keeps, at the default period.
+    # At the default period, more data would arrive between two retention checks than the policy keeps.
     period = [] if "--retention-period-seconds" in options else ["--retention-period-seconds", "10s"]
     arguments.server_options = [*period, *options]
     if arguments.minutes * 60 < 8:

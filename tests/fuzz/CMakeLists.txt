@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Hostile bytes into every decoder. entries.h has the entry functions, corpus/ what is kept for them.
-# With MILLRACE_FUZZ, each is a libFuzzer program (best together with MILLRACE_SANITIZER=address);
-# scripts/fuzz.sh builds and runs them. Without it, tests replay the corpus and mutations of it.
+# Feeds hostile bytes to every decoder. entries.h has the entry functions, and corpus/ their stored inputs. With
+# MILLRACE_FUZZ, each is a libFuzzer program (best together with MILLRACE_SANITIZER=address); scripts/fuzz.sh builds and
+# runs them. Without it, tests replay the corpus and mutations of it.
 option(MILLRACE_FUZZ "build the libFuzzer programs" OFF)
 
 millrace_library(wire_seeds NO_PCH SOURCES wire_seeds.cc USES wire_testing wire bookkeeper ledger)

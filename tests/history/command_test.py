@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""millrace_check_history from outside, on the example of docs/formats/history.md and on what is made of it.
+"""Runs millrace_check_history on the example in docs/formats/history.md, and on variations of it.
 
 Usage: command_test.py <the program> <the page>
 """

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Reads every source file and checks what a room may know of others, of libraries and of the kernel.
+"""Reads every source file and checks which rooms, libraries and system calls its room may use.
 
 The arrows between rooms come from the USES lines of the CMakeLists.txt files; what is below says who may name what
 comes from outside. Each rule is proved to be able to fail by a small tree of its own (class Rules).
@@ -15,7 +15,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TOP = ("common", "proto", "segmentstore", "controller", "client", "cli", "tests")
 
-# Rooms that must not meet, whatever a CMakeLists.txt says: (a prefix, what it may not include).
+# Dependencies that are forbidden even if a CMakeLists.txt declares them: (path prefix, forbidden includes).
 FORBIDDEN = [
     ("common/", ("segmentstore/", "controller/", "client/", "cli/", "tests/", "proto/")),
     ("segmentstore/", ("controller/", "client/", "cli/", "millrace/")),
@@ -29,7 +29,7 @@ FORBIDDEN = [
 # Controllers and segment stores both read the records of a cluster.
 EXCEPTIONS = {("common/cluster/records.h", "proto/records/cluster.pb.h")}
 
-# Headers of libraries and of the kernel: (what is named, who may name it). Tests may name all of it.
+# Headers of libraries and of the kernel: (header pattern, paths that may include it). Tests may include all of them.
 OUTSIDE = [
     (r"<(rocksdb)/", ("common/keyvalue/rocksdb/",)),
     (r"<(zookeeper)/", ("common/metadata/zookeeper/",)),
@@ -52,7 +52,7 @@ OUTSIDE = [
             "common/rpc/grpc/",
             "client/bridge/",
             "cli/",
-            # A process id; a file that several processes append to.
+            # The first needs the process id. The second appends to a file that several processes share.
             "common/keyvalue/rocksdb/directory.cc",
             "tests/sim/probes.cc",
             # The host's name, and the identity of a data directory.
@@ -61,7 +61,7 @@ OUTSIDE = [
     ),
     (r"<(fstream|filesystem|random)>", ("common/runtime/asio/", "common/keyvalue/rocksdb/", "cli/", "tests/sim/")),
 ]
-# Calls: time, threads, chance.
+# Calls for time, threads and randomness: (pattern, paths that may use it).
 CALLS = [
     (
         r"(steady_clock|system_clock|high_resolution_clock)::now|\bclock_gettime\b|\bgettimeofday\b|[^_:]::time\(",
@@ -86,7 +86,7 @@ CALLS = [
         ("common/runtime/asio/", "cli/", "segmentstore/storage/s3/aws_settings.cc"),
     ),
 ]
-# Projects of their own, which know an installed Millrace only.
+# Separate projects, which use only an installed Millrace.
 OTHER_PROJECTS = ("client/examples/", "tests/released/")
 WORDS = re.compile(r"\b(TODO|FIXME|XXX|HACK)\b")
 
@@ -100,7 +100,7 @@ def sources(root):
 
 
 def is_test(name):
-    """Test programs and the measuring ones: outside of the rules for libraries and the kernel."""
+    """Tests and benchmarks are exempt from the rules for libraries and the kernel."""
     return (
         name.endswith("_test.cc")
         or "/testing/" in name
@@ -115,7 +115,7 @@ def includers_are_tests(includers):
 
 
 class Cmake:
-    """What the CMakeLists.txt files declare: libraries by folder, and the arrows between them."""
+    """The libraries that the CMakeLists.txt files declare, by folder, and their dependencies."""
 
     def __init__(self, root):
         self.uses = {}  # target -> rooms it names
@@ -176,7 +176,7 @@ class Cmake:
         while not beside and folder:
             beside = set(self.folders.get(folder, []))
             folder = folder.rpartition("/")[0]
-        # A header without a .cc that only tests of its folder include speaks for them, not for the library.
+        # A header without a .cc belongs to the tests, not to the library, if only tests of its folder include it.
         if including and near and all(":" in t for t in near) and includers_are_tests(includers):
             return sorted(near)
         return sorted(near | beside)
@@ -236,7 +236,7 @@ class Tree(unittest.TestCase):
 
 
 class Rules(unittest.TestCase):
-    """Each kind of breach, in a tree of two rooms, is found."""
+    """Checks that each kind of violation is found in a tree of two rooms."""
 
     def found(self, text, name="common/b/b.cc", uses=""):
         with tempfile.TemporaryDirectory() as folder:

@@ -4,7 +4,8 @@
 # Not in ctest, because they take long or need root: kill_loop.py 30, raw_kill_loop.py 200, cluster_kill_loop.py 50, CONTROLLER_KILLS=200 millrace_controller_kills_test, fresh_machine.sh.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 
-# Loaded into servers whose disk shall be slow, or whose wall clock wrong. Not where a sanitizer has to come first.
+# Tests preload these into a server to slow its disk or shift its wall clock. That fails in sanitizer builds, whose
+# runtime must load first.
 if(NOT MILLRACE_SANITIZER)
   foreach(source slow_disk.cc shifted_clock.cc)
     get_filename_component(name ${source} NAME_WE)
@@ -107,7 +108,7 @@ millrace_system_test(java java_test.py)
 set_tests_properties(system.java system.cluster PROPERTIES TIMEOUT 1200)
 set_property(TEST system.java system.cluster system.cluster_partitions APPEND PROPERTY ENVIRONMENT
   "CHECK_HISTORY=$<TARGET_FILE:millrace_check_history>" "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
-# They keep all processors busy, and would disturb the others' waits.
+# These tests keep all processors busy, which would make other tests time out.
 set_tests_properties(system.kill_loop system.raw_kill_loop system.java system.bookies system.cluster_kill_loop system.cluster
   system.cluster_script system.cluster_log system.compose PROPERTIES PROCESSORS 2)
 millrace_system_test(controllers controllers_test.py)

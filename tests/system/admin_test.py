@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A look inside a data directory: of a server that runs, of one that was killed, and of a damaged one."""
+"""Inspects the data directory of a running server, of a killed server, and a damaged directory."""
 
 import glob
 import json
@@ -112,7 +112,7 @@ class AdminTest(SystemTest):
     @unittest.skipUnless(os.geteuid() == 0, "needs root to become somebody else, and to mount")
     def test_who_may_only_read_can_verify(self):
         os.chmod(self.directory, 0o755)
-        # A copy, because the build directory may lie where nobody has no access.
+        # Use a copy, because the user "nobody" may have no access to the build directory.
         shutil.copy(MILLRACE, self.path("millrace"))
         server = self.server()
         self.done(run("scope", "create", "s", controller=server.controller))

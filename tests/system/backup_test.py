@@ -36,7 +36,7 @@ def run_commands(commands, places, variables=None):
 
 
 class Load(threading.Thread):
-    """Streams that are written, scaled and deleted, one after the other, until stopped."""
+    """Writes, scales and deletes one stream after another, until stopped."""
 
     def __init__(self, controller):
         super().__init__()
@@ -79,7 +79,7 @@ class BackupTest(SystemTest):
         return run_commands(commands, {"data": self.path("data"), "backup": self.path("backup")})
 
     def test_a_copy_of_a_running_server_is_whole(self):
-        # Little files and windows: much changes while it is copied.
+        # Small files and tiering windows make many files change during the copy.
         server = self.server(
             "--journal-file-bytes", "4MiB", "--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1s"
         )

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clients that misbehave, and very many of them: harm to themselves only, and bounded memory."""
+"""Misbehaving clients, and very many clients: they harm only themselves, and the server's memory stays bounded."""
 
 import re
 import resource
@@ -84,7 +84,7 @@ class BadInputTest(SystemTest):
         self.assertEqual(length, count * 5 * 108)
         for connection in connections:
             connection.ask_read(SEGMENT, length)
-        # Each waits, and each is woken by the same event.
+        # All connections wait at the tail, and one event wakes them all.
         connections[0].socket.sendall(append_block(writer(0), event(b"news"), 1, 6))
         connections[0].receive(DATA_APPENDED, SEGMENT_READ)
         for connection in connections[1:]:

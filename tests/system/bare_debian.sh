@@ -10,13 +10,14 @@ skip() { echo "$program: skipped: $*" >&2 && exit 2; }
 ((EUID == 0)) || skip "it makes a file system and enters it, which needs root"
 command -v debootstrap >/dev/null || skip "there is no debootstrap (apt-get install debootstrap)"
 
-# bare_debian RELEASE DIRECTORY PACKAGE,...: makes one there, or takes the one that an earlier run left; `inside COMMAND` runs there.
+# bare_debian RELEASE DIRECTORY PACKAGE,...: creates a bare Debian in DIRECTORY, or reuses the one of an earlier run.
+# `inside COMMAND` runs a command in it.
 bare_debian() {
     local release=$1 mirror file
     machine=$2
     # Two runs in one root would replace each other's files.
     mkdir -p "$machine"
-    # mktemp lets nobody else in, and this becomes the root of other users too.
+    # mktemp creates a private directory, but other users need it as their root too.
     chmod 755 "$machine"
     exec {lock}>"$machine.lock"
     flock -n "$lock" || { echo "$program: another one is at work in $machine; name another directory." >&2 && exit 2; }
@@ -30,7 +31,7 @@ bare_debian() {
         echo "$release" >"$machine.made"
     fi
     [[ $(<"$machine.made") == "$release" ]] || { echo "$program: $machine is a Debian $(<"$machine.made"), not $release" >&2; exit 2; }
-    # The same way to the mirror as this machine has.
+    # Reach the mirror with this machine's network configuration.
     cp /etc/resolv.conf "$machine/etc/resolv.conf" 2>/dev/null || true
     # An installed machine knows its own name; debootstrap leaves that to the installer.
     [[ -e $machine/etc/hosts ]] || echo "127.0.0.1 localhost" >"$machine/etc/hosts"
@@ -43,7 +44,7 @@ bare_debian() {
     inside "! command -v update-ca-certificates || update-ca-certificates" >/dev/null 2>&1 || true
 }
 
-# The mounts are in a name space of the command's own and vanish with it.
+# Each command gets its own mount namespace, so its mounts vanish when it ends.
 inside() {
     # shellcheck disable=SC2016  # the inner shell expands these
     unshare --mount --propagation private bash -c '

@@ -35,7 +35,8 @@ _host_numbers = itertools.cycle(range(1, 255))
 
 
 def new_address():
-    """A loopback address of this process alone, so that nobody takes its ports between a kill and a restart."""
+    """Each process uses its own loopback address, so that no other test takes its ports between a kill and a
+    restart."""
     process = os.getpid()
     return f"127.{1 + (process >> 8) % 250}.{process & 0xFF}.{next(_host_numbers)}"
 
@@ -63,7 +64,7 @@ class Java:
             )
 
     def log(self):
-        """Of the last start."""
+        """Returns the output since the last start."""
         with open(self.log_path, "rb") as log:
             log.seek(self.begin)
             return log.read().decode(errors="replace")
@@ -135,7 +136,7 @@ class Ensemble:
                 bookie.revive()
 
     def shell(self, *arguments):
-        """Runs BookKeeper's own shell; returns what it says."""
+        """Runs BookKeeper's own shell, and returns its output."""
         first = next(iter(self.bookies.values()))
         done = subprocess.run(
             [*first.command[:-3], apache.SHELL, "-conf", first.command[-1], *arguments],

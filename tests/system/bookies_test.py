@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What Millrace expects of bookies, on Apache's: real_bookies.cc runs the suite and asks for kills."""
+"""Runs the bookie conformance suite (real_bookies.cc) on Apache's bookies, and kills them when the suite asks."""
 
 import os
 import subprocess

@@ -26,7 +26,7 @@ FIRST_APPEND_GOAL_S = 15
 
 
 def kill_some(nodes, load, number, chance):
-    """Returns what was killed, for people."""
+    """Returns a description of the killed servers."""
     victims = [NUMBERS[(number + more - 1) % 3] for more in range(2 if number % 5 == 0 else 1)]
     with_zookeeper = number % 3 == 0
     # These pauses choose the moments of the faults. A machine may return before or after its failover.
@@ -44,7 +44,7 @@ def kill_some(nodes, load, number, chance):
 
 
 def kill_all(nodes, chance):
-    """Returns what was killed, for people."""
+    """Returns a description of the killed servers."""
     for victim in NUMBERS:
         nodes[victim].process.kill()
     for victim in NUMBERS:

@@ -64,7 +64,8 @@ class ChangeOfLogTest(ClusterCase):
         load.wait_for_every_key()
         print(load.finish(nodes[3].controller))
 
-        # BookKeeper's own tools must understand the ledgers. Without nodes, none vanishes while the shell reads.
+        # BookKeeper's own tools must understand the ledgers. Stop the nodes first, so that no ledger vanishes while the
+        # shell reads.
         nodes[3].kill()
         listed = ensemble.shell("listledgers", "-meta")
         ours = listed.count(f"application=base64:{base64.b64encode(b'millrace').decode()}")

@@ -46,7 +46,7 @@ class Faults:
         self.takeover_s = None
 
     def strike(self, name, victim):
-        """Returns what the fault has cost, for people."""
+        """Returns a description of the fault's effect."""
         self.takeover_s = None
         self.load.take_longest_pause()
         self.load.history.add("fault", fault=name)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""scripts/cluster.sh and scripts/quickstart.sh --cluster, as people use them."""
+"""Runs scripts/cluster.sh and scripts/quickstart.sh --cluster as users do."""
 
 import json
 import os

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nodes of a cluster on a real ZooKeeper, through the loss of each part.
+"""Runs a cluster on a real ZooKeeper, and kills each of its parts in turn.
 
 CI kills each node once. `CLUSTER_ROUNDS=50 python3 cluster_test.py -k in_turn` runs 50 rounds.
 CLUSTER_LOG=bookkeeper runs all tests on Apache's bookies.
@@ -32,7 +32,7 @@ class ClusterTest(ClusterCase):
         self.done(run("write", STREAM, "--key-field", "1", controller=node.controller, stdin=lines))
 
     def expect_events(self, node, last):
-        """Each once, and those of a key in order."""
+        """Checks that each event appears once, and that each key's events are in order."""
         events = [line.split() for line in self.done(run("read", STREAM, controller=node.controller)).out.splitlines()]
         numbers = [int(number) for _, number in events]
         self.assertEqual(sorted(numbers), list(range(last)))
@@ -41,12 +41,12 @@ class ClusterTest(ClusterCase):
             self.assertEqual(of_key, sorted(of_key))
 
     def waits_for(self, node, *parts):
-        """Until its health has these in a reason."""
+        """Waits until a reason in the node's /health contains all of `parts`."""
 
         def told():
             try:
                 reasons = node.health().get("reasons", [])
-            except OSError:  # it has only just been started
+            except OSError:  # the node has only just started
                 return False
             return any(all(part in reason for part in parts) for reason in reasons)
 
@@ -222,7 +222,7 @@ class ClusterTest(ClusterCase):
         self.addCleanup(reader.kill)
 
         def pass_on(first, last):
-            """Through the writer and the reader, which have been connected for long."""
+            """Passes events through the long-lived writer and reader."""
             writer.stdin.write("".join(f"k{i % 7} {i}\n" for i in range(first, last)).encode())
             writer.stdin.flush()
             self.assertEqual(
@@ -302,13 +302,13 @@ class ClusterTest(ClusterCase):
         self.server(name="alone").terminate()
         refused("alone", "belongs to 'millrace standalone'")
         refused("new", "long-term storage", zookeeper=nodes.zookeeper + "z", storage="alone/storage")
-        # A server on its own must not pass for a node.
+        # A standalone server must not be mistaken for a node.
         with open(self.path("node.conf"), "w") as config:
             config.write(f"data-dir = {self.path('alone')}\nzookeeper = {nodes.zookeeper}\n")
         self.refused(run("standalone", "--config", self.path("node.conf")), 2, "unknown setting 'zookeeper'")
 
     def test_says_that_it_waits_for_zookeeper(self):
-        # A port that is taken, and answers nobody.
+        # This port is in use, but never answers.
         with socket.socket() as deaf:
             deaf.bind(("127.0.0.1", 0))
             address = f"127.0.0.1:{deaf.getsockname()[1]}"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Completion in the shells themselves: bash and fish run their scripts, zsh, where it is installed, reads its own."""
+"""Tests completion in real shells. bash and fish run their scripts; zsh, if installed, only parses its script."""
 
 import os
 import shutil
@@ -19,7 +19,7 @@ printf '%s\\n' "${COMPREPLY[@]}"
 
 class CompletionTest(SystemTest):
     def complete(self, *words):
-        """What bash offers for the last word."""
+        """Returns bash's completions for the last word."""
         done = subprocess.run(
             ["bash", "-c", ASK, "bash", "millrace", *words],
             cwd=self.directory,

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the command line says when there is no controller, another one, or something else at its address."""
+"""Tests the CLI's messages when the controller is missing, has another version, or is some other program."""
 
 import socket
 import unittest
@@ -26,7 +26,7 @@ class ControllerTroubleTest(SystemTest):
             self.refused(run(*command, "--controller", address, "--timeout", "1"), 1, address, *parts)
 
     def test_closed_port(self):
-        with socket.socket() as taken:  # bound, never listening: nobody else gets this port
+        with socket.socket() as taken:  # bound but not listening, so the port stays reserved
             taken.bind(("127.0.0.1", 0))
             self.commands_fail(f"127.0.0.1:{taken.getsockname()[1]}", "nothing listens at", HOW_TO_GO_ON)
 
@@ -46,7 +46,7 @@ class ControllerTroubleTest(SystemTest):
     def test_port_that_says_nothing(self):
         address = self.strange(Mute())
         self.commands_fail(address, HOW_TO_GO_ON)
-        # Whose patience is longer than the library's learns more.
+        # A timeout longer than gRPC's own yields a more specific message.
         self.refused(
             run("scope", "list", "--controller", address, "--timeout", "5"),
             1,
@@ -74,11 +74,11 @@ class ControllerTroubleTest(SystemTest):
         address = self.strange(DiesInACall(server.controller))
         result = run("scope", "create", "s", "--controller", address, "--timeout", "1")
         self.refused(result, 1, address, "it may have taken effect anyway")
-        # It was, or will be.
+        # The call did take effect, or soon will.
         wait_for(
             lambda: self.done(run("scope", "list", controller=server.controller)).out == b"s\n", "the scope is there"
         )
-        # Of what changes nothing that is not said.
+        # The error of a read-only call does not claim that it may have taken effect.
         address = self.strange(DiesInACall(server.controller))
         result = run("scope", "list", "--controller", address, "--timeout", "1")
         self.refused(result, 1, address)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What clients say to a segment store, frame by frame and without them.
+"""Replays the conversations of real clients with a segment store, frame by frame.
 
 docs/protocol/java-client.md lists each test. The frames were recorded from the Java client 0.13.0, with its numbers.
 """
@@ -14,9 +14,9 @@ from harness import SegmentStore, SystemTest, run
 from raw_frames import NONE, Connection, append_block, event, frame, utf
 
 SEGMENT = "scope/stream/0.#epoch.0"
-# How much it asks for: of a stream's segments, of revisioned streams, of marks.
+# The Java client's read sizes for event streams and for revisioned streams.
 EVENT_READ, REVISION_READ = 1 << 20, 256 << 10
-# Where a revisioned stream keeps its mark.
+# The attribute in which a revisioned stream keeps its mark.
 MARK = uuid.UUID("7df9a874-246c-c9d6-9397-cdd19ead68c5").bytes
 
 
@@ -26,7 +26,7 @@ def flow(number, count=0):
 
 
 def conditional_append(writer, number, expected_offset, payload, request):
-    """As type 5: the event is in the frame as if it were one."""
+    """Builds a ConditionalAppend (type 5), which nests the event as a frame."""
     return frame(
         frames.CONDITIONAL_APPEND,
         writer + struct.pack(">qq", number, expected_offset) + event(payload) + struct.pack(">q", request),
@@ -49,7 +49,7 @@ def about(kind, segment, request, fields=b""):
 
 
 def request_of(kind, payload):
-    """The request id of a reply, wherever it is."""
+    """Returns the request id of a reply. Its position depends on the reply's type."""
     at = {
         frames.SEGMENT_READ: -8,
         frames.DATA_APPENDED: 32,
@@ -138,7 +138,7 @@ class ConversationsTest(StoreTest):
         zero = struct.pack(">q", 0)
         for count, (request, expected) in enumerate(asked):
             mine = flow(0x7FFF_FFFF, count)
-            # The id is the last zeros of a frame whose id comes last, and the first ones elsewhere.
+            # Set the request id. It is the last field of these frames, and the first field of all others.
             kind = struct.unpack_from(">i", request)[0]
             last = kind in (frames.READ_SEGMENT, frames.APPEND_BLOCK, frames.CONDITIONAL_APPEND)
             at = len(request) - 8 if last else 8
@@ -177,7 +177,7 @@ class ConversationsTest(StoreTest):
         writer = self.writer()
         self.assertEqual(first.set_up(SEGMENT, writer), NONE)
         first.append(writer, 1, b"event 1")
-        # Sent, and never heard of: the last one only in part.
+        # The writer gets no acknowledgement for these events, and sends only part of the last one.
         first.socket.sendall(
             append_block(writer, event(b"event 2") + event(b"event 3"), 2, 3)
             + append_block(writer, event(b"event 4"), 1, 4)[:-5]
@@ -205,13 +205,13 @@ class ConversationsTest(StoreTest):
         self.assertEqual(again.set_up(SEGMENT, self.writer()), NONE, "another writer has stored nothing")
 
     def test_an_append_block_is_filled_up_where_the_client_flushes(self):
-        """It announces the room of a block before it knows what comes; then a keep-alive pushes it out."""
+        """The client announces a block's size before it has the events. A keep-alive later flushes the padded block."""
         connection = self.connect()
         connection.create(SEGMENT)
         writer = self.writer()
         connection.set_up(SEGMENT, writer)
         whole = event(b"e" * 100)
-        # A block with room left, one that ends inside an event, and one that only says that its event is whole now.
+        # Three blocks: one padded, one that ends inside an event, and one that only completes that event.
         connection.socket.sendall(
             append_block(writer, whole, 1, 1, padding=2005 - len(whole) - 8) + frame(frames.KEEP_ALIVE, b"")
         )
@@ -233,7 +233,8 @@ class ConversationsTest(StoreTest):
         self.assertEqual(connection.read_all(SEGMENT, 3 * len(whole)), 3 * whole)
 
     def test_a_large_event_ends_behind_the_block_that_it_begins_in(self):
-        """A block is small where a writer has written little of late; what does not fit into it comes with its end."""
+        """A writer that has written little recently uses small blocks. Data that does not fit follows in
+        AppendBlockEnd."""
         connection = self.connect()
         connection.create(SEGMENT)
         writer = self.writer()
@@ -261,13 +262,13 @@ class ConversationsTest(StoreTest):
         payload = connection.receive(frames.SEGMENT_IS_SEALED)
         self.assertEqual(request_of(frames.SEGMENT_IS_SEALED, payload), flow(7))
         self.assertEqual(struct.unpack(">q", payload[-8:])[0], 3)
-        # It takes its set-up anew, and is told the same: everything above 1 goes to others.
+        # The writer repeats its set-up and learns that event 1 is the last. It sends later events to the successors.
         self.assertEqual(connection.set_up(SEGMENT, writer), 1)
 
     # ---- Readers ----
 
     def test_the_last_bytes_of_a_sealed_segment_come_with_its_end(self):
-        """It does not ask again behind them."""
+        """The client sends no further read after the last bytes, so their reply must report the end."""
         connection = self.connect()
         connection.create(SEGMENT)
         writer = self.writer()
@@ -309,7 +310,7 @@ class ConversationsTest(StoreTest):
             ),
             (flow(3), start, 0),
         )
-        # It asks for the segment's bounds all the same, and goes on.
+        # The client still asks for the segment's bounds, and then continues.
         self.assertEqual(connection.info(SEGMENT), (False, 2 * start, start))
         self.assertEqual(connection.read(SEGMENT, start), (event(b"event 2"), False))
 
@@ -327,7 +328,7 @@ class ConversationsTest(StoreTest):
         self.assertEqual(connection.read_answer(SEGMENT, answers[frames.SEGMENT_READ]), (event(b"event 2"), False))
 
     def test_a_read_that_waits_does_not_hold_up_another(self):
-        """Whoever seeks leaves its waiting read behind, and asks elsewhere under the same request id."""
+        """A reader that seeks abandons its waiting read, and reuses the request id at another offset."""
         connection = self.connect()
         connection.create(SEGMENT)
         writer = self.writer()
@@ -341,7 +342,7 @@ class ConversationsTest(StoreTest):
         self.assertEqual(struct.unpack(">q", payload[-8:])[0], tail, "the one that was left behind")
 
     def test_a_segment_is_read_between_two_offsets(self):
-        """A batch reader knows the end from the segment's length, and asks for no more than what lies before it."""
+        """A batch reader knows the segment's length, and never reads beyond it."""
         connection = self.connect()
         connection.create(SEGMENT)
         writer = self.writer()
@@ -368,7 +369,7 @@ class ConversationsTest(StoreTest):
         for writer in writers:
             self.assertEqual(connection.set_up(SEGMENT, writer), NONE)
         end, winners = 0, []
-        # As in the client: whoever lost reads up to the new end and tries there, with its next number.
+        # Like the real client, the loser reads up to the new end and retries there with its next event number.
         numbers = dict.fromkeys(writers, 0)
         acknowledged = dict.fromkeys(writers, NONE)
         while len(winners) < 3:
@@ -417,11 +418,11 @@ class ConversationsTest(StoreTest):
             begins.append(end)
             connection.socket.sendall(conditional_append(writer, number, end, entry, flow(1, number)))
             end = self.appended(connection)[4]
-        # The mark goes on to the newest state; what lies before the one that it was at goes.
+        # The client moves the mark to the newest state, and truncates the segment at the previous mark.
         self.assertTrue(connection.set_attribute(SEGMENT, MARK, begins[2], NONE))
         self.assertTrue(connection.set_attribute(SEGMENT, MARK, begins[4], begins[2]))
         connection.truncate(SEGMENT, begins[2])
-        # Somebody who knows nothing of that begins at 0.
+        # A new client does not know of the truncation, and starts at offset 0.
         late = self.connect()
         late.socket.sendall(read(SEGMENT, 0, REVISION_READ, flow(13)))
         late.receive(frames.SEGMENT_IS_TRUNCATED)
@@ -431,12 +432,12 @@ class ConversationsTest(StoreTest):
     # ---- Byte streams ----
 
     def test_a_byte_stream_is_truncated_and_sealed_by_its_writer(self):
-        """Without the controller, on the connection where a read waits."""
+        """The client bypasses the controller, and uses the connection on which its read waits."""
         connection = self.connect()
         connection.create(SEGMENT)
         writer = self.writer()
         connection.set_up(SEGMENT, writer)
-        # Bytes are no events: nothing is put before them, and each append is one.
+        # A byte stream has no event headers, and each append counts as one event.
         connection.socket.sendall(
             append_block(writer, b"a" * 99_991, 1, 1, request=flow(1))
             + append_block(writer, b"b" * 9, 1, 2, request=flow(1))
@@ -455,7 +456,7 @@ class ConversationsTest(StoreTest):
 
 
 class RustConversationsTest(StoreTest):
-    """What the Rust client relies on, and those for Python, Node.js and Go, which are made of it."""
+    """Behaviour that the Rust client relies on. The Python, Node.js and Go clients are built on it."""
 
     def test_a_block_of_writes_that_lost_its_race_fails_as_a_whole(self):
         """The client joins writes of a byte stream under the last number, and fails all from the returned number on."""
@@ -521,7 +522,7 @@ class ScaleConversationTest(SystemTest):
         command("stream", "scale", "scope/stream", "--seal", "0", "--ranges", "0-0.5,0.5-1")
         connection.socket.sendall(append_block(writer, event(b"2 left") + event(b"3 right"), 2, 3))
         connection.receive(frames.SEGMENT_IS_SEALED)
-        # A writer of its own in each successor, which counts from 1; what was not acknowledged goes there by its key.
+        # Each successor gets a new writer, which counts from 1. Unacknowledged events are rerouted by key.
         for number, payload in ((1, b"2 left"), (2, b"3 right")):
             other = Connection(standalone.segmentstore)
             self.addCleanup(other.close)

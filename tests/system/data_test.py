@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Events in, events out: keys, positions, following, scaling, measuring."""
+"""Writes and reads events: keys, positions, following, scaling and benchmarks."""
 
 import json
 import os
@@ -268,12 +268,12 @@ class DataTest(SystemTest):
             wait_for(lambda: feed() >= 0 and fed[0] > 1 << 20, "the writer to take what it gets")
             wait_for(lambda: self.read("--count", "1"), "the first event to be there")
             self.standalone.process.send_signal(signal.SIGSTOP)
-            # Nobody takes anything any more: what the writer has room for goes in, and then nothing for a while.
+            # The server accepts nothing now, so the writer fills its memory and then blocks.
             wait_for(lambda: feed() > 200, "the writer to stop reading")
             peak = peak_bytes()
             self.assertGreater(fed[0], 32 << 20)
             self.assertLess(fed[0], 72 << 20)
-            # Beside the events: the program itself, and the block that is being filled.
+            # Allow for the program itself and for the block that is being filled, in addition to the events.
             self.assertLess(peak, (64 << 20) + (64 << 20))
             self.standalone.process.send_signal(signal.SIGCONT)
             stalled_at = fed[0]

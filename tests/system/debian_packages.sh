@@ -24,7 +24,7 @@ if [[ ${1:-} != --inside ]]; then
     mkdir "$machine/root/packages"
     cp "$packages"/*.deb "$machine/root/packages/"
     cp "$0" "$machine/root/test.sh"
-    # What the packages depend on is fetched now, and installed when they are.
+    # Download the dependencies now. apt installs them later, together with the packages.
     inside 'export DEBIAN_FRONTEND=noninteractive
         apt-get update && apt-get install -y --no-install-recommends systemd systemd-sysv dbus g++ cmake make &&
         apt-get install -y --no-install-recommends --download-only /root/packages/*.deb' >"$directory.log" 2>&1 ||
@@ -70,7 +70,7 @@ holds() { cmp <(millrace read test/numbers | sort -n) <(seq 1 "$1") || fail "not
 
 step "installing the server"
 install ./packages/millrace_*.deb
-# Type=notify: it serves when systemctl, and so apt-get, has returned.
+# With Type=notify, the server is serving by the time systemctl, and therefore apt-get, returns.
 systemctl is-active --quiet millrace
 systemctl is-enabled --quiet millrace
 [[ $(stat -c '%U:%G %a' /var/lib/millrace) == "millrace:millrace 750" ]]
@@ -93,7 +93,7 @@ step "changing a setting"
 echo 'log-level = debug' >>/etc/millrace.conf
 systemctl restart millrace
 holds 10000
-# A wrong one is not tried again and again.
+# systemd must not keep restarting a server that has a wrong setting.
 echo 'cache-byte = 1GiB' >>/etc/millrace.conf
 if systemctl restart millrace 2>/dev/null; then fail "it started with a setting that does not exist"; fi
 systemctl is-failed --quiet millrace

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The pages: messages and tests stand in the source as the pages have them, and links lead somewhere."""
+"""Checks the pages: the messages and tests that they quote exist in the source, and their links resolve."""
 
 import os
 import re
@@ -35,7 +35,7 @@ def fragments(message):
 class MessagesTest(unittest.TestCase):
     def test_troubleshooting_quotes_what_the_program_says(self):
         sources = source_strings()
-        # MILLRACE_ variables and words of the page itself that are no messages.
+        # Skip MILLRACE_ variables, and quoted words that are not messages.
         quoted = [
             m
             for line in text_of("docs", "troubleshooting.md").splitlines()
@@ -55,7 +55,7 @@ class MessagesTest(unittest.TestCase):
 
 
 def tests_of_the_source():
-    """Their names as pages have them: Suite.Test."""
+    """Returns the names of all tests as the pages write them: Suite.Test."""
     names = set()
     for room in ("common", "segmentstore", "controller", "client", "cli", "proto", "tests"):
         for at, _, files in os.walk(os.path.join(ROOT, room)):
@@ -80,7 +80,7 @@ def tests_of_the_source():
 
 
 class LessonsTest(unittest.TestCase):
-    """docs/protocol/java-client.md: what the client does, and the test that keeps it."""
+    """docs/protocol/java-client.md lists each habit of the client with the test that covers it."""
 
     NOT_OURS = "That is the client's doing"
 
@@ -122,7 +122,7 @@ class WireTest(unittest.TestCase):
 
 
 def anchors_of(page):
-    """As GitHub and most others make them of headings."""
+    """Returns the anchors that GitHub and most other renderers derive from the headings."""
     headings = re.findall(r"^#+ (.*)$", page, re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 

@@ -23,9 +23,9 @@ SEGMENTS = ("a/b/0.#epoch.0", "a/b/1.#epoch.0")
 WRITER = bytes(range(16))
 PAYLOAD = b"x" * (100 * KIB)
 WHOLE = event(PAYLOAD)
-# Everything stays in the journal; and everything leaves it.
+# Settings that keep all data in the journal, or move all of it to long-term storage.
 KEPT = ("--containers", "2", "--journal-file-bytes", "4MiB", "--cache-bytes", "8MiB")
-# With a cache that never has to move anything, so that every file of the journal stays.
+# The cache is large enough that tiering never starts, so every journal file stays.
 ALL_KEPT = (*KEPT[:-1], "64MiB")
 MOVED = (
     *KEPT,
@@ -39,7 +39,7 @@ MOVED = (
 
 
 def copy_store(source, destination):
-    """Without the space that it holds for a full disk."""
+    """Copies the store without its reserve files."""
     shutil.copytree(source, destination, ignore=shutil.ignore_patterns("reserve"))
 
 
@@ -73,7 +73,7 @@ class FaultTest(SystemTest):
         return connection
 
     def fill(self, store, events):
-        """As many acknowledged events in each segment."""
+        """Appends `events` acknowledged events to each segment."""
         connection = self.connect(store)
         for segment in SEGMENTS:
             connection.create(segment)
@@ -89,7 +89,8 @@ class FaultTest(SystemTest):
             self.assertTrue(connection.read_all(segment, events * len(WHOLE)) == WHOLE * events)
 
     def assert_refuses_to_start(self, store, *parts, journal_is_whole=False):
-        """It ends with 1, names these, and has changed nothing; a journal that is whole may have begun another file."""
+        """Checks that the start exits with 1, prints `parts`, and changes no file. An intact journal may have gained a
+        new file."""
         before = contents_below(store.directory)
         with open(store.log_path, "w", encoding="utf-8"):
             pass
@@ -101,7 +102,7 @@ class FaultTest(SystemTest):
             self.assertIn(part, said)
         after = contents_below(store.directory)
         for contents in (before, after):
-            del contents[os.path.join(store.directory, "LOCK")]  # holds who tried
+            del contents[os.path.join(store.directory, "LOCK")]  # records the last process
             for path in [path for path in contents if journal_is_whole and "/journal/" in path]:
                 del contents[path]
         self.assertEqual([path for path in before if after.get(path) != before[path]], [])
@@ -116,7 +117,7 @@ class FaultTest(SystemTest):
 
 
 class DamagedDirectoryTest(FaultTest):
-    """What lies in a directory is damaged or lost while nothing runs."""
+    """Files of a stopped server are damaged or lost."""
 
     def stopped(self, *options, events=80):
         store = self.store(*options)
@@ -130,7 +131,7 @@ class DamagedDirectoryTest(FaultTest):
 
     def has_snapshots(self, store):
         looked = run("admin", "containers", store.directory, "--output", "json")
-        # Files come and go while it looks.
+        # The server creates and removes files while the command runs.
         return looked.code == 0 and all(row["snapshot"] for row in json.loads(looked.out))
 
     def make_whole(self, store):
@@ -217,7 +218,7 @@ class DamagedDirectoryTest(FaultTest):
             with self.subTest(part):
                 path = os.path.join(store.directory, part)
                 (os.remove if os.path.isfile(path) else shutil.rmtree)(path)
-                # What is made anew by a start that was refused is an empty directory at most.
+                # A refused start may create an empty directory, but nothing else.
                 self.assert_refuses_to_start(store, part)
                 self.make_whole(store)
         store.start()
@@ -244,7 +245,7 @@ class DamagedDirectoryTest(FaultTest):
                 kind, answer = connection.next()
                 self.assertEqual(kind, ERROR_MESSAGE)
                 self.assertIn(path.encode() if damage is lose else os.path.basename(path).encode(), answer)
-                # The connection, the rest of the segment and the other one are as before.
+                # The connection, the rest of this segment and the other segment still work.
                 end = first["length"]
                 self.assertTrue(
                     connection.read_all(SEGMENTS[0], len(WHOLE), -(-end // len(WHOLE)) * len(WHOLE)) == WHOLE
@@ -258,7 +259,7 @@ class DamagedDirectoryTest(FaultTest):
         self.assert_has(store, 80)
 
     def assert_halts_one_container(self, store, *parts):
-        """Its segment is nobody's, the other one is as it was."""
+        """Checks that the damaged container's segment is not served, and that the other segment is intact."""
         rows = json.loads(self.done(run("admin", "segments", store.directory + ".whole", "--output", "json")).out)
         store.start()
         health = self.health(store)
@@ -273,7 +274,7 @@ class DamagedDirectoryTest(FaultTest):
         connection = self.connect(store)
         with self.assertRaises(Ended):
             connection.set_up(halted, WRITER)
-        # Where others use the connection, it lives, and what comes behind a set-up that was refused is dropped.
+        # A shared connection stays open, and the store drops the appends that follow a refused set-up.
         connection = self.connect(store)
         other_writer = bytes(reversed(WRITER))
         connection.set_up(other, other_writer)
@@ -339,7 +340,7 @@ class FileSystemTest(FaultTest):
         return path
 
     def remount(self, path, how):
-        # Busy while a file of it is open for writing.
+        # The file system is busy while any of its files is open for writing.
         wait_for(
             lambda: subprocess.run(["mount", "-o", f"remount,{how}", path], capture_output=True).returncode == 0,
             "a remount",
@@ -374,20 +375,20 @@ class FileSystemTest(FaultTest):
         sender.start()
         self.addCleanup(sender.join)
         self.addCleanup(store.close)
-        # Long-term storage lies there too, and may be the first to say so.
+        # Long-term storage is on the same disk, and may report the problem first.
         wait_for(
             lambda: re.search(
                 "segment store: .*(no room|disk is full)", "; ".join(self.health(store).get("reasons", []))
             ),
             "health says that the disk is full",
         )
-        # What is there is served meanwhile.
+        # The store still serves existing data.
         acknowledged = 1
         while connection.readable():
             acknowledged = struct.unpack_from(">q", connection.receive(DATA_APPENDED), 16)[0]
         length = acknowledged * len(WHOLE)
         self.assertTrue(self.connect(store).read_all(SEGMENTS[0], length) == WHOLE * acknowledged)
-        # A start needs some space, for it may have to write the last batch anew: the reserve has it.
+        # A start may have to rewrite the last batch. The reserve provides the space for that.
         store.kill()
         store.start()
         self.assertTrue(self.connect(store).read_all(SEGMENTS[0], length) == WHOLE * acknowledged)
@@ -419,7 +420,7 @@ class FileSystemTest(FaultTest):
         return store, place
 
     def still_serves(self, store, events):
-        """Appends go on, and everything is read."""
+        """Checks that appends continue, and that all events are readable."""
         self.fill(store, 10)
         self.assert_has(store, events + 10)
         return events + 10
@@ -463,7 +464,7 @@ class FileSystemTest(FaultTest):
 
 @unittest.skipUnless(os.geteuid() == 0 and shutil.which("mkfs.ext4"), "needs root and mkfs.ext4 for disks of its own")
 class FailingDiskTest(FaultTest):
-    """A disk that fails from one moment to the next, and is well again after it was mounted anew."""
+    """A disk that fails suddenly, and works again after a remount."""
 
     SHUT_DOWN, WITHOUT_FLUSH = 0x8004587D, 2  # EXT4_IOC_SHUTDOWN
 
@@ -546,7 +547,7 @@ class FailingDiskTest(FaultTest):
 
 
 class HangingStorageTest(FaultTest):
-    """Opening a FIFO that nobody writes hangs, as a file system that went away does."""
+    """Opening a FIFO without a writer hangs, like an unreachable file system."""
 
     def test_while_it_runs_and_at_a_start(self):
         store = self.store(*MOVED)
@@ -556,7 +557,7 @@ class HangingStorageTest(FaultTest):
         shutil.move(mark, mark + ".kept")
         os.mkfifo(mark)
         self.fill(store, 10)
-        self.assert_has(store, 30)  # what was moved before has its own files
+        self.assert_has(store, 30)  # earlier objects are in other files
         store.kill()
         http = f"127.0.0.1:{store.ports[2]}"
         store.launch()
@@ -569,7 +570,7 @@ class HangingStorageTest(FaultTest):
                 return False  # not listening yet
 
         wait_for(starting, "health says that it starts")
-        # Nobody sends it requests, and nobody kills it for that.
+        # The readiness probe fails, but the liveness probe passes, so no supervisor kills the server.
         self.assertEqual(store.get("/v1/health/liveness"), (200, "true"))
         with self.assertRaises(urllib.error.HTTPError) as refused:
             store.get("/v1/health/readiness")
@@ -585,7 +586,7 @@ class HangingStorageTest(FaultTest):
 
 @unittest.skipUnless(os.environ.get("SLOW_DISK"), "SLOW_DISK names no library that makes disks slow")
 class SlowStorageTest(FaultTest):
-    """A long-term storage that works and takes a tenth of what comes."""
+    """Long-term storage works, but accepts only a tenth of the incoming data rate."""
 
     EVENTS = 800
 
@@ -612,7 +613,7 @@ class SlowStorageTest(FaultTest):
         acknowledged = looks = 0
         while acknowledged < self.EVENTS:
             acknowledged = struct.unpack_from(">q", connection.receive(DATA_APPENDED), 16)[0]
-            # Answered at once, from what is there.
+            # Requests that need no new data are answered at once.
             others.info(SEGMENTS[1])
             looks += 1
         self.assertGreater(looks, 10)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Stands between clients and the data port: notes which frames pass, and breaks connections in the middle of one."""
+"""A proxy between clients and the data port. It records the frame types that pass, and can break a connection inside a
+frame."""
 
 import errno
 import random
@@ -21,7 +22,7 @@ class Frames:
         self.left = 0  # of a payload
 
     def follow(self, data, kinds):
-        """Adds what begins in `data` to `kinds`; returns the places in it where a frame ends."""
+        """Adds the types of the frames that begin in `data` to `kinds`. Returns the offsets at which frames end."""
         ends = set()
         at = 0
         while at < len(data):
@@ -53,7 +54,7 @@ class Direction:
         self.lock = threading.Lock()
 
     def cut(self):
-        """The next connection that says something this way ends inside a frame."""
+        """Breaks the next connection that sends data in this direction, inside a frame."""
         with self.lock:
             self.armed = True
 

@@ -16,7 +16,7 @@ temporary=
 directory=${1:-$temporary}
 shift || true
 commands=("$@")
-# The tour comes after the first command alone, as for its readers: what only a whole build has is not there yet.
+# Run the tour right after the quick start, as its readers do. It must not depend on a full build.
 ((${#commands[@]} > 0)) ||
     commands=(scripts/quickstart.sh "python3 -B tests/system/tour_test.py" "scripts/quickstart.sh --cluster" scripts/test.sh)
 

@@ -34,13 +34,13 @@ class FullDiskTest(SystemTest):
         return self.done(run(*arguments, controller=self.at.controller, stdin=stdin))
 
     def quickly_refused(self, *arguments):
-        """It says why, and what to do, before anybody wonders."""
+        """Checks that the command fails quickly, and names the cause and the remedy."""
         began = time.monotonic()
         self.refused(run(*arguments, controller=self.at.controller), 1, "the disk is full", "free some space")
         self.assertLess(time.monotonic() - began, 3)
 
     def fill_up(self, leave=0):
-        """Others take all that is free but for so much."""
+        """Fills the disk with other files, leaving `leave` bytes free."""
         with open(self.path("disk/others"), "ab", buffering=0) as others:
             free = os.statvfs(self.path("disk")).f_bavail * 4096
             try:
@@ -126,7 +126,7 @@ class FullDiskTest(SystemTest):
         self.assertEqual(self.at.terminate(), 0)
 
     def test_without_reserves(self):
-        """An older version, which held none, left a disk that is nearly full; then the files are removed."""
+        """An older version without reserves left a nearly full disk. Later the other files are removed."""
         self.disk("96m")
         with tarfile.open(RELEASED) as packed:
             packed.extractall(self.path("disk"))
@@ -147,7 +147,7 @@ class FullDiskTest(SystemTest):
         self.assertEqual(self.at.terminate(), 0)
 
     def test_truncations_without_end(self):
-        """Each takes a little of the journal, all together several times what there is."""
+        """Each truncation uses a little journal space. Together they use several times the size of the disk."""
         self.disk("96m")
         self.at = self.server(*SMALL, "--cache-bytes", "8MiB", name="disk/data")
         connection = Connection(self.at.segmentstore)
@@ -170,7 +170,7 @@ class FullDiskTest(SystemTest):
         self.done(run("admin", "verify", self.at.directory))
 
     def test_of_events(self):
-        """One stream, default settings, a disk of 400 MB: writers wait, and what is truncated lets them go on."""
+        """One stream, default settings, a disk of 400 MB: writers wait, and resume after a truncation."""
         self.disk("400m")
         self.at = self.server(name="disk/data")
         self.cli("scope", "create", "s")

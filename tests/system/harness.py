@@ -23,7 +23,7 @@ MILLRACE = os.environ.get(
 os.environ.pop("MILLRACE_PROFILE", None)
 os.environ["XDG_CONFIG_HOME"] = os.devnull
 
-# Generous: a machine under load is no failure. A wait ends as soon as its condition holds.
+# The limit is generous, so that a loaded machine does not fail a test. A wait ends as soon as its condition holds.
 PATIENCE_S = 120
 
 
@@ -63,7 +63,8 @@ def connect(address, tls=None, name=None):
 
 
 def bytes_below(directory):
-    """What lies there without reserves; files that get their name, or go, while it is looked at are left out."""
+    """Returns the size of the directory's files, except reserves and files that are renamed or removed during the
+    call."""
     total = 0
     for at, _, names in os.walk(directory):
         for name in names:
@@ -131,7 +132,7 @@ class Server:
             self.kill()
             raise AssertionError(f"no ready line but {line!r}; the log ends with: {self.log_tail()}")
         self.controller, self.segmentstore, self.http = match.groups()
-        # A restart comes back where clients look for it.
+        # A restart reuses the ports, so that clients find the server again.
         self.ports = tuple(int(address.rsplit(":", 1)[1]) if address else 0 for address in match.groups())
         return self
 
@@ -215,7 +216,7 @@ class Result:
 
 
 def with_shell(redirections, *command):
-    """The command with what a shell makes of ">&-" and the like."""
+    """Wraps the command in a shell that applies redirections such as ">&-"."""
     return ["sh", "-c", f'exec "$0" "$@" {redirections}', *command]
 
 
@@ -253,7 +254,7 @@ class SystemTest(unittest.TestCase):
         return server.start()
 
     def refused(self, result, code, *parts):
-        """The command failed with this code and named these on stderr."""
+        """Checks that the command failed with `code`, and that stderr contains all of `parts`."""
         self.assertEqual(result.code, code, result)
         for part in parts:
             self.assertIn(part, result.err, result)

@@ -116,7 +116,7 @@ class HistoryLoad:
             thread.start()
 
     def wait_for_every_key(self):
-        """Until the reader has, for each key of each writer, an event that is written after this call."""
+        """Waits until the reader has, for each key of each writer, an event that was written after this call."""
         before = {f"w{writer.number}-{key}": writer.lines for writer in self.writers for key in range(KEYS)}
 
         def has_all():

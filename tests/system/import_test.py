@@ -54,7 +54,7 @@ class ImportTest(ClusterCase):
             self.assertEqual((len(events), digest), (content["events"], content["sha256_of_sorted"]), stream)
 
         for stream, content in expected["streams"].items():
-            # The cluster finishes the changes that were under way when the released server died.
+            # The cluster finishes the changes that were in progress when the released server died.
             wait_for(lambda: is_part_of(content["description"], described(stream)), f"{stream} to be as described")
             check(content, stream)
         for position in expected["positions"]:
@@ -65,7 +65,7 @@ class ImportTest(ClusterCase):
                 self.assertIn(b"after the import", self.done(nodes.run("read", stream)).out)
 
     def test_directories_of_the_release(self):
-        """One gets a new storage by the commands of the page, and one keeps its own."""
+        """One directory gets a new storage with the commands from the docs. The other keeps its own storage."""
         data, expected = self.unpack("streams")
         nodes = self.cluster(count=2)
         places = {"data": data, "zookeeper": nodes.zookeeper, "storage": nodes.storage}
@@ -145,7 +145,7 @@ class ImportTest(ClusterCase):
             kill_after(command, steps)
         self.refused(run(*command), 1, "before-import")
         os.rmdir(obstacle)
-        # Up to here the server can start again, and the next attempt must not miss what it does.
+        # Until this step the server can still start again, and the next import must include its new writes.
         server.start()
         cli("table", "put", "s/table", "key", "value")
         cli("stream", "create", "s/late")

@@ -66,7 +66,7 @@ class JavaTest(JavaCases):
         return f"tcp://{self.store.controller}"
 
     def assert_nothing_went_wrong_here(self):
-        """Nor did the client ask for anything that is not offered."""
+        """Also checks that the client used no call that the server lacks."""
         with open(self.store.log_path, encoding="utf-8", errors="replace") as log:
             loud = [line for line in log if re.search(r"^\S+ error |UNIMPLEMENTED", line)]
         self.assertEqual(loud, [])
@@ -163,7 +163,7 @@ class JavaTest(JavaCases):
         self.assert_nothing_went_wrong_here()
 
     def survive(self, harm):
-        """Two writers and a reader live through `harm`, and every event is there once."""
+        """Checks that two writers and a reader survive `harm`, and that every event is stored once."""
         process = self.launch("survivors", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.addCleanup(process.stdout.close)
         self.assert_says(process, "running")

@@ -49,7 +49,7 @@ class Feeder(threading.Thread):
                 batch = []
                 for _ in range(50):
                     self.lines += 1
-                    # key, writer, number: the key is shared by no two writers.
+                    # Each line has a key, the writer and a number. No two writers share a key.
                     batch.append(
                         b"w%d-%d %d %s\n" % (self.number, self.lines % KEYS, self.lines, b"x" * (self.lines % 90))
                     )
@@ -191,7 +191,7 @@ def main():
         done = run("stream", "seal", STREAM, controller=at)
         if done.code != 0:
             raise AssertionError(f"seal: {done}")
-        # A sealed stream ends, and with it who follows.
+        # The follower exits at the end of a sealed stream.
         follower.process.wait(timeout=PATIENCE_S)
         follower.join(PATIENCE_S)
         read = run("read", STREAM, controller=at)

@@ -142,7 +142,7 @@ class Nodes:
         return [number for number, node in self.nodes.items() if node.process and node.process.poll() is None]
 
     def kill(self, number):
-        """The whole machine."""
+        """Kills the whole machine."""
         self.nodes[number].kill()
         if number in self.bookies:
             self.ensemble.bookies[self.bookies[number]].stop()
@@ -199,7 +199,7 @@ class Nodes:
             raise
 
     def wait_until_shared_by(self, *numbers):
-        """Until exactly these nodes serve, and the stores among them have all containers in equal shares."""
+        """Waits until exactly these nodes serve, and the stores among them share all containers equally."""
 
         def is_shared(status):
             counts = {node["id"]: node["containers"] for node in status["nodes"] if node["state"] == "serving"}
@@ -267,7 +267,7 @@ class Load:
             thread.start()
 
     def wait_for_every_key(self):
-        """Until the reader has, for each key of each writer, a line that is written after this call."""
+        """Waits until the reader has, for each key of each writer, a line that was written after this call."""
         before = {b"w%d-%d" % (feeder.number, key): feeder.lines for feeder in self.feeders for key in range(KEYS)}
         wait_for(
             lambda: all(self.follower.newest.get(key, 0) > line for key, line in before.items()),
@@ -275,7 +275,7 @@ class Load:
         )
 
     def finish(self, controller):
-        """Checks what the follower and a new reader get. Returns a line for people."""
+        """Checks the events that the follower and a new reader get. Returns a summary line."""
         written = {feeder.number: feeder.finish() for feeder in self.feeders}
         # The follower ends with the sealed stream.
         succeed("stream", "seal", STREAM, controller=controller)

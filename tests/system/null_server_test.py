@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The yardstick of measurements: the data port's appends, acknowledged at once and stored nowhere."""
+"""Tests the null server, the baseline for benchmarks. It acknowledges appends at once and stores nothing."""
 
 import json
 import re

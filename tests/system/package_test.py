@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Builds and runs other projects with the client library: installed and found, or fetched as a part of them."""
+"""Builds and runs other projects with the client library, either installed or included with FetchContent."""
 
 import glob
 import json
@@ -14,7 +14,7 @@ from harness import Server, run
 
 ROOT = os.path.normpath(os.path.join(os.path.dirname(__file__), "..", ".."))
 BUILD = os.environ.get("BUILD_DIRECTORY", os.path.join(ROOT, "build", "release"))
-# The headers are for any C++20 compiler; the build's own, and what Debian calls the default where there is one.
+# The headers must work with any C++20 compiler. Try the build's compiler and, if installed, Debian's default one.
 COMPILERS = [compiler for compiler in ("clang++-19", "g++") if shutil.which(compiler)]
 
 
@@ -64,7 +64,7 @@ class ExamplesTest(unittest.TestCase):
         produce(second)
         self.assertEqual(sorted(consume()), sorted(second))
 
-        # The end of a sealed stream comes at once, however patient the consumer is.
+        # The consumer exits at once at the end of a sealed stream, however long its timeout is.
         sealed = run("stream", "seal", "examples/lines", controller=server.controller)
         self.assertEqual(sealed.code, 0, sealed)
         self.assertEqual(consume(seconds="100000"), [])
@@ -215,7 +215,8 @@ class PackageTest(ExamplesTest):
                 self.write_read_and_resume(self.build_examples(compiler))
 
 
-# Its own habits must not reach the library, which would not build with them, nor the library's the project.
+# The project's compiler flags must not reach the library, which would fail to build. The library's flags must not reach
+# the project.
 EMBEDDING = """
 cmake_minimum_required(VERSION 3.24)
 project(Embedding LANGUAGES CXX)
@@ -234,7 +235,7 @@ add_subdirectory(${MILLRACE_EXAMPLES} examples)
 
 class EmbeddingTest(ExamplesTest):
     def repository(self):
-        """What this tree is now, committed or not, as others would fetch it."""
+        """Returns a repository with the current state of this tree, including uncommitted changes."""
         repository = os.path.join(self.directory, "millrace.git")
         files = command("git", "-C", ROOT, "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")
         git = (
@@ -260,7 +261,7 @@ class EmbeddingTest(ExamplesTest):
         return "file://" + repository
 
     def test_a_project_that_fetches_the_sources(self):
-        # Always the same place: what was compiled there before comes out of the compiler cache.
+        # Always use the same path, so that the compiler cache hits.
         self.directory = os.path.join(BUILD, "tests", "system", "embedding")
         shutil.rmtree(self.directory, ignore_errors=True)
         build = os.path.join(self.directory, "build")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The data port spoken frame by frame (docs/protocol/wire.md), with no client library between."""
+"""Speaks the data port's protocol frame by frame (docs/protocol/wire.md), without a client library."""
 
 import select
 import struct
@@ -25,7 +25,7 @@ AUTH_TOKEN_CHECK_FAILED, ERROR_MESSAGE = 60, 61
 CONDITIONAL_BLOCK_END = 89
 KEEP_ALIVE = 100
 
-# Of a writer without events, and of an attribute without a value.
+# The event number of a writer without events, and the value of an unset attribute.
 NONE = -(1 << 63)
 
 
@@ -38,7 +38,7 @@ def utf(text):
 
 
 def event(payload):
-    """As clients put events into segments."""
+    """Adds the event header that clients write into segments."""
     return struct.pack(">ii", EVENT, len(payload)) + payload
 
 
@@ -62,7 +62,7 @@ class Ended(ConnectionError):
 
 
 class Refused(AssertionError):
-    """Another answer than the expected one."""
+    """The server sent an unexpected reply."""
 
     def __init__(self, kind, payload, expected):
         super().__init__(f"frame {kind} instead of {expected}: {payload[:200]!r}")
@@ -117,7 +117,7 @@ class Connection:
         return payload if len(expected) == 1 else (kind, payload)
 
     def ends(self):
-        """Waits until the server ends the connection; what it said before."""
+        """Waits until the server closes the connection, and returns the frames that arrived before that."""
         said = []
         try:
             while True:
@@ -157,7 +157,7 @@ class Connection:
         return struct.unpack(">qq", self.receive(SEGMENT_ATTRIBUTE))[1]
 
     def set_attribute(self, segment, attribute, value, expected):
-        """Whether it had the expected value."""
+        """Returns whether the attribute had the expected value."""
         self.send(
             UPDATE_SEGMENT_ATTRIBUTE,
             struct.pack(">q", 1) + utf(segment) + attribute + struct.pack(">qq", value, expected) + utf(self.token),

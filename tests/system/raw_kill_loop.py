@@ -100,7 +100,7 @@ class Load:
         return True
 
     def finish(self, address):
-        """Everything is acknowledged, sealed and read to its end, and once more. How many events that was."""
+        """Waits for all acknowledgements, seals all segments, and reads them twice. Returns the number of events."""
         self.site.stopping.set()
         for thread in (*self.senders, self.conditional, self.changes, self.catch_up):
             self.join(thread)
@@ -147,7 +147,7 @@ class Killer:
         self.ready_s.append(time.monotonic() - begin)
         self.load.site.up(self.server.segmentstore)
         before = self.load.acknowledged()
-        # Everybody is back.
+        # Wait until all threads have reconnected and made progress.
         compared = self.load.changes.compared
         self.wait(
             lambda: self.load.acknowledged() > before and self.load.changes.compared > compared,
@@ -190,7 +190,7 @@ class Killer:
 
 
 def main():
-    # The threads that ask and wait are not to queue behind those that always have something to do.
+    # Switch threads often, so that the threads that wait for replies do not starve behind the busy ones.
     sys.setswitchinterval(0.0002)
     kills = int(sys.argv[1]) if len(sys.argv) > 1 else 5
     seed = int(os.environ.get("MILLRACE_SEED", random.randrange(1 << 32)))

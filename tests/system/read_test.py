@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Readers that go on from a saved position, whatever became of the stream, and readers in pipes."""
+"""Readers that resume from a saved position after the stream has changed, and readers in pipes."""
 
 import fcntl
 import json

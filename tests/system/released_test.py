@@ -33,7 +33,7 @@ def rows_of(page):
 
 
 class Command:
-    """What the reference page says about one command."""
+    """One command's entry on the reference page."""
 
     def __init__(self, section):
         usage = re.search(r"^    millrace (.*)$", section, re.MULTILINE).group(1)
@@ -80,7 +80,7 @@ class InterfaceTest(SystemTest):
             part: {row["name"]: row["value"] for row in rows}
             for part, rows in json.loads(self.done(run("settings", "--output", "json")).out).items()
         }
-        settings["client"]["output"] = "table"  # as this call has just changed it
+        settings["client"]["output"] = "table"  # this call has just overridden it
         for release in RELEASES:
             changed = {}  # defaults
 
@@ -156,7 +156,7 @@ class InterfaceTest(SystemTest):
                 self.assertEqual(now.get(name), (kind, labels), name)
 
     def test_ready_lines_routes_and_exit_codes(self):
-        """As release 06a9192 had them; the harness's own expressions may change."""
+        """The patterns are those of release 06a9192, because the harness's own patterns may change."""
         ports = ["--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0"]
         for command, line in (
             (
@@ -200,7 +200,7 @@ def answer_of(address, path):
 
 
 def is_part_of(expected, value):
-    """Whether all that is expected is there; today's version may say more."""
+    """Whether `value` contains everything in `expected`. The current version may add more."""
     if isinstance(expected, dict):
         return isinstance(value, dict) and all(
             key in value and is_part_of(part, value[key]) for key, part in expected.items()
@@ -260,7 +260,7 @@ class DataTest(SystemTest):
                 self.addCleanup(self.server_.close)
                 self.server_.start()
                 for stream, content in expected["streams"].items():
-                    # A change that was under way when the released server died is carried out now.
+                    # The new server finishes a change that was in progress when the released server died.
                     wait_for(
                         lambda: is_part_of(content["description"], self.description_of(stream)),
                         f"{stream} is as described",

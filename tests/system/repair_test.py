@@ -68,7 +68,7 @@ class RepairTest(ClusterCase):
         self.nodes.wait_for_status(is_whole, "all copies")
 
     def wait_for_trouble(self, number, part, words):
-        """Until both the status and the node's /health have it."""
+        """Waits until both the cluster status and the node's /health report the trouble."""
         self.nodes.wait_for_status(lambda status: words in troubles(status, number).get(part, ""), f"'{words}'")
         reasons = self.nodes[number].health().get("reasons", [])
         self.assertTrue(any(reason.startswith(part + ":") and words in reason for reason in reasons), reasons)
@@ -245,7 +245,7 @@ class RepairTest(ClusterCase):
                 others.write(bytes(MIB))
         self.write(24 * 16, MIB // 16)
         self.wait_for_trouble(2, "disk space", "the disk is full")
-        # It must also start like this.
+        # The node must also start on a full disk.
         nodes.kill(2)
         nodes.restart(2)
         self.write()

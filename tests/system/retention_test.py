@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Streams that the server truncates by itself."""
+"""Streams that the server truncates automatically."""
 
 import json
 import os
@@ -53,7 +53,7 @@ class RetentionTest(SystemTest):
         wait_for(lambda: self.left("s/kept") < 500 * KIB, "the head to move")
         self.assertGreaterEqual(self.left("s/kept"), 256 * KIB)
         wait_for(lambda: bytes_below(storage) < everything - 6000 * KIB, "the space to be given back")
-        # From the head, and from a place that is gone. Another truncation may come in between.
+        # Read from the head, and from a truncated position. Another truncation may happen in between.
         there = self.numbers("s/kept")
         self.assertEqual(there[-1], 8399)
         self.assertGreaterEqual(len(there), 256)
@@ -63,11 +63,11 @@ class RetentionTest(SystemTest):
         early = {int(line.split()[0]) for line in result.out.splitlines()}
         self.assertGreaterEqual(len(early), 256)
         self.assertLessEqual(early, set(there))
-        # Nobody asked for this one.
+        # This stream has no retention policy.
         self.assertEqual(self.numbers("s/whole"), list(range(8000)))
         self.assertEqual(self.metric("failures_total"), 0)
 
-        # What was truncated stays so after a kill, and it goes on.
+        # Truncated events stay gone after a kill, and retention continues.
         self.at.kill()
         self.at.start()
         self.assertLessEqual(set(self.numbers("s/kept")), set(there))
@@ -89,7 +89,7 @@ class RetentionTest(SystemTest):
         wait_for(lambda: self.left("s/kept") == 0, "all of it to be too old")
         self.cli("stream", "update", "s/kept", "--keep-at-least", "1h")
         self.write("s/kept", range(100, 110))
-        # As long as another stream needs to lose as much to what this one's policy was.
+        # Wait until another stream with this stream's former policy has lost its events.
         self.cli("stream", "create", "s/short", "--retention", "time", "--keep-at-least", "2s")
         self.write("s/short", range(10))
         wait_for(lambda: self.left("s/short") == 0, "the other stream's to be too old")
@@ -115,7 +115,7 @@ class RetentionTest(SystemTest):
         self.write("s/short", range(10))
         self.at.kill()
         self.at.start()
-        shift(0)  # perhaps before the server has looked at the clock, perhaps after it
+        shift(0)  # the server may or may not have read the clock by now
         self.write("s/short", range(10, 20))
         wait_for(lambda: self.left("s/short") == 0, "the short one's to be too old")
         self.assertEqual(self.numbers("s/week"), list(range(10)), "they are younger than a week")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A server's life: ready, refusals, clean stops, a full disk, hostile connections."""
+"""A server's life cycle: readiness, refused starts, clean stops, a full disk and hostile connections."""
 
 import contextlib
 import fcntl
@@ -37,7 +37,7 @@ class StandaloneTest(SystemTest):
         server = self.server()
         status, body = server.get("/health")
         self.assertEqual((status, json.loads(body)), (200, {"status": "serving"}))
-        # Where probes look that were made for Pravega.
+        # Probes that were written for Pravega use these paths.
         for page, expected in (("liveness", True), ("readiness", True), ("status", "UP"), ("details", {})):
             status, body = server.get("/v1/health/" + page)
             self.assertEqual((status, json.loads(body)), (200, expected))
@@ -125,7 +125,7 @@ class StandaloneTest(SystemTest):
 
     def test_serves_without_standard_streams(self):
         def serving(process):
-            """The address of a port of this process that says it is well."""
+            """Returns the address of one of the process's ports whose health check passes."""
             self.assertIsNone(process.poll(), "it has ended")
             sockets = set()
             for name in os.listdir(f"/proc/{process.pid}/fd"):
@@ -198,7 +198,7 @@ class StandaloneTest(SystemTest):
             writer.stdin.flush()
             self.assertEqual(reader.stdout.readline(), b"hello\n")
             self.assertEqual(server.terminate(), 0, server.log_tail())
-            # Both find it again where it was.
+            # The writer and the reader both reconnect to the restarted server.
             server.start()
             writer.stdin.write(b"again\n")
             writer.stdin.close()
@@ -301,7 +301,7 @@ class StandaloneTest(SystemTest):
         os.mkdir(self.path("private"), 0o755)
         os.chmod(self.directory, 0o755)
         nobody = pwd.getpwnam("nobody")
-        # A copy, because the build directory may lie where nobody has no access.
+        # Use a copy, because the user "nobody" may have no access to the build directory.
         executable = shutil.copy(MILLRACE, self.path("millrace"))
         os.chmod(executable, 0o755)
         for directory in (self.path("private"), self.path("private/below")):
@@ -345,7 +345,7 @@ class StandaloneTest(SystemTest):
                         pass
                 except ConnectionResetError:
                     pass
-        # Truncated: a header that promises more than ever comes.
+        # A truncated frame: its header announces more bytes than arrive.
         with socket.create_connection((host, int(port)), timeout=PATIENCE_S) as connection:
             connection.sendall(struct.pack(">ii", 1, 100) + b"abc")
         self.done(run("write", "s/t", "--key", "k", controller=at, stdin=b"fine\n"))
@@ -356,7 +356,7 @@ class StandaloneTest(SystemTest):
         host, port = server.http.rsplit(":", 1)
         hostile = []
         try:
-            # Says nothing, dribbles, or asks and reads nothing.
+            # These peers send nothing, send very slowly, or never read their replies.
             for i in range(30):
                 hostile.append(socket.create_connection((host, int(port)), timeout=PATIENCE_S))
                 hostile[-1].sendall((b"", b"GET /hea", b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")[i % 3])

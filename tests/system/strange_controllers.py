@@ -47,7 +47,7 @@ class Listener:
 
 
 class Mute(Listener):
-    """Takes connections and says nothing, as a server that hangs does."""
+    """Accepts connections and never responds, like a server that hangs."""
 
 
 class Web:
@@ -94,7 +94,7 @@ def literal(name, value):
 
 
 class OtherVersion(Listener):
-    """Speaks gRPC and knows none of the calls."""
+    """A gRPC server that implements none of the calls."""
 
     def serve(self, connection):
         receive(connection, len(PREFACE))
@@ -109,7 +109,7 @@ class OtherVersion(Listener):
 
 
 class DiesInACall(Listener):
-    """Passes a request on to a real controller, and is gone before the answer."""
+    """Forwards a request to a real controller, and disconnects before the reply."""
 
     def __init__(self, controller):
         host, port = controller.rsplit(":", 1)
@@ -117,7 +117,7 @@ class DiesInACall(Listener):
         super().__init__()
 
     def serve(self, connection):
-        # It stays open: closed with something unread it would take the request along.
+        # Keep this socket open. Closing it with unread data would reset the connection and drop the request.
         behind = socket.create_connection(self.controller)
         self.connections.append(behind)
         threading.Thread(target=self.pass_back, args=(behind, connection), daemon=True).start()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Streams are changed, truncated and looked at from the command line, and scopes deleted."""
+"""Updates, truncates and inspects streams, and deletes scopes, from the command line."""
 
 import json
 import unittest
@@ -61,7 +61,7 @@ class StreamTest(SystemTest):
             described["retention"], {"type": "time", "keep_at_least_ms": 604800000, "keep_at_most_ms": None}
         )
         self.assertEqual(described["min_segments"], 4)
-        # What is not said stays; a larger minimum makes segments.
+        # Omitted options keep their values. A larger minimum adds segments.
         self.done(self.cli("stream", "update", "s/t", "--min-segments", "6"))
         now = self.described()
         self.assertEqual((now["scaling"], now["retention"]), (described["scaling"], described["retention"]))
@@ -81,7 +81,7 @@ class StreamTest(SystemTest):
         self.assertEqual(self.done(self.cli("read", "s/t")).out, b"three\n")
         self.assertEqual(sorted(s["start_offset"] for s in self.described()["segments"]), [0, 0, 0, 2 * 8 + 6])
         self.assertRegex(self.done(self.cli("stream", "describe", "s/t")).out.decode(), r"START +LENGTH")
-        # Again is fine; backwards is not.
+        # Repeating a truncation succeeds, but truncating at an earlier position fails.
         self.done(self.cli("stream", "truncate", "s/t", "--at", "@" + self.path("here")))
         before = "s/t:" + ",".join(f"0.{n}@0" for n in range(4))
         self.refused(self.cli("stream", "truncate", "s/t", "--at", before), 1, "the position is before its head")
@@ -91,7 +91,7 @@ class StreamTest(SystemTest):
         self.assertEqual(self.done(self.cli("read", "s/t")).out, b"")
         self.done(self.cli("write", "s/t", "--key", "k", stdin=b"four\n"))
         self.assertEqual(self.done(self.cli("read", "s/t", "--from", head)).out, b"four\n")
-        # Who was before it is told, and goes on.
+        # A reader before the new head gets a warning, and continues at the head.
         result = self.done(self.cli("read", "s/t", "--from", before))
         self.assertEqual(result.out, b"four\n")
         self.assertIn("continuing at the oldest remaining event", result.err)
@@ -102,19 +102,19 @@ class StreamTest(SystemTest):
         self.refused(self.cli("stream", "truncate", "s/nothing", "--at", "tail"), 1, "s/nothing")
 
     def test_a_position_in_the_middle_of_a_merge(self):
-        """A reader's positions while it waits for the other segment of a merge are places to truncate at, too."""
+        """A position in which a reader waits for the other segment of a merge is valid for truncation too."""
         self.done(self.cli("write", "s/t", "--key-field", "1", stdin=b"".join(b"%d old\n" % n for n in range(200))))
         lengths = {s["id"]: s["length"] for s in self.described()["segments"]}
         self.done(self.cli("stream", "scale", "s/t", "--seal", "0,1", "--ranges", "0-0.125,0.125-0.5"))
         self.done(self.cli("write", "s/t", "--key-field", "1", stdin=b"".join(b"%d new\n" % n for n in range(200))))
-        # 0.0 is read, so 1.4, which follows on it alone, has begun, and is read as well; 1.5 waits for 0.1.
+        # 0.0 is finished, so the reader has also read its successor 1.4. Segment 1.5 still waits for 0.1.
         lengths |= {s["id"]: s["length"] for s in self.described()["segments"]}
         waiting = f"s/t:0.0@{lengths[0]},0.1@0,0.2@0,0.3@0,1.4@{lengths[(1 << 32) + 4]}"
         left = self.done(self.cli("read", "s/t", "--from", waiting)).out.splitlines()
         self.assertLess(len(left), 400)
         self.done(self.cli("stream", "truncate", "s/t", "--at", waiting))
         self.assertEqual(sorted(self.done(self.cli("read", "s/t")).out.splitlines()), sorted(left))
-        # And so is wherever else a reader stops.
+        # So is every other position at which a reader stops.
         while len(left) > 40:
             self.done(self.cli("read", "s/t", "--count", "40", "--save-position", self.path("here")))
             self.done(self.cli("stream", "truncate", "s/t", "--at", "@" + self.path("here")))

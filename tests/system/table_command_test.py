@@ -18,7 +18,7 @@ LARGEST_VALUE = 1_040_384
 class TableCase(SystemTest):
     def begin(self, *options, ports=(0, 0, 0)):
         self.standalone = self.server(*options, ports=ports)
-        self.standalone.controller = f"127.0.0.1:{self.standalone.ports[0]}"  # whatever it advertises
+        self.standalone.controller = f"127.0.0.1:{self.standalone.ports[0]}"  # ignore the advertised address
         self.done(self.millrace("scope", "create", "s"))
         self.done(self.table("create"))
 

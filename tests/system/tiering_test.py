@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Old bytes: more than journal and memory hold together, and a storage that is not there."""
+"""Tests data that exceeds the journal and the memory together, and a missing storage."""
 
 import json
 import os
@@ -51,7 +51,7 @@ class TieringTest(SystemTest):
         server = self.server("--storage-dir", storage, *OPTIONS)
         server.terminate()
         shutil.move(storage, storage + ".gone")
-        os.mkdir(storage)  # what a mount leaves
+        os.mkdir(storage)  # an empty mount point
         with self.assertRaises(AssertionError) as refused:
             server.start()
         self.assertIn(storage, str(refused.exception))
@@ -107,7 +107,7 @@ class TieringTest(SystemTest):
             wait_for(lambda: "journal file not made" in server.log_tail(), "the journal is used up")
             self.assertLessEqual(bytes_below(os.path.join(server.directory, "journal")), 16 * MIB)
             self.assertIsNone(writer.poll())
-            # What is there can be read meanwhile.
+            # Existing data stays readable.
             self.assertEqual(
                 self.done(run("read", "s/t", "--count", "2", controller=at)).out.splitlines()[0], b"before"
             )

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""docs/start.md and the first commands of the README: every one of them, in order, in one shell, on a fresh server."""
+"""Runs every command of docs/start.md and the first commands of the README, in one shell, on a fresh server."""
 
 import os
 import re
@@ -15,16 +15,16 @@ BUILD = os.environ.get("BUILD_DIRECTORY", os.path.join(ROOT, "build", "release")
 
 
 def blocks_of(*page):
-    """Its ```sh blocks."""
+    """Returns the page's ```sh blocks."""
     with open(os.path.join(ROOT, *page), encoding="utf-8") as file:
         return re.findall(r"^```sh\n(.*?)^```$", file.read(), re.MULTILINE | re.DOTALL)
 
 
 class TourTest(SystemTest):
     def said_by(self, blocks):
-        """What the commands print; they have to succeed."""
+        """Runs the commands, which must succeed, and returns their output."""
         controller, segmentstore, http = (reserve_port() for _ in range(3))
-        # What a reader of the pages has by default, a test may share with others.
+        # Replace the default ports, because other tests may run at the same time.
         script = "".join(blocks).replace("127.0.0.1:9090", f"127.0.0.1:{controller}")
         script = script.replace("127.0.0.1:10080", f"127.0.0.1:{http}").replace("build/release", shlex.quote(BUILD))
         script = script.replace("$PWD/" + shlex.quote(BUILD), shlex.quote(BUILD))
@@ -43,7 +43,7 @@ class TourTest(SystemTest):
         with open(self.path("tour.sh"), "w", encoding="utf-8") as file:
             # Whatever fails, no server stays behind.
             file.write("trap 'kill $(jobs -p) 2>/dev/null; wait' EXIT\nset -v\n" + script)
-        # Job control, as a terminal has it: %1 means a job.
+        # Enable job control, as in a terminal, so that %1 names a job.
         with open(self.path("said"), "wb") as out:
             done = subprocess.run(
                 ["bash", "-m", "-e", "-o", "pipefail", self.path("tour.sh")],
@@ -73,7 +73,7 @@ class TourTest(SystemTest):
         self.assertIn('{"status":"serving"}', said)
         self.assertIn("no damage", said)
         self.assertIn("stream tour/lines deleted", said)
-        # What the page's picture shows is what came.
+        # The picture on the page must match the real output.
         with open(os.path.join(ROOT, "docs", "start.md"), encoding="utf-8") as page:
             picture = re.search(r"\n    (tour/lines: active.*?)\n\n", page.read(), re.DOTALL).group(1)
         self.assertIn(re.sub(r"\n    ", "\n", picture), said)

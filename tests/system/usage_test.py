@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the command line says to wrong input, with and without a server."""
+"""Tests the CLI's messages for wrong input, with and without a server."""
 
 import json
 import os
@@ -133,7 +133,7 @@ class UsageTest(SystemTest):
 
     def test_closed_standard_streams(self):
         at = self.at
-        # It has done what it was asked to, and nobody wants to hear of it.
+        # The command succeeds even though its stdout is closed.
         self.done(run("scope", "create", "closed", controller=at, redirections=">&-"))
         self.done(run("stream", "create", "closed/s", controller=at, redirections="<&- >&- 2>&-"))
         self.refused(
@@ -167,7 +167,7 @@ class UsageTest(SystemTest):
 
 class NoServerTest(SystemTest):
     def test_controller_that_is_not_there(self):
-        with socket.socket() as taken:  # bound, never listening: nobody else gets this port
+        with socket.socket() as taken:  # bound but not listening, so the port stays reserved
             taken.bind(("127.0.0.1", 0))
             address = f"127.0.0.1:{taken.getsockname()[1]}"
             for command in (["scope", "list"], ["stream", "describe", "s/t"], ["read", "s/t"], ["write", "s/t"]):

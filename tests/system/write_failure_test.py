@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A write that fails on the way says which lines are stored, and --skip goes on behind them."""
+"""A write that fails midway reports which lines are stored, and --skip resumes after them."""
 
 import collections
 import os
@@ -26,7 +26,7 @@ class WriteFailureTest(SystemTest):
         self.done(run("stream", "create", "s/t", "--segments", "4", controller=server.controller))
 
     def write_and_break(self, server, break_it, *options):
-        """Writes half of the lines, breaks the server when some are stored, and writes the rest. What stderr said."""
+        """Writes half of the lines, breaks the server once some are stored, and writes the rest. Returns stderr."""
         writer = spawn(
             "write",
             "s/t",
@@ -61,7 +61,8 @@ class WriteFailureTest(SystemTest):
         return sum(int(line.split()[-1]) for line in described.splitlines()[2:])
 
     def go_on(self, server, said):
-        """Goes on as the message says; every line is there, those that were called stored once, each key in order."""
+        """Resumes as the message says. Checks that all lines are stored, those reported as stored only once, and each
+        key in order."""
         match = GO_ON.search(said)
         self.assertTrue(match, said)
         stored, skip = map(int, match.groups())
@@ -187,7 +188,7 @@ class WriteFailureTest(SystemTest):
             said = result.err
             return result.code != 0
 
-        # Some 15 MB a time until there is no room.
+        # Write about 15 MB at a time until the disk is full.
         for _ in range(20):
             if write():
                 break
@@ -205,7 +206,7 @@ class WriteFailureTest(SystemTest):
             file.write(b"\nthree\n")
         result = run("write", "s/t", file.name, "--key", "k", "--number", controller=at)
         self.refused(result, 1, "line 2 is longer than 1073741824", "lines 1 to 1 are stored: resume with --skip 1\n")
-        # The one that does not fit can be left out.
+        # The user can skip the line that is too long.
         self.done(run("write", "s/t", "--key", "k", "--number", "--skip", "2", file.name, controller=at))
         self.assertEqual(self.done(run("read", "s/t", controller=at)).out, b"1 one\n3 three\n")
         self.refused(run("write", "s/t", "--skip", "5", controller=at, stdin=b"one\n"), 1, "the input has only 1 lines")

@@ -65,7 +65,7 @@ struct AppendBlockEnd {
     Bytes data;
     std::int32_t num_events = 0;
     std::int64_t last_event_number = 0;
-    RequestId request_id = -1;  // since 8
+    RequestId request_id = -1;  // since version 8
 
     static constexpr FrameType kType = FrameType::kAppendBlockEnd;
     bool operator==(const AppendBlockEnd&) const = default;
@@ -111,7 +111,7 @@ struct ConditionalAppend {
     std::int64_t event_number = 0;
     std::int64_t expected_offset = 0;
     Bytes event;
-    RequestId request_id = -1;  // since 8
+    RequestId request_id = -1;  // since version 8
 
     static constexpr FrameType kType = FrameType::kConditionalAppend;
     bool operator==(const ConditionalAppend&) const = default;
@@ -148,9 +148,9 @@ struct ConditionalBlockEnd {
 struct DataAppended {
     WriterId writer_id;
     std::int64_t event_number = 0;
-    std::int64_t previous_event_number = -1;         // since 3
-    RequestId request_id = -1;                       // since 8
-    std::int64_t current_segment_write_offset = -1;  // since 9
+    std::int64_t previous_event_number = -1;         // since version 3
+    RequestId request_id = -1;                       // since version 8
+    std::int64_t current_segment_write_offset = -1;  // since version 9
 
     static constexpr FrameType kType = FrameType::kDataAppended;
     bool operator==(const DataAppended&) const = default;
@@ -167,7 +167,7 @@ struct DataAppended {
 struct ConditionalCheckFailed {
     WriterId writer_id;
     std::int64_t event_number = 0;
-    RequestId request_id = -1;  // since 8
+    RequestId request_id = -1;  // since version 8
 
     static constexpr FrameType kType = FrameType::kConditionalCheckFailed;
     bool operator==(const ConditionalCheckFailed&) const = default;

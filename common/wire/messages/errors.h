@@ -15,7 +15,7 @@ struct WrongHost {
     RequestId request_id = 0;
     std::string segment;
     std::string correct_host;
-    std::string server_stack_trace;  // since 6
+    std::string server_stack_trace;  // since version 6
 
     static constexpr FrameType kType = FrameType::kWrongHost;
     bool operator==(const WrongHost&) const = default;
@@ -31,8 +31,8 @@ struct WrongHost {
 struct SegmentIsSealed {
     RequestId request_id = 0;
     std::string segment;
-    std::string server_stack_trace;  // since 6
-    std::int64_t offset = -1;        // since 8; the offset read, or the event number that failed
+    std::string server_stack_trace;  // since version 6
+    std::int64_t offset = -1;        // since version 8; the offset read, or the event number that failed
 
     static constexpr FrameType kType = FrameType::kSegmentIsSealed;
     bool operator==(const SegmentIsSealed&) const = default;
@@ -48,7 +48,7 @@ struct SegmentIsSealed {
 struct SegmentAlreadyExists {
     RequestId request_id = 0;
     std::string segment;
-    std::string server_stack_trace;  // since 6
+    std::string server_stack_trace;  // since version 6
 
     static constexpr FrameType kType = FrameType::kSegmentAlreadyExists;
     bool operator==(const SegmentAlreadyExists&) const = default;
@@ -63,8 +63,8 @@ struct SegmentAlreadyExists {
 struct NoSuchSegment {
     RequestId request_id = 0;
     std::string segment;
-    std::string server_stack_trace;  // since 6
-    std::int64_t offset = -1;        // since 8; the reply to a read must echo the read's offset
+    std::string server_stack_trace;  // since version 6
+    std::int64_t offset = -1;        // since version 8; the reply to a read must echo the read's offset
 
     static constexpr FrameType kType = FrameType::kNoSuchSegment;
     bool operator==(const NoSuchSegment&) const = default;
@@ -80,8 +80,8 @@ struct NoSuchSegment {
 struct InvalidEventNumber {
     WriterId writer_id;
     RequestId request_id = 0;
-    std::string server_stack_trace;  // since 6
-    std::int64_t event_number = -1;  // since 16
+    std::string server_stack_trace;  // since version 6
+    std::int64_t event_number = -1;  // since version 16
 
     static constexpr FrameType kType = FrameType::kInvalidEventNumber;
     bool operator==(const InvalidEventNumber&) const = default;
@@ -98,8 +98,8 @@ struct SegmentIsTruncated {
     RequestId request_id = 0;
     std::string segment;
     std::int64_t start_offset = 0;
-    std::string server_stack_trace;  // since 6
-    std::int64_t offset = -1;        // since 8
+    std::string server_stack_trace;  // since version 6
+    std::int64_t offset = -1;        // since version 8
 
     static constexpr FrameType kType = FrameType::kSegmentIsTruncated;
     bool operator==(const SegmentIsTruncated&) const = default;
@@ -116,7 +116,7 @@ struct SegmentIsTruncated {
 struct OperationUnsupported {
     RequestId request_id = 0;
     std::string operation_name;
-    std::string server_stack_trace;  // since 6
+    std::string server_stack_trace;  // since version 6
 
     static constexpr FrameType kType = FrameType::kOperationUnsupported;
     bool operator==(const OperationUnsupported&) const = default;
@@ -130,8 +130,8 @@ struct OperationUnsupported {
 
 struct AuthTokenCheckFailed {
     RequestId request_id = 0;
-    std::string server_stack_trace;  // since 6
-    std::int32_t error_code = -1;    // since 9; -1 unspecified, 0 check failed, 1 expired
+    std::string server_stack_trace;  // since version 6
+    std::int32_t error_code = -1;    // since version 9; -1 unspecified, 0 check failed, 1 expired
 
     static constexpr FrameType kType = FrameType::kAuthTokenCheckFailed;
     bool operator==(const AuthTokenCheckFailed&) const = default;

@@ -53,7 +53,7 @@ struct MergeSegments {
     std::string target;
     std::string source;
     std::string delegation_token;
-    std::vector<AttributeUpdate> attribute_updates;  // since 13
+    std::vector<AttributeUpdate> attribute_updates;  // since version 13
 
     static constexpr FrameType kType = FrameType::kMergeSegments;
     bool operator==(const MergeSegments&) const = default;
@@ -71,7 +71,7 @@ struct SegmentsMerged {
     RequestId request_id = 0;
     std::string target;
     std::string source;
-    std::int64_t new_target_write_offset = -1;  // since 9
+    std::int64_t new_target_write_offset = -1;  // since version 9
 
     static constexpr FrameType kType = FrameType::kSegmentsMerged;
     bool operator==(const SegmentsMerged&) const = default;

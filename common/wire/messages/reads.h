@@ -16,7 +16,7 @@ struct ReadSegment {
     std::int64_t offset = 0;
     std::int32_t suggested_length = 0;
     std::string delegation_token;
-    RequestId request_id = -1;  // since 8
+    RequestId request_id = -1;  // since version 8
 
     static constexpr FrameType kType = FrameType::kReadSegment;
     bool operator==(const ReadSegment&) const = default;
@@ -36,7 +36,7 @@ struct SegmentRead {
     bool at_tail = false;
     bool end_of_segment = false;
     Bytes data;
-    RequestId request_id = -1;  // since 8
+    RequestId request_id = -1;  // since version 8
 
     static constexpr FrameType kType = FrameType::kSegmentRead;
     bool operator==(const SegmentRead&) const = default;

@@ -34,7 +34,7 @@ struct StreamSegmentInfo {
     bool is_deleted = false;
     std::int64_t last_modified_ms = 0;  // wall time, ms since 1970
     std::int64_t write_offset = 0;      // equals the segment's length
-    std::int64_t start_offset = 0;      // since 2
+    std::int64_t start_offset = 0;      // since version 2
 
     static constexpr FrameType kType = FrameType::kStreamSegmentInfo;
     bool operator==(const StreamSegmentInfo&) const = default;
@@ -57,7 +57,7 @@ struct CreateSegment {
     std::int32_t target_rate = 0;
     std::int8_t scale_type = 0;  // 0 none, 1 KB/s, 2 events/s
     std::string delegation_token;
-    std::int64_t rollover_size_bytes = 0;  // since 14
+    std::int64_t rollover_size_bytes = 0;  // since version 14
 
     static constexpr FrameType kType = FrameType::kCreateSegment;
     bool operator==(const CreateSegment&) const = default;

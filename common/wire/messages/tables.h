@@ -47,8 +47,8 @@ struct TableEntry {
 // fixed-length keys.
 struct TableIteratorArgs {
     Bytes continuation_token;
-    Bytes from_key;  // since 12
-    Bytes to_key;    // since 12
+    Bytes from_key;  // since version 12
+    Bytes to_key;    // since version 12
 
     bool operator==(const TableIteratorArgs&) const = default;
     template <class V, class M>
@@ -64,9 +64,9 @@ struct CreateTableSegment {
     RequestId request_id = 0;
     std::string segment;
     std::string delegation_token;
-    bool sorted_deprecated = false;        // since 10
-    std::int32_t key_length = 0;           // since 12; 0: keys of any length, hashed
-    std::int64_t rollover_size_bytes = 0;  // since 14
+    bool sorted_deprecated = false;        // since version 10
+    std::int32_t key_length = 0;           // since version 12; 0: keys of any length, hashed
+    std::int64_t rollover_size_bytes = 0;  // since version 14
 
     static constexpr FrameType kType = FrameType::kCreateTableSegment;
     bool operator==(const CreateTableSegment&) const = default;
@@ -139,7 +139,7 @@ struct UpdateTableEntries {
     std::string segment;
     std::string delegation_token;
     std::vector<TableEntry> entries;
-    std::int64_t table_segment_offset = -1;  // since 10
+    std::int64_t table_segment_offset = -1;  // since version 10
 
     static constexpr FrameType kType = FrameType::kUpdateTableEntries;
     bool operator==(const UpdateTableEntries&) const = default;
@@ -171,7 +171,7 @@ struct RemoveTableKeys {
     std::string segment;
     std::string delegation_token;
     std::vector<TableKey> keys;
-    std::int64_t table_segment_offset = -1;  // since 10
+    std::int64_t table_segment_offset = -1;  // since version 10
 
     static constexpr FrameType kType = FrameType::kRemoveTableKeys;
     bool operator==(const RemoveTableKeys&) const = default;

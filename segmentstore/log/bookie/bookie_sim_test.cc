@@ -180,7 +180,7 @@ private:
         co_await sleep_for(world_.clock(), delay);
         Model& model = ledgers_[ledger];
         model.removing = true;
-        // A writer may send its newest entries again, and so create the ledger anew.
+        // A writer may send its newest entries again, which recreates the ledger.
         std::set<std::int64_t> before{model.durable.begin(), model.durable.lower_bound(model.sent - 3)};
         if (writing_.contains(ledger)) before.clear();
         if (!co_await bookie_->remove(LedgerId{ledger})) co_return;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The bookie's storage, scene by scene: files, space, damage and failures.
+// Tests the bookie's storage with scripted scenarios: files, space, damage and failures.
 #include "segmentstore/log/bookie/bookie.h"
 
 #include "segmentstore/log/bookie/testing/bookie_fixture.h"

@@ -185,7 +185,7 @@ private:
     std::string damage_;
     std::string failure_;
 
-    std::uint64_t disk_room_ = 0;  // what new files may take of the file system
+    std::uint64_t disk_room_ = 0;  // the disk space available for new files
     struct Syncs {
         std::int64_t period = 0;
         std::uint64_t all = 0;

@@ -191,7 +191,7 @@ Task<Result<void>> LedgerStore::move_out(LedgerPtr ledger, std::uint64_t file_se
     const log::EntryIndex& entries = ledger->lane->entries;
     std::uint64_t end = ledger->first_needed;
     while (end < entries.next().number() && entries.at(log::Index{end}).file_seq <= file_seq) ++end;
-    // An add that is still under way has no place yet, so it could not be copied.
+    // An add that is still in flight has no position yet, so it could not be copied.
     for (const auto& [entry, adding] : ledger->adding) end = std::min(end, adding.least_index);
 
     std::vector<Place> places;

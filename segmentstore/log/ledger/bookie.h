@@ -54,7 +54,7 @@ class Bookies {
 public:
     virtual ~Bookies() = default;
 
-    // Bookies that are registered and take new entries, as last heard.
+    // Bookies that are registered and take new entries, as far as this process knows.
     virtual std::vector<BookieId> writable() const = 0;
     // Whether logs should leave this bookie although it still works. writable() does not list it.
     virtual bool is_retiring(const BookieId& /*bookie*/) const { return false; }

@@ -139,7 +139,7 @@ TEST_F(BookiesTest, FollowTheList) {
     harness_.world().run_for(1s);
     EXPECT_EQ(bookies_.writable(), (std::vector<BookieId>{"b1", "b3", "b4"}));
 
-    // The next session goes on where the last one ended.
+    // The next session continues where the last one ended.
     auto next = std::make_shared<metadata::MemoryMetadataStore>(harness_.world().clock());
     for (const char* path : {"/bookkeeper", "/bookkeeper/available", "/bookkeeper/available/b9"}) {
         ASSERT_TRUE(harness_.world().run([&] { return next->create(path, ""); }));

@@ -179,7 +179,7 @@ TEST_F(LedgerLogsTest, LeavesADeadBookieAndComesBackToIt) {
     append_all(owner, 1, 5);
     EXPECT_EQ(record().ledgers.back().members.size(), 3u);
     bookies_[1]->stop();
-    // Writing goes on meanwhile, and no entry takes longer than a few messages.
+    // Writing continues meanwhile, and no entry takes longer than a few messages.
     int number = 6;
     const auto write_for = [&](std::chrono::seconds duration) {
         std::chrono::nanoseconds longest{0};
@@ -339,7 +339,7 @@ TEST_F(LedgerLogsTest, ReadsPastMembersThatLackAnEntry) {
     owner.bookies.set_reachable("b3:1", true);
     expect_all(owner, 1, 6);
     bookies_[2]->forget(ledger);
-    world_.run_for(3s);  // what was read is not kept for ever
+    world_.run_for(3s);  // cached entries expire
     const Result<Bytes> lost = read(owner, 3);
     ASSERT_TRUE(lost.error().is(ErrorCode::kCorrupt)) << lost.error().to_string();
     for (const std::string& part : std::vector<std::string>{"b1:1", "b2:1", "b3:1", "entry 4", to_string(ledger)})

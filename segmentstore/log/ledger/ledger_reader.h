@@ -26,7 +26,7 @@ public:
         LedgerRun run;
         EntryId entry;
     };
-    // Where an entry lies; empty: there is none.
+    // Returns an entry's location, or nothing if the entry does not exist.
     using Finder = std::function<std::optional<Place>(log::Index)>;
 
     // `watch` must outlive the reader and its calls.

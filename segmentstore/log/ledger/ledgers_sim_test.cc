@@ -15,7 +15,7 @@
 namespace millrace::ledger {
 namespace {
 
-// Log lines are of interest when one seed is replayed.
+// Show log lines only when a single seed is replayed.
 const bool kQuietLedgers = [] {
     if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
     return true;

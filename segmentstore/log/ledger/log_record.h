@@ -74,7 +74,7 @@ public:
     // Succeeds once it is certain that the caller still owned the log when the call began.
     virtual Task<Result<void>> confirm() = 0;
 
-    // Ends the call that is under way, and every later one, with kClosed [unknown]: an owner that closes its log does
+    // Ends the call that is in progress, and every later one, with kClosed [unknown]: an owner that closes its log does
     // not wait for ZooKeeper.
     virtual void close() = 0;
 };

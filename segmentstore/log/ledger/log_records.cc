@@ -352,7 +352,7 @@ Task<Result<void>> LogNode::look_again(LogChange& change) {
     co_return ok();
 }
 
-// BookKeeper's recovery closes ledgers as well. The log can go on if the node keeps at least the entries that the
+// BookKeeper's recovery closes ledgers as well. The log can continue if the node keeps at least the entries that the
 // record needs, because the record decides where the ledger ends.
 Task<Result<bool>> LogNode::accept_end(Session session, std::string path, NodeChange& node) {
     if (node.kind != NodeChange::Kind::kClose) co_return false;

@@ -237,8 +237,8 @@ TEST_P(LogRecordsOnce, CloseEndsACallWhileTheEnsembleIsAway) {
 }
 
 // The switch takes effect, its answer is lost, and a successor changes the record. When the owner asks, its own change
-// is no longer to be seen. If the owner took that for a change that failed, it would go on in the old ledger, which the
-// successor does not fence.
+// is no longer to be seen. If the owner took that for a change that failed, it would continue in the old ledger, which
+// the successor does not fence.
 TEST_P(LogRecordsOnce, EndAnOwnerWhoseLostChangeWasOvertaken) {
     using namespace std::chrono_literals;
     std::unique_ptr<OwnedRecord> owned;
@@ -256,7 +256,7 @@ TEST_P(LogRecordsOnce, EndAnOwnerWhoseLostChangeWasOvertaken) {
     const metadata::SessionId session = a_.sessions.current()->session();
     ensemble_.disconnect(session, 600ms);
     world_.run([&]() -> Task<void> { EXPECT_TRUE((co_await b_.records->claim(kLog, kMembers, 2)).ok()); });
-    // By now the owner has looked. It would repeat the change later, but ZooKeeper is away again.
+    // By now the owner has read the record. It would repeat the change later, but ZooKeeper is unreachable again.
     world_.run_for(880ms);
     ensemble_.disconnect(session, 5s);
     ASSERT_TRUE(world_.run_until([&] { return outcome.has_value(); }, 1min));

@@ -44,7 +44,7 @@ public:
         while (busy_ && !closed_) co_await free_.wait();
     }
 
-    // Ends the call that is under way, and every later one.
+    // Ends the call that is in progress, and every later one.
     void close() {
         if (std::exchange(closed_, true)) return;
         record_->close();

@@ -206,7 +206,7 @@ TEST_F(SimulatedStorage, AnObjectIsThereWhollyOrNotAtAllAfterAPowerCut) {
 
 TEST_F(SimulatedStorage, ADirectoryThatWentAwayIsNotMadeAnew) {
     ASSERT_TRUE(write(kName, 100).ok());
-    // As when a mount is gone: the mount point is there, and empty.
+    // Simulate a missing mount: the mount point exists, but is empty.
     for (const std::string& path : node.disk().files()) node.disk().remove(path);
     ObjectName other = kName;
     other.sequence = 99;

@@ -28,7 +28,7 @@ public:
     Client& client() { return *client_; }
 
     Result<Bytes> get(const std::string& name, std::size_t bytes_max);
-    // Fewer bytes than `length` only at the object's end.
+    // Returns fewer than `length` bytes only at the object's end.
     Result<Bytes> get_range(const std::string& name, std::uint64_t offset, std::size_t length);
     Result<std::uint64_t> size(const std::string& name);
     // kAlreadyExists.

@@ -128,7 +128,7 @@ TEST_F(BuiltInBookies, LetLogsMoveAwayBeforeTheirNodesEnd) {
         nodes_->start(node);
         ASSERT_TRUE(writes_until(2s, 20s, [this] { return nodes_->serving(); }));
     }
-    // A bookie that left in order needs no probation.
+    // A bookie that shut down cleanly needs no probation.
     EXPECT_TRUE(writes_until(2s, 10s, [this] { return members().size() == 3; }));
 }
 

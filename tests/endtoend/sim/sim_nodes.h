@@ -56,7 +56,7 @@ public:
     std::string audit() const override;
     void stop() override;
     std::vector<sim::FaultTarget> targets() override;
-    // ZooKeeper lags, drops connections and ends sessions, nodes restart in order, and all machines lose power.
+    // ZooKeeper lags, drops connections and ends sessions, nodes restart cleanly, and all machines lose power.
     void set_own_faults(bool on) override;
     void faults_have_ended() override { faults_ended_ = true; }
     std::vector<Endpoint> controllers() const override;

@@ -35,10 +35,10 @@ public:
     virtual bool serving() const = 0;
     // Whether the servers are serving, with nothing left to repair or move.
     virtual bool at_rest() const { return serving(); }
-    // Describes what they keep although nothing needs it, and the promises that they broke; empty: nothing. Garbage
-    // takes a while to go.
+    // Describes the garbage that the servers keep and the promises that they broke; empty if there is none. Garbage
+    // collection takes some time.
     virtual std::string audit() const { return ""; }
-    // Stops them in order, and waits. REQUIRES: nothing fails any more.
+    // Stops the servers cleanly, and waits. REQUIRES: nothing fails any more.
     virtual void stop() = 0;
 
     // The machines into which faults may be injected.

@@ -141,7 +141,7 @@ public:
     const history::Time began;
     std::uint64_t events = 0;
     bool at_end = false;
-    bool skipped = false;  // it heard that events before its place were truncated
+    bool skipped = false;  // the reader skipped truncated events
 
 private:
     void note(const Event& event) {
@@ -170,7 +170,7 @@ private:
     std::shared_ptr<client::ReaderCore> core_;
     std::unique_ptr<client::Consumer> consumer_;
     std::optional<Position> position_;
-    std::set<SegmentId> segments_;  // that it got events of
+    std::set<SegmentId> segments_;  // the segments that it has read events from
 };
 
 StreamWorkload::StreamWorkload(std::uint64_t seed, Options options)

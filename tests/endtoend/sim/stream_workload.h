@@ -3,11 +3,11 @@
 // Writers, readers, scalers and truncators on simulated servers by seed, while servers and network fail. A history
 // records the outcome.
 //
-// 1. A stream is made. Writers write keyed events of many sizes, some of them give up half-way (their outcomes are then
-//    what the client says of them). Segments split and merge. One reader follows from the head, others stop and go on
-//    from their positions, now and then. In half of the seeds the stream is truncated, where the first reader is.
-// 2. Everything heals. Writers flush, the stream is sealed, all readers come to its end, one more reads all of it.
-// 3. The stream is removed; no segment of it may be left, and no workflow be unfinished.
+// 1. The workload creates a stream. Writers write keyed events of many sizes. Some give up halfway, and the history
+//    records the outcomes that the client reports. Segments split and merge. One reader follows from the head; others
+//    occasionally stop and resume. Half of the seeds truncate the stream at the first reader's position.
+// 2. All faults end. Writers flush, the stream is sealed, and all readers finish. A new reader reads the whole stream.
+// 3. The workload deletes the stream, which must leave no segment and no unfinished workflow.
 // Thread rule: the world's thread.
 #pragma once
 
@@ -30,7 +30,7 @@ class TransactionLoad;
 class StreamWorkload {
 public:
     struct Options {
-        std::optional<sim::FaultPlan> plan;  // else by seed
+        std::optional<sim::FaultPlan> plan;  // if empty, the seed chooses
         bool rpc_faults = true;              // by seed
         bool reply_faults = true;            // by seed
         bool on_nodes = false;               // a cluster of three to five nodes instead of one store

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Changes of segments, one after the other, and that those which were answered are kept."""
+"""Changes segments one at a time, and checks that the acknowledged changes survive."""
 
 import struct
 
@@ -47,7 +47,7 @@ class Changes(Worker):
             self.site.stopping.wait(self.chance.uniform(0, 0.02))
 
     def asked(self, segment, change, answered):
-        """Runs a change; `answered` tells the model about it. Until then it may have happened or not."""
+        """Runs a change. `answered` applies it to the model; until then, its outcome is unknown."""
         segment.asked = answered
         value = change()
         answered()
@@ -138,13 +138,13 @@ class Changes(Worker):
 
     def compare(self, connection):
         for segment in self.scratch + [segment for lane in self.lanes for segment in lane.segments]:
-            # What was asked for and not answered happened, or it did not: the model follows, once.
+            # Finds out whether an unanswered change took effect, and updates the model once.
             wrong = self.differences(connection, segment)
             if wrong and segment.asked:
                 segment.asked()
                 wrong = self.differences(connection, segment)
             if segment.gone is None:
-                segment.gone = False  # it is there still
+                segment.gone = False  # the segment still exists
             segment.asked = None
             if wrong:
                 raise AssertionError(f"{segment.name}: {wrong}")
@@ -158,7 +158,7 @@ class Changes(Worker):
 
     @staticmethod
     def differences(connection, segment):
-        followed = segment.followed  # before the question: others go on meanwhile
+        followed = segment.followed  # read it first, because other threads advance it
         info = connection.info(segment.name)
         if (info is None) != (segment.gone is True):
             return "it is gone" if info is None else "it is there again"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Events that say who wrote them and which one of his they are, and the judgement of those that came back."""
+"""Events that carry their writer and sequence number, and the checker for the events that are read back."""
 
 import random
 import struct
@@ -7,7 +7,7 @@ import struct
 HEAD = struct.Struct(">iiIQ")  # event header, writer, sequence number
 FILLER = random.Random(0).randbytes((8 << 20) + (1 << 16))
 LARGEST = 8 << 20  # of a payload
-# What must never be stored: an append whose condition does not hold.
+# Marks an append whose condition does not hold. The store must never keep it.
 POISON = 0
 
 
@@ -18,7 +18,7 @@ def event(writer, sequence, size):
 
 
 class Verdict:
-    """What is wrong with the events of all writers."""
+    """The problems found in the events of all writers."""
 
     def __init__(self):
         self.lost = self.doubled = self.reordered = self.damaged = 0
@@ -35,7 +35,7 @@ class Parser:
 
     def __init__(self, verdict, last=None):
         self.verdict = verdict
-        self.last = dict(last or {})  # writer -> sequence number of his newest event
+        self.last = dict(last or {})  # writer -> sequence number of its newest event
         self.missing = set()
         self.rest = b""
         self.events = 0

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the load expects to find: chains of segments, and where the server is that has them."""
+"""The load's model: chains of segments, and the address of their server."""
 
 import threading
 
@@ -13,17 +13,17 @@ class Over(Exception):
 
 
 class Segment:
-    """What was answered about one segment. Written by the thread of the changes, except where said."""
+    """The acknowledged state of one segment. The thread that makes changes writes it, except where noted."""
 
     def __init__(self, name):
         self.name = name
-        self.sealed_at = None  # its length then; -1: not known yet
+        self.sealed_at = None  # its length when sealed; -1: not known yet
         self.start = 0
         self.start_asked = 0  # a truncation that may have happened
         self.attributes = {}
         self.asked = None  # makes the change that was asked for and not answered
         self.gone = False  # None: perhaps
-        # By the follower:
+        # The follower writes these:
         self.checksums = []  # of each whole block
         self.boundaries = [(0, {})]  # (an event begins here, the newest event of each writer before it)
         self.followed = 0
@@ -31,7 +31,7 @@ class Segment:
 
 
 class Lane:
-    """A chain of segments: when the last one is sealed, its writers go on in the next."""
+    """A chain of segments. When the last one is sealed, its writers continue in the next."""
 
     def __init__(self, number):
         self.number = number
@@ -40,7 +40,7 @@ class Lane:
         self.writers = []
 
     def present(self):
-        """The segments that are not deleted, or not long ago."""
+        """Returns the segments that exist or were deleted recently."""
         return [segment for segment in self.segments if segment.gone is not True]
 
     def successor(self):
@@ -51,7 +51,7 @@ class Lane:
 
 
 class Site:
-    """Where the server is. Threads that lose it wait here until there is one again."""
+    """The server's address. Threads that lose their connection wait here until the server is back."""
 
     def __init__(self):
         self.condition = threading.Condition()
@@ -109,7 +109,7 @@ class Worker(threading.Thread):
             except TimeoutError as slow:
                 return self.site.fail(AssertionError(f"{self.name}: no answer: {slow}"))
             except OSError:
-                # Killed; a server that is up and refuses everybody would be noticed by whoever waits for progress.
+                # The server was killed. If it runs but refuses connections, the wait for progress fails instead.
                 self.site.stopping.wait(0.001)
             except Exception as failure:  # pylint: disable=broad-except
                 return self.site.fail(AssertionError(f"{self.name}: {type(failure).__name__}: {failure}"))

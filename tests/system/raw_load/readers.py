@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Readers at the tail, readers of old bytes, and the comparison of what they got."""
+"""Readers at the tail and readers of old bytes, which compare their results."""
 
 import zlib
 
@@ -28,7 +28,7 @@ class Follower(Worker):
             except Refused as refused:
                 if refused.kind != SEGMENT_IS_SEALED:
                     raise
-                continue  # while it waited at the tail; there is nothing more, or there is
+                continue  # the read waited at the tail; try again
             if end and not data:
                 self.end_segment(segment)
                 continue
@@ -77,7 +77,7 @@ class CatchUpReader(Worker):
             try:
                 data = connection.read_all(segment.name, BLOCK, block * BLOCK)
             except Refused as refused:
-                # Meanwhile, perhaps.
+                # The segment may have been deleted or truncated in the meantime.
                 if refused.kind == NO_SUCH_SEGMENT and segment.gone is not False:
                     continue
                 if refused.kind == SEGMENT_IS_TRUNCATED and segment.start_asked > block * BLOCK:
@@ -89,7 +89,7 @@ class CatchUpReader(Worker):
 
 
 def read_again(connection, segment, verdict):
-    """Reads and judges all that there is of a segment that was followed to its end. How many events that is."""
+    """Reads and checks the remaining bytes of a segment that was followed to its end. Returns the number of events."""
     start = segment.start
     last = next((last for at, last in segment.boundaries if at == start), None)
     if last is None:
@@ -101,7 +101,7 @@ def read_again(connection, segment, verdict):
     while not end:
         data, end = connection.read(segment.name, at)
         parser.feed(data)
-        skipped = max(0, first_block - at)  # what is left of a block that was cut
+        skipped = max(0, first_block - at)  # the rest of a truncated block
         block += data[skipped:]
         at += len(data)
         while len(block) >= BLOCK:

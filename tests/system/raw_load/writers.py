@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Writers that are told again and again which of their events are stored, and go on behind those."""
+"""Writers that learn after each reconnect which of their events are stored, and continue from there."""
 
 import collections
 import struct
@@ -34,7 +34,7 @@ class Writer:
         self.lane = lane
         self.chance = chance
         self.epoch = 0
-        self.floor = 0  # what earlier segments have
+        self.floor = 0  # the last event in earlier segments
         self.made = 0
         self.acknowledged = 0
         self.waiting = collections.deque()  # blocks that are not acknowledged
@@ -83,7 +83,7 @@ class Writer:
             raise AssertionError(f"writer {self.number}: {number} was acknowledged before it was sent")
 
     def take(self, stored):
-        """Forgets what is stored; how many blocks that is."""
+        """Drops the stored blocks from the queue, and returns their number."""
         taken = 0
         while self.waiting and self.waiting[0].last <= stored:
             self.acknowledged = self.waiting.popleft().last
@@ -103,7 +103,7 @@ class Writer:
 
 
 class Sender(Worker):
-    """Several writers on one connection, each with many blocks under way."""
+    """Several writers on one connection, each with many blocks in flight."""
 
     def __init__(self, site, name, writers):
         super().__init__(site, name)
@@ -148,7 +148,7 @@ class Sender(Worker):
 
 
 class ConditionalWriter(Worker):
-    """The only writer of its lane. It appends at the segment's end, and now and then at a wrong offset."""
+    """The only writer of its lane. It appends at the segment's end, and occasionally at a wrong offset."""
 
     def __init__(self, site, number, lane, chance):
         super().__init__(site, f"conditional writer {number}")
@@ -157,7 +157,7 @@ class ConditionalWriter(Worker):
         self.lane = lane
         self.chance = chance
         self.epoch = 0
-        self.event_number = 0  # of each attempt; `acknowledged` numbers what is stored
+        self.event_number = 0  # counts attempts; `acknowledged` counts stored events
         self.stored_number = NONE  # of the newest that is stored in this segment
         self.acknowledged = 0
         self.length = 0

@@ -240,7 +240,7 @@ Task<void> LedgersWorkload::check_entries(ProcessPtr process, log::Index end) {
         const auto size = sizes_.find(value);
         if (size == sizes_.end() || *body != body_of(value, size->second))
             co_return violation(*process, "entry " + to_string(index) + " has bytes that nobody wrote");
-        if (process->replaced_at) co_return;  // what it sees may be out of date
+        if (process->replaced_at) co_return;  // a replaced owner's view may be stale
         const auto [seen, is_new] = history_.try_emplace(index, Seen{.value = value});
         if (is_new) ++counts_.survived_unanswered;
         if (seen->second.value != value)

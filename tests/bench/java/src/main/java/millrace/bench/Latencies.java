@@ -4,7 +4,7 @@ package millrace.bench;
 import java.util.Arrays;
 import java.util.Locale;
 
-/** So many times, added in nanoseconds and shown in microseconds. */
+/** A fixed number of latencies, recorded in nanoseconds and shown in microseconds. */
 final class Latencies {
     private final long[] nanoseconds;
     private int count = 0;

@@ -56,7 +56,7 @@ public final class Main {
             }
         }
         System.out.println(report);
-        System.exit(0);  // threads of the client would go on for a while
+        System.exit(0);  // the client's threads would delay the exit
     }
 
     /** User and system time of this process. */

@@ -5,7 +5,7 @@ import io.pravega.client.stream.EventStreamWriter;
 import java.util.Locale;
 import java.util.concurrent.CompletableFuture;
 
-/** As many events as the writer takes, until all are acknowledged. */
+/** Writes as fast as the writer accepts events, and waits until all are acknowledged. */
 final class Rate {
     private Rate() {}
 
@@ -16,7 +16,7 @@ final class Rate {
         long begin = System.nanoTime();
         for (int i = 0; i < events; ++i) last = writer.writeEvent(event);
         writer.flush();
-        last.join();  // one segment: with the last all are acknowledged
+        last.join();  // there is one segment, so the last event is acknowledged last
         double seconds = (System.nanoTime() - begin) / 1e9;
         return String.format(Locale.ROOT, "{\"events\": %d, \"seconds\": %.6f, \"events_per_second\": %.1f, \"client_cpu_seconds\": %.3f}",
                 events, seconds, events / seconds, Main.cpuSeconds() - cpu);

@@ -13,7 +13,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Map;
 
-/** Segments read one by one, of a stream that was scaled and truncated. */
+/** Reads a scaled and truncated stream one segment at a time. */
 final class Batches implements Case {
     @Override
     public void run(Cluster cluster, History history, int events) throws Exception {
@@ -35,7 +35,7 @@ final class Batches implements Case {
             Check.equal((long) events, readAll(batch, history, stream, "third", inside, StreamCut.UNBOUNDED), "from the second cut on");
 
             List<SegmentRange> before = ranges(batch, stream, StreamCut.UNBOUNDED, StreamCut.UNBOUNDED);
-            // Two segments go, and of three the first half.
+            // The truncation removes two segments, and the first half of three others.
             for (long segment : new long[] {0, 1}) history.truncation(name, segment);
             inside.asImpl().getPositions().forEach((segment, offset) -> history.truncation(name, segment.getSegmentId(), offset));
             Check.that(cluster.streams.truncateStream(cluster.scope, "batch", inside), "the stream is truncated");
@@ -50,7 +50,7 @@ final class Batches implements Case {
         }
     }
 
-    /** Returns where the stream ends behind them. */
+    /** Returns the stream's tail after these events. */
     private static StreamCut write(Cluster cluster, Writer writer, int events) {
         for (int i = 0; i < events; ++i) writer.write("key-" + i % 17, 100);
         writer.flush();

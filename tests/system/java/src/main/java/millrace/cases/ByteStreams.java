@@ -9,7 +9,7 @@ import java.io.IOException;
 import java.util.Arrays;
 import java.util.Random;
 
-/** Bytes without events: written, sought, truncated, sealed. In the history each piece that is written is an event. */
+/** Writes, seeks, truncates and seals a byte stream. The history records each write as an event. */
 final class ByteStreams implements Case {
     private static final int PIECE = 99_991;
 
@@ -56,7 +56,7 @@ final class ByteStreams implements Case {
         return new Event("writer", "bytes", at / PIECE + 1, Arrays.copyOfRange(bytes, at, Math.min(at + PIECE, bytes.length)));
     }
 
-    /** Not readNBytes(): at its end that asks for no bytes, and this client waits for some. */
+    /** readNBytes() ends with a read of zero bytes, on which this client blocks. */
     private static byte[] read(ByteStreamReader reader, int count) throws IOException {
         byte[] bytes = new byte[count];
         for (int at = 0; at < count;) {

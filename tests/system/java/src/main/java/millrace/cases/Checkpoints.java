@@ -7,13 +7,14 @@ import io.pravega.client.stream.ReinitializationRequiredException;
 import io.pravega.client.stream.Stream;
 import io.pravega.client.stream.StreamCut;
 
-/** Checkpoints that the application and the group itself begin, going back to one and to a cut, and cuts as bounds. */
+/** Manual and automatic checkpoints, resets to a checkpoint and to a cut, and cuts as bounds. */
 final class Checkpoints implements Case {
     @Override
     public void run(Cluster cluster, History history, int events) throws Exception {
         Stream stream = cluster.create("checked", 3);
         String name = Cluster.nameOf(stream);
-        // A reader that has more to read is past it before it hears of a checkpoint; so there is no more.
+        // A reader with more events to read would overrun the checkpoint, so the case writes only up to each
+        // checkpoint.
         long atMiddle = events / 2;
         long atLate = events * 3L / 4;
         Checkpoint middle;
@@ -32,7 +33,8 @@ final class Checkpoints implements Case {
         StreamCut half = cutOf(middle, stream);
         StreamCut threeQuarters = cutOf(late, stream);
 
-        // What lies before a cut, between two, and behind one: together everything, each within its bounds.
+        // Reads before a cut, between two cuts and after a cut. Together the groups get every event, each within its
+        // bounds.
         Check.equal(atMiddle, bounded(cluster, history, "before", ReaderGroupConfig.builder().stream(stream, StreamCut.UNBOUNDED, half)),
                 "events up to a cut");
         Check.equal(atLate - atMiddle, bounded(cluster, history, "between", ReaderGroupConfig.builder().stream(stream, half, threeQuarters)),
@@ -49,7 +51,7 @@ final class Checkpoints implements Case {
             Check.equal(0L, group.unreadBytes(reader), "unread bytes");
         }
 
-        // Back to a checkpoint, and to a cut: what was read is read once more, by other lives of the reader.
+        // Resets to a checkpoint and then to a cut. Each time, a new reader gets the events again.
         try (Group group = new Group(cluster, history, "again", ReaderGroupConfig.builder().stream(stream).build())) {
             try (Group.Reader reader = group.new Reader("again-1")) {
                 reader.readUntil(events);
@@ -98,7 +100,7 @@ final class Checkpoints implements Case {
         }
     }
 
-    /** Whoever reads is told, and has to begin anew. */
+    /** A reset makes each running reader fail, and the application must create a new one. */
     private static void reset(Group group, Group.Reader reader, ReaderGroupConfig to) {
         group.group.resetReaderGroup(to);
         Check.fails(ReinitializationRequiredException.class, "reading on after a reset", () -> {

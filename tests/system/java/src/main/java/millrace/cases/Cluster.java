@@ -21,7 +21,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.stream.Collectors;
 
-/** The server under test, seen through the client; and a scope of one case's own in it. */
+/** The server under test, accessed through the client, with a separate scope for each case. */
 final class Cluster implements AutoCloseable {
     final String scope;
     final ClientConfig config;
@@ -66,7 +66,7 @@ final class Cluster implements AutoCloseable {
         return streams.fetchStreamInfo(scope, stream.getStreamName()).join().getTailStreamCut();
     }
 
-    /** The name that a history has. */
+    /** The stream's name in a history. */
     static String nameOf(Stream stream) {
         return stream.getScopedName();
     }

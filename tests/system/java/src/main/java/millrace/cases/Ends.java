@@ -31,7 +31,7 @@ final class Ends implements Case {
             history.readToEnd("group", group.name, Cluster.nameOf(sealed));
             history.readToEnd("group", group.name, Cluster.nameOf(open));
         }
-        // Alone, its end is told; at a checkpoint.
+        // A group that reads only the sealed stream reports its end, at the next checkpoint.
         try (Group group = new Group(cluster, history, "alone",
                 ReaderGroupConfig.builder().stream(sealed).automaticCheckpointIntervalMillis(1000).build());
              Group.Reader reader = group.new Reader("alone-1")) {

@@ -7,15 +7,17 @@ import java.util.Random;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** An event that says who wrote it, and whose bytes follow from that: "WRITER KEY SEQ " and a filler of any size. */
+/**
+ * An event that names its writer, so that a reader can verify its bytes: "WRITER KEY SEQ " and a filler of any size.
+ */
 record Event(String writer, String key, long seq, byte[] bytes) {
     private static final Pattern HEAD = Pattern.compile("(\\S+) (\\S+) (\\d+) ");
     private static final int HEAD_MAX = 256;
 
-    /** Large enough for what an event says of itself. */
+    /** Large enough to hold an event's writer, key and sequence number. */
     static final int SELF_EVIDENT = 64;
 
-    /** At least as large as what it says of itself. */
+    /** Grows the event if `size` is too small for its writer, key and sequence number. */
     static Event of(String writer, String key, long seq, int size) {
         byte[] head = (writer + " " + key + " " + seq + " ").getBytes(StandardCharsets.US_ASCII);
         byte[] bytes = new byte[Math.max(size, head.length)];
@@ -24,7 +26,7 @@ record Event(String writer, String key, long seq, byte[] bytes) {
         return new Event(writer, key, seq, bytes);
     }
 
-    /** Of any size from 1 byte on: says nothing of itself, so that whoever reads it must know it by its place. */
+    /** An event of any size from 1 byte, without writer, key or number. A reader identifies it by its position. */
     static Event bare(String writer, String key, long seq, int size) {
         byte[] bytes = new byte[size];
         new Random(seq).nextBytes(bytes);

@@ -58,7 +58,7 @@ final class Group implements AutoCloseable {
         return read.get();
     }
 
-    /** One life of a reader. */
+    /** A reader, from its creation until it closes or dies. */
     final class Reader implements AutoCloseable {
         final String id;
         private final EventStreamReader<ByteBuffer> reader;
@@ -71,7 +71,9 @@ final class Group implements AutoCloseable {
             this(id, name);
         }
 
-        /** `era`: the group's name in the history. One that was reset gives everything once more. */
+        /**
+         * `era` is the group's name in the history. It changes at a reset, because the group then repeats its events.
+         */
         Reader(String id, String era) {
             this.id = id;
             history.reader(id, era);
@@ -96,17 +98,19 @@ final class Group implements AutoCloseable {
             return reader.getCurrentTimeWindow(stream);
         }
 
-        /** Events that this one has read. */
+        /** The number of events that this reader has read. */
         long own() {
             return own;
         }
 
-        /** Until the group has read so many events. */
+        /** Reads until the group has read `total` events. */
         void readUntil(long total) {
             while (read.get() < total) next();
         }
 
-        /** Up to a cut that is the group's end. This client tells nobody when it is there. */
+        /**
+         * Reads up to the group's end cut. The client does not report that end, so this waits for several empty reads.
+         */
         void readToBound() {
             for (int quiet = 0; quiet < 3;) {
                 EventRead<ByteBuffer> next = next();
@@ -130,18 +134,18 @@ final class Group implements AutoCloseable {
         }
     }
 
-    /** Behind a checkpoint that is taken now: the group counts from its last one. */
+    /** Takes a checkpoint first, because the group counts unread bytes from its last checkpoint. */
     long unreadBytes(Reader reader) {
         CompletableFuture<Checkpoint> checkpoint;
         do {
             checkpoint = group.initiateCheckpoint("count-" + ++counts, cluster.executor);
             while (!checkpoint.isDone()) reader.next();
-            // One that the group takes itself may come in between, and then nobody is told of ours.
+            // An automatic checkpoint may overtake this one, which the reader then never sees.
         } while (checkpoint.isCompletedExceptionally());
         return group.getMetrics().unreadBytes();
     }
 
-    /** With so many readers side by side, until the group has read so many events. */
+    /** Runs several readers concurrently, until the group has read the given number of events. */
     void readUntil(String prefix, int readers, long total) throws Exception {
         List<Callable<Void>> lives = new ArrayList<>();
         for (int i = 0; i < readers; ++i) {

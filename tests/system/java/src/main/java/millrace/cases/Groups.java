@@ -37,19 +37,19 @@ final class Groups implements Case {
             balance(group, first, second);
             first.close();
             Check.equal(Set.of("second"), group.group.getOnlineReaders(), "readers after one left");
-            // It has them all again: nothing of the first's segments is left to nobody.
+            // The second reader must take over all segments of the first.
             while (!segments(group).equals(Map.of("second", SEGMENTS))) second.next();
 
             Group.Reader dies = group.new Reader("dies");
             balance(group, second, dies);
-            // It is not closed; somebody who knows says where it was.
+            // The reader dies without closing. The application reports its last position.
             history.readerCrash(dies.id);
             group.group.readerOffline(dies.id, dies.position);
             Check.equal(Set.of("second"), group.group.getOnlineReaders(), "readers after one died");
 
             Group.Reader vanishes = group.new Reader("vanishes");
             balance(group, second, vanishes);
-            // Where it was nobody knows: what it read since its segments' last checkpoint comes again.
+            // This reader's position is unknown, so the events since the last checkpoint are repeated.
             history.readerCrash(vanishes.id);
             group.group.readerOffline(vanishes.id, null);
             while (group.unreadBytes(second) > 0) continue;
@@ -60,7 +60,7 @@ final class Groups implements Case {
         history.floor("acked", events);
     }
 
-    /** Until the one that came has a fair share of the segments, and has read of it. */
+    /** Waits until the new reader has a fair share of the segments, and has read from them. */
     private static void balance(Group group, Group.Reader there, Group.Reader came) {
         while (came.own() == 0 || segments(group).getOrDefault(came.id, 0) < SEGMENTS / 2) {
             there.next();

@@ -10,14 +10,17 @@ import io.pravega.client.stream.Stream;
 import io.pravega.client.stream.impl.ByteBufferSerializer;
 import java.nio.ByteBuffer;
 
-/** A group whose only reader is a process of its own and is killed, and the reader that comes after it. */
+/** The only reader of a group runs in its own process and is killed. A new reader takes over. */
 final class Heirs {
     private static final String GROUP = "heirs";
     private static final String DEAD = "dies";
 
     private Heirs() {}
 
-    /** Writes, and inherits when its input ends: by then the other is dead. A line "running" tells that it may begin. */
+    /**
+     * Writes, and takes over when stdin ends, by which time the other reader is dead. Prints "running" when that reader
+     * may start.
+     */
     static final class Inherits implements Case {
         @Override
         public void run(Cluster cluster, History history, int events) throws Exception {
@@ -42,7 +45,7 @@ final class Heirs {
         }
     }
 
-    /** Reads a half, says so in a line "read", and waits with its segments for whoever kills it. */
+    /** Reads half of the events, prints "read", and holds its segments until it is killed. */
     static final class Dies implements Case {
         @Override
         public void run(Cluster cluster, History history, int events) throws Exception {

@@ -21,7 +21,7 @@ final class History implements AutoCloseable {
         record("write stream=" + stream + fields(event) + " outcome=" + outcome);
     }
 
-    /** One life of a reader; of a group unless that is null. */
+    /** Records a new reader. `group` is null for a reader without a group. */
     void reader(String reader, String group) {
         record("reader reader=" + reader + (group == null ? "" : " group=" + group));
     }

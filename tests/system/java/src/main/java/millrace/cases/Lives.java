@@ -32,7 +32,7 @@ final class Lives implements Case {
         return found;
     }
 
-    /** A call for each of many streams, some of them at once. */
+    /** Runs a call for each of many streams, several at a time. */
     private static void each(Set<String> names, String what, Function<String, CompletableFuture<Boolean>> call) {
         List<String> left = new ArrayList<>(names);
         while (!left.isEmpty()) {
@@ -117,7 +117,7 @@ final class Lives implements Case {
         Check.that(!cluster.streams.checkStreamExists(scope, "one"), "it is gone");
         for (long segment = 0; segment < 3; ++segment) history.truncation(Cluster.nameOf(one), segment);
 
-        // Its segments have other ids, so that nobody takes them for the old ones.
+        // The new stream's segments have new ids, so that clients cannot confuse them with the old ones.
         Check.that(cluster.streams.createStream(scope, "one", config), "made again under the same name");
         Check.that(cluster.segments(one).stream().allMatch(id -> (id & 0xffffffffL) >= 3), "numbers go on: %s", cluster.segments(one));
         write(cluster, history, one, "second-life", events);

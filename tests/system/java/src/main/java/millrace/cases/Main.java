@@ -56,6 +56,6 @@ public final class Main {
             code = 1;
         }
         ProcessHandle.current().children().forEach(ProcessHandle::destroyForcibly);
-        System.exit(code);  // threads of a client that failed would go on
+        System.exit(code);  // a failed client's threads would block the exit
     }
 }

@@ -11,7 +11,7 @@ import io.pravega.client.stream.impl.UTF8StringSerializer;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 
-/** Lines that another client writes or reads: "KEY TEXT", in the scope "interop", which is there. */
+/** Exchanges lines "KEY TEXT" with another client, in the existing scope "interop". */
 final class Others {
     private static final String SCOPE = "interop";
 
@@ -31,7 +31,7 @@ final class Others {
         }
     }
 
-    /** So many events of the stream become lines of its output, with their segments before them. */
+    /** Prints the given number of events as lines, each prefixed with its segment. */
     static final class Reads implements Case {
         @Override
         public void run(Cluster cluster, History history, int events) throws Exception {

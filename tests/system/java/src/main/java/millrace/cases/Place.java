@@ -7,7 +7,9 @@ import io.pravega.client.stream.EventPointer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** A place in a segment: what an event's pointer or a revision says of itself as text, since it says it in no other way. */
+/**
+ * A position in a segment, parsed from the text of an event pointer or a revision. The client offers no other access.
+ */
 record Place(Segment segment, long offset) {
     private static final Pattern TEXT = Pattern.compile("(.+):(\\d+)[-:](\\d+)");
 

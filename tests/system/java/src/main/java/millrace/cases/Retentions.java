@@ -14,7 +14,7 @@ import io.pravega.client.stream.impl.ByteBufferSerializer;
 import java.nio.ByteBuffer;
 import java.util.Map;
 
-/** A stream with a retention policy whose events stay until the groups that want so have read them. */
+/** Retention keeps a stream's events until all subscribing groups have read them. */
 final class Retentions implements Case {
     private static final int EVENT_BYTES = 1000;
 
@@ -31,7 +31,7 @@ final class Retentions implements Case {
                  Group.Reader reader = group.new Reader("automatic-1")) {
                 writeUntilTruncated(cluster, free, writer, other);
                 Check.equal(0L, head(cluster, kept), "the head while nothing was read");
-                // Every event comes, and then the first may go.
+                // The reader gets every event, and only then may retention remove the oldest.
                 while (head(cluster, kept) == 0) {
                     writeSome(writer);
                     reader.readUntil(writer.written());
@@ -78,7 +78,7 @@ final class Retentions implements Case {
         writer.flush();
     }
 
-    /** Both streams get the same, until one that no group wants to stay has lost as much twice. */
+    /** Writes the same events to both streams, until the one without subscribers has been truncated twice. */
     private static void writeUntilTruncated(Cluster cluster, Stream free, Writer writer, EventStreamWriter<ByteBuffer> other)
             throws Exception {
         for (int times = 0; times < 2; ++times) {

@@ -29,7 +29,7 @@ import java.util.concurrent.TimeUnit;
 final class Revisions implements Case {
     private static final int CLIENTS = 3;
     private static final int PATIENCE_S = 60;
-    /** Of an event in its segment. */
+    /** The size of an event's header in its segment. */
     private static final int HEADER = 8;
 
     /** How often each client has counted. */
@@ -45,7 +45,7 @@ final class Revisions implements Case {
         }
     }
 
-    /** The first state, or what all before comes to. */
+    /** The initial state, or the sum of all earlier updates. */
     record Start(long sum) implements InitialUpdate<Counts>, Serializable {
         @Override
         public Counts create(String name, Revision revision) {
@@ -118,7 +118,10 @@ final class Revisions implements Case {
         threads.shutdown();
     }
 
-    /** All write at the one end that they have seen: in each round one of them does, and what the others wrote is nowhere. */
+    /**
+     * All clients write conditionally at the same revision. In each round one succeeds, and the other writes are not
+     * stored.
+     */
     private static void race(Cluster cluster, History history, SynchronizerClientFactory factory, int rounds) throws Exception {
         String name = Cluster.nameOf(cluster.create("race", 1));
         SynchronizerConfig config = SynchronizerConfig.builder().build();

@@ -12,7 +12,7 @@ final class Scales implements Case {
     public void run(Cluster cluster, History history, int events) throws Exception {
         Stream stream = cluster.create("scaled", 1);
         try (Group group = new Group(cluster, history, "scaled",
-                // Successors of a segment that was read to its end are looked for at checkpoints only.
+                // A reader looks for the successors of a finished segment only at checkpoints.
                 ReaderGroupConfig.builder().stream(stream).groupRefreshTimeMillis(1000).automaticCheckpointIntervalMillis(1000).build())) {
             Thread reading = new Thread(() -> {
                 try {

@@ -24,7 +24,7 @@ final class Survivors implements Case {
             threads[i] = start(() -> {
                 for (long n = 0; !stop; ++n) {
                     writer.write("key-" + n % 41, 200);
-                    // So many a second that a run of minutes stays small.
+                    // Limit the rate, so that a run of several minutes stays small.
                     if (n % 20 == 19) Thread.sleep(20);
                 }
                 writer.flush();

@@ -8,7 +8,7 @@ import io.pravega.client.stream.TruncatedDataException;
 import java.util.Set;
 import java.util.TreeSet;
 
-/** A stream that loses its beginning under a reader. */
+/** Truncates a stream while a reader reads it. */
 final class Truncations implements Case {
     private static final int KEYS = 11;
 
@@ -34,7 +34,8 @@ final class Truncations implements Case {
             cut.asImpl().getPositions().forEach(
                     (segment, offset) -> history.truncation(Cluster.nameOf(stream), segment.getSegmentId(), offset));
             Check.equal(cut, cluster.streams.fetchStreamInfo(cluster.scope, "truncated").join().getHeadStreamCut(), "the new head");
-            // What it had fetched before may still come; then it is told of the gap in each segment, and goes on behind it.
+            // The reader may still return prefetched events. Then it reports the gap in each segment, and continues
+            // after it.
             Set<String> behind = new TreeSet<>();
             int told = 0;
             while (behind.size() < events) {

@@ -37,7 +37,7 @@ final class Writer implements AutoCloseable {
         settle(event, writer.writeEvent(key, event.buffer()));
     }
 
-    /** Writes one event for each of so many keys, and flushes. */
+    /** Writes one event for each of `keys` keys, and flushes. */
     void writeRound(int keys) {
         for (int i = 0; i < keys; ++i) write("key-" + i, 100);
         flush();
@@ -47,13 +47,13 @@ final class Writer implements AutoCloseable {
         writer.noteTime(time);
     }
 
-    /** All of them have one key, and are known by their order. */
+    /** These events share one key, and the reader identifies them by their order. */
     void writeBare(int size) {
         Event event = Event.bare(name, name, last.merge(name, 1L, Long::sum), size);
         settle(event, writer.writeEvent(name, event.buffer()));
     }
 
-    /** Goes to any segment: in the history each has a key of its own, since nothing orders them. */
+    /** The event goes to any segment. Such events have no order, so the history gives each its own key. */
     void writeUnkeyed(int size) {
         Event event = Event.of(name, "unkeyed-" + written, 1, size);
         settle(event, writer.writeEvent(event.buffer()));
@@ -78,7 +78,7 @@ final class Writer implements AutoCloseable {
 
     void flush() {
         writer.flush();
-        // What is acknowledged is told to us a moment later.
+        // The futures of acknowledged events complete a moment after the flush.
         unsettled.forEach(CompletableFuture::join);
         unsettled.clear();
         Check.equal(written, acknowledged.get(), "acknowledged after flush()");

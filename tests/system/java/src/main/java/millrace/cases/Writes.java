@@ -28,14 +28,14 @@ final class Writes implements Case {
              Writer other = new Writer(cluster, history, stream, "other");
              Writer bare = new Writer(cluster, history, small, "bare")) {
             for (int i = 0; i < events; ++i) {
-                // As many of each power of two.
+                // The sizes are spread evenly over the powers of two.
                 int size = (int) Math.exp(random.nextDouble() * Math.log(SIZE_MAX + 1));
                 if (size < Event.SELF_EVIDENT) bare.writeBare(size);
                 else if (i % 4 == 3) unkeyed.writeUnkeyed(size);
                 else keyed.write("key-" + random.nextInt(KEYS), size);
                 if (i % Math.max(1, events / LARGE_EVENTS) == 0) keyed.write("key-" + random.nextInt(KEYS), LARGE);
                 if (i % 1000 == 0) {
-                    // In turn: what the first has flushed comes before what the second writes.
+                    // The writers take turns, so the first writer's flushed events precede those of the second.
                     for (Writer writer : new Writer[] {keyed, other}) {
                         writer.write("shared", 20);
                         writer.flush();
