@@ -39,8 +39,8 @@ struct AdminArguments {
 };
 
 // A running store changes its files during the inspection, so apparent damage is checked again.
-constexpr int kLooks = 5;
-constexpr std::chrono::milliseconds kBetweenLooks{300};
+constexpr int kChecksMax = 5;
+constexpr std::chrono::milliseconds kPauseBetweenChecks{300};
 
 Task<Result<ReaderLock>> exclude(Runtime runtime, StorePlace place) {
     // First report a path that is not a data directory.
@@ -51,8 +51,8 @@ Task<Result<ReaderLock>> exclude(Runtime runtime, StorePlace place) {
 
 Task<Result<std::unique_ptr<StoreView>>> open_view(Runtime runtime, StorePlace place, bool running) {
     auto view = co_await StoreView::open(runtime, place);
-    for (int look = 2; running && look <= kLooks && !(view && (*view)->whole()); ++look) {
-        co_await sleep_for(runtime.clock, kBetweenLooks);
+    for (int look = 2; running && look <= kChecksMax && !(view && (*view)->whole()); ++look) {
+        co_await sleep_for(runtime.clock, kPauseBetweenChecks);
         auto other = co_await StoreView::open(runtime, place);
         if (!view)
             view = std::move(other);
@@ -162,7 +162,7 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
         for (const storage::ObjectName& name : names) {
             const container::ObjectId object{name.epoch, name.sequence};
             const auto* known = container->objects().find(object);
-            const auto looked = co_await inspect::look_at_object(view.storage(), name);
+            const auto looked = co_await inspect::inspect_object(view.storage(), name);
             // A running store may have removed the object meanwhile.
             if (!looked && looked.error().is(ErrorCode::kNotFound)) continue;
             if (!looked) {
@@ -230,11 +230,11 @@ Task<int> show_journal(Runtime runtime, const CommandLine& line, const AdminArgu
         };
     }
     std::optional<Result<std::vector<log::JournalFileInfo>>> files;
-    for (int look = 1; look <= kLooks; ++look) {
+    for (int look = 1; look <= kChecksMax; ++look) {
         batches.clear_rows();
         files = co_await log::list_journal_files(runtime, arguments.place.journal(), visit);
         if (*files || exclusion->server().empty()) break;
-        co_await sleep_for(runtime.clock, kBetweenLooks);
+        co_await sleep_for(runtime.clock, kPauseBetweenChecks);
     }
     if (!*files) co_return fail(line, files->error());
     if (arguments.batches) co_return batches.print(line) ? kDone : kFailed;
@@ -258,12 +258,12 @@ void keep_common(std::vector<std::string>& damage, const std::vector<std::string
 constexpr std::string_view kMetadata = "metadata store: ";
 
 // Verifies the stream metadata, and stops at the first error. A segment store that runs alone has no metadata.
-Task<inspect::VerifyReport> look_at_metadata(Runtime runtime, std::string directory) {
+Task<inspect::VerifyReport> verify_metadata(Runtime runtime, std::string directory) {
     inspect::VerifyReport report;
     const auto note = [&report](const Error& error) { report.add(error, kMetadata); };
     if (const auto names = co_await runtime.disk.list(directory); !names) {
         if (names.error().is(ErrorCode::kNotFound)) {
-            report.looked_at_all = true;
+            report.checked_all = true;
             report.remarks.push_back(
                 "no metadata store found; that is normal for 'millrace segmentstore --standalone'");
         } else {
@@ -279,7 +279,7 @@ Task<inspect::VerifyReport> look_at_metadata(Runtime runtime, std::string direct
         co_return report;
     }
     const auto verified = co_await (*store)->verify();
-    report.looked_at_all = verified.ok();
+    report.checked_all = verified.ok();
     if (!verified) note(verified.error());
     co_await (*store)->close();
     co_return report;
@@ -287,14 +287,14 @@ Task<inspect::VerifyReport> look_at_metadata(Runtime runtime, std::string direct
 
 // For a running store, reports only the damage that every pass finds.
 template <class Look>
-Task<inspect::VerifyReport> look_until_sure(Runtime runtime, bool running, Look look) {
+Task<inspect::VerifyReport> verify_with_retries(Runtime runtime, bool running, Look look) {
     inspect::VerifyReport report = co_await look();
-    for (int looks = 2; running && !report.clean() && looks <= kLooks; ++looks) {
-        co_await sleep_for(runtime.clock, kBetweenLooks);
+    for (int looks = 2; running && !report.clean() && looks <= kChecksMax; ++looks) {
+        co_await sleep_for(runtime.clock, kPauseBetweenChecks);
         inspect::VerifyReport again = co_await look();
         // An incomplete pass does not disprove earlier findings.
-        if (report.looked_at_all && !again.looked_at_all) continue;
-        if (report.looked_at_all) keep_common(again.damage, report.damage);
+        if (report.checked_all && !again.checked_all) continue;
+        if (report.checked_all) keep_common(again.damage, report.damage);
         report = std::move(again);
     }
     co_return report;
@@ -310,9 +310,9 @@ Task<int> verify(Runtime runtime, const CommandLine& line, const AdminArguments&
     }
     const bool running = exclusion && !exclusion->server().empty();
     inspect::VerifyReport report =
-        co_await look_until_sure(runtime, running, [&] { return inspect::verify(runtime, place); });
-    report.append(co_await look_until_sure(
-        runtime, running, [&] { return look_at_metadata(runtime, place.data_directory + "/metadata"); }));
+        co_await verify_with_retries(runtime, running, [&] { return inspect::verify(runtime, place); });
+    report.append(co_await verify_with_retries(
+        runtime, running, [&] { return verify_metadata(runtime, place.data_directory + "/metadata"); }));
     if (running) {
         report.remarks.push_back("a server is running on it (" + exclusion->server() +
                                  "): files created or removed during the check were skipped");

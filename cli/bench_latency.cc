@@ -31,7 +31,7 @@ public:
                 ++sent_;
                 busy_[writer] = true;
             }
-            send_and_go_on(writer);
+            send_and_continue(writer);
         }
         return wait_for_all();
     }
@@ -73,7 +73,7 @@ private:
     }
 
     // The caller has counted the event in sent_.
-    void send_and_go_on(std::size_t writer) {
+    void send_and_continue(std::size_t writer) {
         const std::int64_t from = now_ns();
         const auto written = write(writer, writer, [this, writer, from](const Result<void>& result) {
             {
@@ -86,7 +86,7 @@ private:
                 }
                 ++sent_;
             }
-            send_and_go_on(writer);
+            send_and_continue(writer);
         });
         if (!written) {
             const std::lock_guard lock{mutex_};

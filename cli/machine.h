@@ -93,7 +93,7 @@ void ignore_broken_pipes();
 // Raises the limit on open descriptors to the hard limit.
 void raise_descriptor_limit();
 // Sends READY=1 or STOPPING=1 to systemd if it expects notifications; see sd_notify(3). Ignores failures.
-void tell_service_manager(std::string_view state);
+void notify_service_manager(std::string_view state);
 // Ends the process without running destructors or handlers.
 [[noreturn]] void exit_at_once(int code);
 

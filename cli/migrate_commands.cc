@@ -22,7 +22,7 @@
 namespace millrace::cli {
 namespace {
 
-constexpr std::chrono::seconds kConnectPatience{20};
+constexpr std::chrono::seconds kZooKeeperConnectTimeout{20};
 
 // Some of a node's settings, so that these commands can use the nodes' config file and environment.
 struct ToolSettings : NodeSettings {
@@ -65,7 +65,7 @@ Task<Result<void>> with_zookeeper(Runtime runtime, const CommandLine& line, cons
     if (tool.dry_run) co_return co_await action(runtime, nullptr, line, tool);
     MR_CO_TRY(const metadata::ZooKeeperOptions options, tool.settings.zookeeper_options());
     MR_CO_TRY(const auto session, co_await metadata::ZooKeeperMetadataStore::open(
-                                      runtime, options, Deadline::after(runtime.clock, kConnectPatience)));
+                                      runtime, options, Deadline::after(runtime.clock, kZooKeeperConnectTimeout)));
     const Result<void> done = co_await action(runtime, session.get(), line, tool);
     co_await session->close();
     co_return done;

@@ -21,7 +21,7 @@
 namespace millrace::cli {
 namespace {
 
-constexpr std::chrono::seconds kStartPatience{5};
+constexpr std::chrono::seconds kStartTimeout{5};
 
 Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSettings& settings) {
     const Runtime runtime = asio.bundle();
@@ -34,19 +34,19 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
         if (!signal) co_return;
         // From now on the next signal ends the process at once, for users who do not want to wait.
         signals.reset();
-        tell_service_manager("STOPPING=1");
+        notify_service_manager("STOPPING=1");
         server.end();
-        if (co_await started.wait_until(runtime.clock, runtime.clock.now() + kStartPatience)) co_return;
+        if (co_await started.wait_until(runtime.clock, runtime.clock.now() + kStartTimeout)) co_return;
         // Startup hangs, perhaps on the storage. A node survives a crash at any point, so it can exit here.
         MR_LOG_INFO("stopped while starting");
-        (void)log_line::flush(kLogPatience);
+        (void)log_line::flush(kLogFlushTimeout);
         exit_at_once(kDone);
     });
     Result<void> result = co_await server.start();
     started.set(true);
     if (result) {
         // Report readiness before serving, so that waiting for bookies does not count as a failed start.
-        tell_service_manager("READY=1");
+        notify_service_manager("READY=1");
         result = co_await server.run([&server] {
             if (auto told = write_all(kStandardOutput, server.ready_line() + "\n"); !told) {
                 MR_LOG_INFO("ready line not printed", {"line", server.ready_line()}, {"reason", told.error()});
@@ -55,7 +55,7 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
     }
     if (!result && server.disk_failed()) {
         // The containers have moved. An orderly stop could hang on the same disk.
-        (void)log_line::flush(kLogPatience);
+        (void)log_line::flush(kLogFlushTimeout);
         fail(line, {ErrorCode::kIo, result.error().detail() + "; fix the disk, then restart the node"});
         exit_at_once(kDiskFailed);
     }

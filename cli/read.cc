@@ -44,7 +44,7 @@ constexpr std::chrono::milliseconds kTurn{200};
 
 Result<void> read_events(const ReadArguments& arguments, EventReader& reader, const Output& output,
                          EventPrinter& printer) {
-    constexpr std::uint64_t kEventsPerLook = 4096;
+    constexpr std::uint64_t kEventsPerCheck = 4096;
     for (std::uint64_t events = 0; arguments.count == 0 || events < arguments.count;) {
         if (stop_requested()) return ok();
         auto next = reader.next(std::chrono::milliseconds{0});
@@ -64,7 +64,7 @@ Result<void> read_events(const ReadArguments& arguments, EventReader& reader, co
         if (next->outcome == EventReader::Outcome::kEndOfStream) return ok();
         if (next->outcome == EventReader::Outcome::kTimedOut) continue;
         MR_TRY_VOID(printer.print(next->event));
-        if (++events % kEventsPerLook == 0) MR_TRY_VOID(printer.save_now_and_then());
+        if (++events % kEventsPerCheck == 0) MR_TRY_VOID(printer.save_now_and_then());
     }
     return ok();
 }

@@ -43,7 +43,7 @@ int run_server_process(const ServerSettings& settings, std::function<Task<int>(A
         code = runtime.run_main([&]() -> Task<int> { return serve(runtime); });
     }
     // Everything else has shut down cleanly. If nobody reads stderr, the log thread would block forever.
-    if (!log_line::stop_background(kLogPatience)) exit_at_once(code);
+    if (!log_line::stop_background(kLogFlushTimeout)) exit_at_once(code);
     return code;
 }
 

@@ -17,7 +17,7 @@
 namespace millrace::cli {
 
 // How long an exiting process waits for a slow stderr.
-inline constexpr std::chrono::milliseconds kLogPatience{1000};
+inline constexpr std::chrono::milliseconds kLogFlushTimeout{1000};
 
 // Runs `serve` on the process's shard and returns its exit code.
 int run_server_process(const ServerSettings& settings, std::function<Task<int>(AsioRuntime&)> serve);

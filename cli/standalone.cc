@@ -36,7 +36,7 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
             // Startup may be slow or hang on the storage. Nothing has been acknowledged yet, so exiting immediately is
             // safe.
             MR_LOG_INFO("stopped while starting");
-            (void)log_line::flush(kLogPatience);
+            (void)log_line::flush(kLogFlushTimeout);
             exit_at_once(kDone);
         }
         stop.set(kDone);
@@ -55,7 +55,7 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
         }
         // Exit without an orderly stop, because nothing still in memory may be acknowledged.
         const auto die = [&line](std::string_view what, const Error& error) {
-            (void)log_line::flush(kLogPatience);
+            (void)log_line::flush(kLogFlushTimeout);
             fail(line, {error.code(),
                         std::string{what} + " failed: " + error.detail() + "; fix the disk, then restart the server"});
             exit_at_once(kDiskFailed);
@@ -66,9 +66,9 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
             spawn(runtime.executor,
                   [&server, die]() -> Task<void> { die("the metadata store", co_await server.metadata_failed()); });
         }
-        tell_service_manager("READY=1");
+        notify_service_manager("READY=1");
         code = co_await stop.wait();
-        tell_service_manager("STOPPING=1");
+        notify_service_manager("STOPPING=1");
     }
     signals->cancel();
     co_await gate.close();

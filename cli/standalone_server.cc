@@ -15,7 +15,7 @@ namespace millrace::cli {
 namespace {
 
 constexpr std::chrono::seconds kProcessSampleEvery{5};
-constexpr std::chrono::seconds kLookAtSpaceEvery{1};
+constexpr std::chrono::seconds kCheckSpaceEvery{1};
 
 }  // namespace
 
@@ -129,9 +129,9 @@ Task<void> StandaloneServer::stop() {
 // Polls for free space, because the operating system sends no notification when other programs change it.
 Task<void> StandaloneServer::watch_metadata() {
     while (!gate_.closed()) {
-        (void)co_await metadata_->look_at_space();
+        (void)co_await metadata_->check_free_space();
         if (gate_.closed()) co_return;
-        co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kLookAtSpaceEvery);
+        co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kCheckSpaceEvery);
     }
 }
 

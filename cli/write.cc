@@ -68,7 +68,7 @@ WriteReport write_directly(const CommandLine& line, WriteRun& run, std::unique_p
     // A failed writer returns the same error from every call.
     if (!settled && (result.ok() || settled.error().detail() != result.error().detail()))
         code = fail(line, settled.error());
-    if (code != kDone) remark(line, run.how_to_go_on());
+    if (code != kDone) remark(line, run.how_to_resume());
     return {code, run.acknowledged()};
 }
 

@@ -16,10 +16,10 @@ constexpr std::uint64_t kSlowUploadNsPerByte = 200;  // 5 MB/s
 
 }  // namespace
 
-WriteProgress::WriteProgress(const EventWriter& writer, std::string_view noun, std::chrono::nanoseconds patience)
+WriteProgress::WriteProgress(const EventWriter& writer, std::string_view noun, std::chrono::nanoseconds max_wait)
     : writer_{writer},
       noun_{noun},
-      patience_ns_{patience.count()},
+      max_wait_ns_{max_wait.count()},
       on_{is_terminal(kStandardError)},
       next_ns_{now_ns() + kShowEveryNs} {}
 
@@ -60,7 +60,7 @@ std::chrono::nanoseconds WriteProgress::stalled() {
     }
     const std::uint64_t upload_ns = std::min(largest_upload_, stats.outstanding_bytes) * kSlowUploadNsPerByte;
     const std::int64_t stalled_ns = now - moved_ns_ - static_cast<std::int64_t>(upload_ns);
-    if (stalled_ns >= patience_ns_ && !warned_) warn(now - moved_ns_);
+    if (stalled_ns >= max_wait_ns_ && !warned_) warn(now - moved_ns_);
     return std::chrono::nanoseconds{stalled_ns};
 }
 

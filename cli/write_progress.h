@@ -15,7 +15,7 @@ namespace millrace::cli {
 
 class WriteProgress {
 public:
-    WriteProgress(const EventWriter& writer, std::string_view noun, std::chrono::nanoseconds patience);
+    WriteProgress(const EventWriter& writer, std::string_view noun, std::chrono::nanoseconds max_wait);
 
     // Reports how many events and bytes the writer has accepted. Cheap enough to call every few events.
     void show(std::uint64_t events, std::uint64_t bytes);
@@ -34,7 +34,7 @@ private:
 
     const EventWriter& writer_;
     const std::string_view noun_;
-    const std::int64_t patience_ns_;
+    const std::int64_t max_wait_ns_;
     const bool on_;
     std::int64_t next_ns_;
     bool shown_ = false;

@@ -13,10 +13,10 @@ constexpr std::uint64_t kOutstandingMax = WriteRun::kWriterMemoryBytes * 2 / 3;
 // Limits the out-of-order acknowledgements to track while one segment stalls.
 constexpr std::uint64_t kApartMax = 4 * 1024 * 1024;
 // The run checks the outstanding limit after this many bytes or events, because small events cost more than their size.
-constexpr std::uint64_t kBytesPerLook = 1024 * 1024;
-constexpr std::uint64_t kEventsPerLook = 4096;
+constexpr std::uint64_t kBytesPerCheck = 1024 * 1024;
+constexpr std::uint64_t kEventsPerCheck = 4096;
 // A waiting run checks for stop signals and updates the progress line at this interval.
-constexpr std::chrono::milliseconds kBetweenLooks{50};
+constexpr std::chrono::milliseconds kPauseBetweenChecks{50};
 // The run continues once this fraction of the outstanding events is acknowledged.
 constexpr std::uint64_t kRoomPart = 16;
 
@@ -31,15 +31,15 @@ Result<void> WriteRun::write_all_events() {
                              "s; nothing is left after --skip " + std::to_string(arguments_.skip)};
         }
     }
-    std::uint64_t look_at = kBytesPerLook;
+    std::uint64_t next_check_at = kBytesPerCheck;
     while (true) {
         MR_TRY(const EventInput::Item item, input_.next());
         if (item.end) return ok();
         MR_TRY_VOID(write_one(item.text));
         ++totals_.events;
         totals_.bytes += item.text.size() + 1;
-        if (totals_.bytes < look_at && totals_.events % kEventsPerLook != 0) continue;
-        look_at = totals_.bytes + kBytesPerLook;
+        if (totals_.bytes < next_check_at && totals_.events % kEventsPerCheck != 0) continue;
+        next_check_at = totals_.bytes + kBytesPerCheck;
         progress_.show(totals_.events, totals_.bytes);
         MR_TRY_VOID(wait_for_room());
     }
@@ -96,13 +96,13 @@ Result<void> WriteRun::wait_for_room() {
         MR_TRY_VOID(check_stall());
         const std::uint64_t ended = acknowledged().ended;
         acknowledgements_.wait_until_ended(ended + std::max<std::uint64_t>((totals_.events - ended) / kRoomPart, 1),
-                                           kBetweenLooks);
+                                           kPauseBetweenChecks);
     }
     return ok();
 }
 
 Result<void> WriteRun::settle() {
-    const std::int64_t interrupted_at_most = arguments_.atomic ? 0 : patience_.count();
+    const std::int64_t interrupted_at_most = arguments_.atomic ? 0 : max_wait_.count();
     std::optional<std::int64_t> interrupted_ns;
     progress_.begin_waiting();
     while (acknowledged().ended < totals_.events) {
@@ -116,14 +116,14 @@ Result<void> WriteRun::settle() {
             progress_.wipe();
             return waited;
         }
-        acknowledgements_.wait_until_ended(totals_.events, kBetweenLooks);
+        acknowledgements_.wait_until_ended(totals_.events, kPauseBetweenChecks);
     }
     progress_.wipe();
     // Nothing is outstanding now, so close() only reports the reason for a failure.
     return writer_.close();
 }
 
-std::string WriteRun::how_to_go_on() const {
+std::string WriteRun::how_to_resume() const {
     const std::string noun{input_.noun()};
     const std::uint64_t last = acknowledged().all_up_to;
     std::string text =

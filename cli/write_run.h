@@ -46,7 +46,7 @@ public:
           rule_{rule},
           writer_{writer},
           progress_{writer, input.noun(), *line.client.timeout},
-          patience_{*line.client.timeout},
+          max_wait_{*line.client.timeout},
           retry_{*line.client.retry_timeout},
           acknowledgements_{arguments.skip} {}
 
@@ -56,7 +56,7 @@ public:
     void wipe_progress() { progress_.wipe(); }
 
     // Tells the user where to resume after a failure.
-    std::string how_to_go_on() const;
+    std::string how_to_resume() const;
 
     const WriteTotals& totals() const { return totals_; }
     Acknowledgements::Totals acknowledged() const { return acknowledgements_.totals(); }
@@ -71,7 +71,7 @@ private:
     KeyRule* const rule_;
     EventWriter& writer_;
     WriteProgress progress_;
-    const std::chrono::nanoseconds patience_;
+    const std::chrono::nanoseconds max_wait_;
     const std::chrono::nanoseconds retry_;  // 0 means no limit
     Acknowledgements acknowledgements_;
     WriteTotals totals_;

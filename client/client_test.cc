@@ -266,12 +266,12 @@ TEST_F(ClientTest, LetsGoOfAWriterWithEventsOutstanding) {
     EXPECT_EQ(failed, 100);
 }
 
-class ClientOfShortPatienceTest : public ClientTest {
+class ClientWithShortTimeoutTest : public ClientTest {
 protected:
-    ClientOfShortPatienceTest() { connect_timeout_ = 300ms; }
+    ClientWithShortTimeoutTest() { connect_timeout_ = 300ms; }
 };
 
-TEST_F(ClientOfShortPatienceTest, HearsFromCloseThatEventsAreLost) {
+TEST_F(ClientWithShortTimeoutTest, HearsFromCloseThatEventsAreLost) {
     with_cluster([](FakeCluster& cluster) { cluster.refuse_connections = true; });
     auto writer = this->writer();
     ASSERT_TRUE(writer->write("key", "x").ok());

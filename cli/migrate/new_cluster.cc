@@ -17,7 +17,7 @@ namespace millrace::migrate {
 namespace {
 
 // A command that has copied for hours should outlast a restart of ZooKeeper.
-constexpr std::chrono::seconds kZooKeeperPatience{60};
+constexpr std::chrono::seconds kZooKeeperRetryMax{60};
 
 std::string encode_attempt(const Attempt& attempt) {
     return std::string{cli::kUnfinishedMark} + attempt.command + "\n" + attempt.source + "\n" +
@@ -47,7 +47,7 @@ std::optional<Attempt> decode_attempt(std::string_view note) {
 
 NewCluster::NewCluster(Runtime runtime, metadata::MetadataStore& session, std::string place)
     : runtime_{runtime},
-      store_{session, runtime.clock, kZooKeeperPatience},
+      store_{session, runtime.clock, kZooKeeperRetryMax},
       place_{std::move(place)},
       guard_{std::string{cluster::kSettingsPath}, metadata::Version{0}} {}
 

@@ -34,7 +34,7 @@ public:
         MR_CO_TRY(copies_, co_await list_copies(*storage_));
         source_ = to_hex(storage_->id());
         if (!copies_.empty()) base_ = copies_.back().generation;
-        if (cluster_) MR_CO_TRY_VOID(co_await look_at_path());
+        if (cluster_) MR_CO_TRY_VOID(co_await check_target_path());
         MR_CO_TRY_VOID(co_await read_copy());
         // Fence the old cluster before reading its objects, in case some of its nodes still run.
         if (cluster_) MR_CO_TRY_VOID(co_await take_storage());
@@ -65,7 +65,7 @@ public:
     }
 
 private:
-    Task<Result<void>> look_at_path() {
+    Task<Result<void>> check_target_path() {
         MR_CO_TRY_VOID(co_await cluster_->look());
         if (cluster_->finished()) co_return cluster_->occupied();
         const std::optional<Attempt>& earlier = cluster_->unfinished();

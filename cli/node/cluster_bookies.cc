@@ -82,9 +82,9 @@ bool ClusterBookies::is_retiring(const BookieId& bookie) const {
            std::ranges::count(writable(), bookie) == 0;
 }
 
-bool ClusterBookies::is_crowding(ledger::LedgerId ledger) const {
+bool ClusterBookies::is_pinning(ledger::LedgerId ledger) const {
     return std::ranges::any_of(built_in_, [ledger](const auto& one) {
-        return !one.second.gone_since && one.second.report.crowding.contains(ledger.number());
+        return !one.second.gone_since && one.second.report.pinning.contains(ledger.number());
     });
 }
 

@@ -40,7 +40,7 @@ public:
 
     std::vector<ledger::BookieId> writable() const override;
     bool is_retiring(const ledger::BookieId& bookie) const override;
-    bool is_crowding(ledger::LedgerId ledger) const override;
+    bool is_pinning(ledger::LedgerId ledger) const override;
     std::string host_of(const ledger::BookieId& bookie) const override;
     Task<Result<std::shared_ptr<ledger::BookieConnection>>> connect(ledger::BookieId bookie,
                                                                     Deadline deadline) override;

@@ -117,7 +117,7 @@ Task<void> ClusterNode::leave() {
     const auto time = std::min<std::chrono::nanoseconds>(options_.leave_time,
                                                          disk_failed() ? kLeaveTimeAfterFailure : options_.leave_time);
     const Deadline deadline = Deadline::after(runtime_.clock, time);
-    hurry_from_ = Deadline::after(runtime_.clock, time / 2);
+    urgent_from_ = Deadline::after(runtime_.clock, time / 2);
     const std::set<ContainerId> served = registration_.containers.serving;
     while (awaits_successors(served) && !deadline.passed(runtime_.clock)) co_await view_.wait();
     if (bookie_) co_await bookie_->released();
@@ -138,13 +138,13 @@ void ClusterNode::abort(Error error) {
 }
 
 Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
-    const Deadline patience = Deadline::after(runtime_.clock, kOpeningPatience);
+    const Deadline max_wait = Deadline::after(runtime_.clock, kOpeningTimeout);
     while (!gate_.closed()) {
         if (store_) follow_store();
         registration_.report.roll_call = view_.state().settings.roll_call;
         if (ending_) {
             registration_.state = NodeState::kLeaving;
-        } else if (view_.is_registered_here(options_.id) && (has_its_containers() || patience.passed(runtime_.clock))) {
+        } else if (view_.is_registered_here(options_.id) && (has_its_containers() || max_wait.passed(runtime_.clock))) {
             registration_.state = NodeState::kServing;
         }
         membership_->update(registration_);
@@ -161,7 +161,7 @@ void ClusterNode::follow_store() {
     if (disk_failed() && !ending_) end();
     cluster::NodeReport& report = registration_.report;
     report.bookie = bookie_->follow(ending_);
-    registration_.containers = store_->follow_map(ending_, hurry_from_.passed(runtime_.clock));
+    registration_.containers = store_->follow_map(ending_, urgent_from_.passed(runtime_.clock));
     report.logs_on_built_in = store_->logs().logs_on(is_built_in);
     report.logs_on_bookkeeper = store_->logs().logs_on(std::not_fn(is_built_in));
     report.troubles = store_troubles();

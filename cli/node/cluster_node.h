@@ -44,7 +44,7 @@ struct ClusterNodeOptions {
 class ClusterNode {
 public:
     // Opening a log can be slow while its bookies are down. After this time the node counts as serving anyway.
-    static constexpr std::chrono::seconds kOpeningPatience{10};
+    static constexpr std::chrono::seconds kOpeningTimeout{10};
     static constexpr std::chrono::seconds kLeaveTimeAfterFailure{5};
     // A node stays this long after its last hand-over. A client that loses its connection before it has read WrongHost
     // keeps the old address.
@@ -108,7 +108,7 @@ private:
     std::unique_ptr<controller::Controller> controller_;
     bool ending_ = false;
     std::optional<Error> aborted_;
-    Deadline hurry_from_ = Deadline::never();  // when half of leave_time has passed
+    Deadline urgent_from_ = Deadline::never();  // when half of leave_time has passed
     Gate gate_;
 };
 

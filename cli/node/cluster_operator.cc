@@ -31,7 +31,7 @@ Task<Result<Status>> ClusterOperator::wait_until(Condition condition, Deadline d
         std::string reasons;
         for (const std::string& one : obstacles) reasons += (reasons.empty() ? "" : "; ") + one;
         if (deadline.passed(clock_)) co_return Error{ErrorCode::kTimedOut, "the time is up: " + reasons};
-        if (std::exchange(told_, reasons) != reasons) waiting_(reasons);
+        if (std::exchange(reported_reasons_, reasons) != reasons) waiting_(reasons);
         co_await sleep_for(clock_, kPoll);
     }
 }

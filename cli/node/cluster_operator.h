@@ -41,7 +41,7 @@ private:
     Clock& clock_;
     const Call call_;
     const std::function<void(const std::string&)> waiting_;
-    std::string told_;  // the last reasons given to `waiting_`
+    std::string reported_reasons_;  // the last reasons given to `waiting_`
 };
 
 }  // namespace millrace::cli

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "cli/node/insist.h"
+#include "cli/node/retry.h"
 #include "common/cluster/state.h"
 #include "common/telemetry/log.h"
 
@@ -31,14 +31,15 @@ Task<Result<bool>> has_journal(Disk& disk, std::string directory) {
 Task<Result<void>> refuse_known_address(Runtime runtime, metadata::Sessions& sessions, std::string directory,
                                         std::string address) {
     if (address.empty()) co_return ok();
-    co_return co_await insist<void>(runtime, sessions, [&](metadata::MetadataStore& session) -> Task<Result<void>> {
-        metadata::SettledStore store{session, runtime.clock};
-        MR_CO_TRY(const std::uint32_t node, co_await node_at_address(store, address));
-        if (node == 0) co_return ok();
-        co_return refuse_disk("the data directory '" + directory + "' is empty, but node " + std::to_string(node) +
-                              " has stored events at this address, " + address + ". " + mount_or_replace(node) +
-                              "; a new node needs an unused --node-id");
-    });
+    co_return co_await retry_until_answered<void>(
+        runtime, sessions, [&](metadata::MetadataStore& session) -> Task<Result<void>> {
+            metadata::SettledStore store{session, runtime.clock};
+            MR_CO_TRY(const std::uint32_t node, co_await node_at_address(store, address));
+            if (node == 0) co_return ok();
+            co_return refuse_disk("the data directory '" + directory + "' is empty, but node " + std::to_string(node) +
+                                  " has stored events at this address, " + address + ". " + mount_or_replace(node) +
+                                  "; a new node needs an unused --node-id");
+        });
 }
 
 DiskGuard::DiskGuard(Runtime runtime, metadata::Sessions& sessions, DiskGuardOptions options)
@@ -88,7 +89,7 @@ Task<Result<void>> DiskGuard::admit() {
         }
         co_return co_await wait_until_alone(store);
     };
-    co_return co_await insist<void>(runtime_, sessions_, attempt, &interrupted_);
+    co_return co_await retry_until_answered<void>(runtime_, sessions_, attempt, &interrupted_);
 }
 
 // A registration from another place belongs to a running copy, or to this node before its machine restarted.
@@ -142,7 +143,7 @@ Task<Result<void>> DiskGuard::claim(bookie::Bookie& bookie) {
         metadata::SettledStore store{session, runtime_.clock};
         co_return co_await take_record(store, incarnation);
     };
-    MR_CO_TRY_VOID(co_await insist<void>(runtime_, sessions_, attempt, &interrupted_));
+    MR_CO_TRY_VOID(co_await retry_until_answered<void>(runtime_, sessions_, attempt, &interrupted_));
     state_ = {.incarnation = incarnation, .sequence = stored_.record.sequence()};
     MR_CO_TRY_VOID(co_await file_.save(state_));
     claimed_ = keeping_ = true;
@@ -300,7 +301,7 @@ Task<void> DiskGuard::record_stop() {
     journal_closed_ = true;
     stopping_ = true;
     changed_.notify_all();
-    const MonotonicTime latest = runtime_.clock.now() + kStopPatience;
+    const MonotonicTime latest = runtime_.clock.now() + kStopTimeout;
     while (keeping_ && runtime_.clock.now() < latest) co_await changed_.wait_until(runtime_.clock, latest);
 }
 

@@ -52,7 +52,7 @@ public:
     static constexpr std::chrono::seconds kCompareEvery{5};
     static constexpr std::chrono::milliseconds kSlowSync{250};
     // How long record_stop() waits for ZooKeeper.
-    static constexpr std::chrono::seconds kStopPatience{1};
+    static constexpr std::chrono::seconds kStopTimeout{1};
 
     DiskGuard(Runtime runtime, metadata::Sessions& sessions, DiskGuardOptions options);
 

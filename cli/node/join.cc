@@ -5,7 +5,7 @@
 #include <chrono>
 #include <utility>
 
-#include "cli/node/insist.h"
+#include "cli/node/retry.h"
 #include "cli/node/unfinished_cluster.h"
 #include "common/cluster/settings.h"
 #include "common/metadata/settled_store.h"
@@ -237,19 +237,18 @@ ClusterId Cluster::id() const {
 }
 
 Task<Result<Cluster>> join_cluster(Runtime runtime, metadata::Sessions& sessions, ClusterRequest request) {
-    co_return co_await insist<Cluster>(runtime, sessions,
-                                       [&](metadata::MetadataStore& session) -> Task<Result<Cluster>> {
-                                           Joining joining{runtime, session, request};
-                                           MR_CO_TRY(const bool ledgers, co_await joining.has_bookkeeper_root());
-                                           MR_CO_TRY(Cluster cluster, co_await joining.run());
-                                           if (!ledgers && cluster.storage)
-                                               MR_CO_TRY_VOID(co_await joining.make_bookkeeper_root());
-                                           co_return cluster;
-                                       });
+    co_return co_await retry_until_answered<Cluster>(
+        runtime, sessions, [&](metadata::MetadataStore& session) -> Task<Result<Cluster>> {
+            Joining joining{runtime, session, request};
+            MR_CO_TRY(const bool ledgers, co_await joining.has_bookkeeper_root());
+            MR_CO_TRY(Cluster cluster, co_await joining.run());
+            if (!ledgers && cluster.storage) MR_CO_TRY_VOID(co_await joining.make_bookkeeper_root());
+            co_return cluster;
+        });
 }
 
 Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions& sessions, std::uint32_t wanted) {
-    co_return co_await insist<std::uint32_t>(
+    co_return co_await retry_until_answered<std::uint32_t>(
         runtime, sessions, [&](metadata::MetadataStore& session) -> Task<Result<std::uint32_t>> {
             SettledStore store{session, runtime.clock};
             const std::string path{kNextNodePath};

@@ -16,7 +16,7 @@ using ledger::LedgerId;
 using ledger::LedgerRun;
 using ledger::LogRecord;
 
-constexpr std::chrono::milliseconds kHurriedPause{100};
+constexpr std::chrono::milliseconds kUrgentPause{100};
 
 bool names(const LogRecord& record, LedgerId ledger) {
     return (record.prepared && record.prepared->id == ledger) ||
@@ -36,9 +36,9 @@ LedgerCollector::LedgerCollector(Runtime runtime, metadata::Sessions& sessions, 
     gate_.spawn(runtime_.executor, [this] { return run(); });
 }
 
-void LedgerCollector::hurry() {
-    hurries_ = true;
-    has_hurried_ = false;
+void LedgerCollector::speed_up() {
+    is_urgent_ = true;
+    urgent_round_done_ = false;
     wake_.notify_all();
 }
 
@@ -50,11 +50,11 @@ Task<void> LedgerCollector::close() {
 
 Task<void> LedgerCollector::run() {
     while (!gate_.closed()) {
-        const bool hurried = hurries_;
+        const bool urgent = is_urgent_;
         co_await collect();
-        has_hurried_ = hurried;
+        urgent_round_done_ = urgent;
         if (gate_.closed()) co_return;
-        co_await wake_.wait_until(runtime_.clock, runtime_.clock.now() + (hurries_ ? kHurriedPause : kEvery));
+        co_await wake_.wait_until(runtime_.clock, runtime_.clock.now() + (is_urgent_ ? kUrgentPause : kEvery));
     }
 }
 
@@ -140,7 +140,7 @@ Task<std::vector<LedgerId>> LedgerCollector::sift_ownerless(std::vector<LedgerId
 
 bool LedgerCollector::is_written_to(const ledger::BookieId& member) const {
     const auto has_member = [&member](const LedgerRun& run) { return std::ranges::count(run.members, member) > 0; };
-    return !has_hurried_ || std::ranges::any_of(present_, [&](ContainerId log) {
+    return !urgent_round_done_ || std::ranges::any_of(present_, [&](ContainerId log) {
         const std::optional<LogRecord>& record = logs_.at(log).record;
         return record && ((record->has_current() && has_member(record->ledgers.back())) ||
                           (record->prepared && has_member(*record->prepared)));

@@ -34,7 +34,7 @@ public:
     LedgerCollector(Runtime runtime, metadata::Sessions& sessions, bookie::Bookie& bookie, CollectorOptions options);
 
     // Makes the rounds more frequent from now on, for a caller that waits for is_written_to().
-    void hurry();
+    void speed_up();
     // Whether some log may still send entries to this member, as of the last round.
     bool is_written_to(const ledger::BookieId& member) const;
     // Names ledgers that stay because their log has no readable record; empty: there are none.
@@ -64,8 +64,8 @@ private:
     std::map<ContainerId, Log> logs_;  // logs that have had a ledger here
     std::set<ContainerId> present_;    // logs that have a ledger here now
     std::map<ledger::LedgerId, MonotonicTime> ownerless_since_;
-    bool hurries_ = false;
-    bool has_hurried_ = false;  // a whole round has run since hurry()
+    bool is_urgent_ = false;
+    bool urgent_round_done_ = false;  // a whole round has run since speed_up()
     Signal wake_;
     Gate gate_;
 };

@@ -14,9 +14,9 @@ namespace {
 
 // Each change of the report costs a write to ZooKeeper.
 constexpr std::chrono::seconds kCountEvery{10};
-constexpr std::chrono::seconds kCrowdingEvery{1};
+constexpr std::chrono::seconds kPinningEvery{1};
 // Ending a smaller ledger early is not worth an object in long-term storage.
-constexpr std::uint64_t kCrowdingBytesMin = 64 * 1024;
+constexpr std::uint64_t kPinningBytesMin = 64 * 1024;
 // Writers may add this much before all nodes know that a bookie is nearly full. A small journal uses a fifth of its
 // size instead.
 constexpr std::uint64_t kMarginBytes = 512ull * 1024 * 1024;
@@ -140,9 +140,9 @@ std::optional<cluster::BookieReport> NodeBookie::follow(bool leaving) {
         report_.ledgers = status.ledgers;
         count_due_ = now + kCountEvery;
     }
-    if (now >= crowding_due_) {
-        report_.crowding = crowding(status);
-        crowding_due_ = now + kCrowdingEvery;
+    if (now >= pinning_due_) {
+        report_.pinning = pinning(status);
+        pinning_due_ = now + kPinningEvery;
     }
     return report_;
 }
@@ -161,25 +161,25 @@ cluster::BookieState NodeBookie::state(const bookie::BookieStatus& status, bool 
 
 // Chooses the ledgers that their logs should end and truncate: damaged ones, those that keep old files, and the larger
 // ones once they take half of the space.
-std::set<std::int64_t> NodeBookie::crowding(const bookie::BookieStatus& status) const {
+std::set<std::int64_t> NodeBookie::pinning(const bookie::BookieStatus& status) const {
     std::vector<bookie::HeldLedger> held = store_->ledgers();
     std::uint64_t bytes = 0;
     for (const bookie::HeldLedger& one : held) bytes += one.bytes;
-    const bool is_crowded = is_nearly_full(status) || bytes > status.free_bytes;
-    const std::uint64_t large = std::max<std::uint64_t>(kCrowdingBytesMin, bytes / (2 * held.size() + 1));
+    const bool is_short_of_space = is_nearly_full(status) || bytes > status.free_bytes;
+    const std::uint64_t large = std::max<std::uint64_t>(kPinningBytesMin, bytes / (2 * held.size() + 1));
     std::ranges::sort(held, std::greater{}, [](const auto& one) { return std::pair{one.damaged, one.bytes}; });
     std::set<std::int64_t> chosen;
     for (const bookie::HeldLedger& one : held) {
-        if (chosen.size() == cluster::NodeReport::kCrowdingMax) break;
-        if (one.damaged || one.crowding || (is_crowded && one.bytes >= large)) chosen.insert(one.id.number());
+        if (chosen.size() == cluster::NodeReport::kPinningMax) break;
+        if (one.damaged || one.pinning || (is_short_of_space && one.bytes >= large)) chosen.insert(one.id.number());
     }
     return chosen;
 }
 
 Task<void> NodeBookie::released() {
     if (!collector_) co_return;
-    collector_->hurry();
-    const Deadline deadline = Deadline::after(runtime_.clock, kReleasePatience);
+    collector_->speed_up();
+    const Deadline deadline = Deadline::after(runtime_.clock, kReleaseTimeout);
     const auto can_logs_move = [this] {
         const cluster::ClusterState& state = view_.state();
         std::vector<ledger::BookieId> others = bookies_.writable();

@@ -31,7 +31,7 @@ struct NodeBookieOptions {
 class NodeBookie {
 public:
     // How long a stopping node waits for logs to leave its bookie.
-    static constexpr std::chrono::seconds kReleasePatience{5};
+    static constexpr std::chrono::seconds kReleaseTimeout{5};
     // The pause after a bookie could not start in a running node.
     static constexpr std::chrono::seconds kStartAgainAfter{5};
 
@@ -69,7 +69,7 @@ private:
     Task<void> register_for_tools();
     std::shared_ptr<ledger::BookieConnection> connect_locally(const ledger::BookieId& bookie);
     cluster::BookieState state(const bookie::BookieStatus& status, bool leaving) const;
-    std::set<std::int64_t> crowding(const bookie::BookieStatus& status) const;
+    std::set<std::int64_t> pinning(const bookie::BookieStatus& status) const;
 
     const Runtime runtime_;
     metadata::Sessions& sessions_;
@@ -85,7 +85,7 @@ private:
     std::optional<Endpoint> address_;
     cluster::BookieReport report_;
     MonotonicTime count_due_ = MonotonicTime::min();
-    MonotonicTime crowding_due_ = MonotonicTime::min();
+    MonotonicTime pinning_due_ = MonotonicTime::min();
     MonotonicTime start_due_ = MonotonicTime::min();
     std::shared_ptr<metadata::MetadataStore> registered_in_;
     std::string start_error_;

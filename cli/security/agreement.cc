@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "cli/node/insist.h"
+#include "cli/node/retry.h"
 #include "cli/security/security.h"
 #include "cli/security/server_certificate.h"
 #include "common/auth/auth_service.h"
@@ -74,14 +74,14 @@ Task<Result<std::string>> Agreement::compare(metadata::MetadataStore& session) {
 
 Task<Result<void>> Agreement::check(std::uint32_t node, std::chrono::nanoseconds session_time) {
     node_ = node;
-    const Deadline patience = Deadline::after(runtime_.clock, session_time + kSettleTime);
+    const Deadline max_wait = Deadline::after(runtime_.clock, session_time + kSettleTime);
     for (;;) {
         MR_CO_TRY(const std::string found,
-                  co_await insist<std::string>(runtime_, sessions_,
-                                               [this](metadata::MetadataStore& session) { return compare(session); }));
+                  co_await retry_until_answered<std::string>(
+                      runtime_, sessions_, [this](metadata::MetadataStore& session) { return compare(session); }));
         const bool is_new = std::exchange(trouble_, found) != found;
         if (found.empty()) co_return ok();
-        if (patience.passed(runtime_.clock)) co_return Error{ErrorCode::kFailedPrecondition, found};
+        if (max_wait.passed(runtime_.clock)) co_return Error{ErrorCode::kFailedPrecondition, found};
         if (is_new) MR_LOG_WARN("waiting in case a node with other security has stopped", {"reason", found});
         co_await sleep_for(runtime_.clock, kAgreementTick);
     }

@@ -11,11 +11,11 @@
 namespace millrace::client {
 
 // Returns whether an earlier attempt may have taken effect. The messages live in the caller's coroutine frame.
-inline Task<Result<Fate>> call_into(ControllerClient& controller, std::string name, Patience patience,
+inline Task<Result<Fate>> call_into(ControllerClient& controller, std::string name, CallTimeouts call_timeouts,
                                     const google::protobuf::MessageLite& request,
                                     google::protobuf::MessageLite& reply) {
     MR_CO_TRY(const auto answer, co_await controller.controllers().call(proto::controller_method(name),
-                                                                        request.SerializeAsString(), patience));
+                                                                        request.SerializeAsString(), call_timeouts));
     if (reply.ParseFromString(answer.body)) co_return answer.before;
     co_return Error{ErrorCode::kBadRequest, "the controller's reply to " + name + " is malformed", Fate::kUnknown};
 }

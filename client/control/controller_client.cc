@@ -151,7 +151,7 @@ ControllerClient::ControllerClient(Runtime runtime, rpc::Rpc& rpc, std::vector<E
       controllers_{runtime, rpc, std::move(addresses), connect_timeout},
       connect_timeout_{connect_timeout} {}
 
-Patience ControllerClient::briefly() const {
+CallTimeouts ControllerClient::briefly() const {
     return {std::min<std::chrono::nanoseconds>(connect_timeout_, std::chrono::milliseconds{200}),
             std::min<std::chrono::nanoseconds>(connect_timeout_, std::chrono::seconds{5})};
 }
@@ -162,9 +162,9 @@ Task<Result<std::string>> ControllerClient::call(std::string method, std::string
 }
 
 template <class Reply, class Ask>
-Task<Result<Reply>> ControllerClient::ask(std::string_view name, Ask request, Patience patience) {
+Task<Result<Reply>> ControllerClient::ask(std::string_view name, Ask request, CallTimeouts call_timeouts) {
     MR_CO_TRY(const auto answer,
-              co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), patience));
+              co_await controllers_.call(proto::controller_method(name), request.SerializeAsString(), call_timeouts));
     co_return parsed<Reply>(answer.body, controllers_.answered_last(), name);
 }
 
@@ -186,8 +186,8 @@ Task<std::invoke_result_t<Judge, const Reply&>> ControllerClient::change(std::op
 
 template <class Reply, class Ask>
 Task<Result<Reply>> ControllerClient::ask_about(StreamName stream, std::string_view name, Ask request,
-                                                Patience patience) {
-    auto reply = co_await ask<Reply>(name, std::move(request), patience);
+                                                CallTimeouts call_timeouts) {
+    auto reply = co_await ask<Reply>(name, std::move(request), call_timeouts);
     if (!reply && reply.error().is(ErrorCode::kNotFound)) co_return no_such_stream(stream);
     co_return reply;
 }
@@ -424,9 +424,10 @@ Task<Result<bool>> ControllerClient::scale_done(StreamName stream, StreamEpoch e
     }
 }
 
-Task<Result<std::vector<SegmentRange>>> ControllerClient::current_segments(StreamName stream, Patience patience) {
+Task<Result<std::vector<SegmentRange>>> ControllerClient::current_segments(StreamName stream,
+                                                                           CallTimeouts call_timeouts) {
     MR_CO_TRY(auto reply,
-              co_await ask_about<pb::SegmentRanges>(stream, "getCurrentSegments", info_of(stream), patience));
+              co_await ask_about<pb::SegmentRanges>(stream, "getCurrentSegments", info_of(stream), call_timeouts));
     co_return tiling(reply, controllers_.answered_last(), stream);
 }
 
@@ -482,9 +483,9 @@ Task<Result<std::vector<SegmentId>>> ControllerClient::segments_between(StreamNa
 }
 
 Task<Result<std::vector<Successor>>> ControllerClient::successors(StreamName stream, SegmentId segment,
-                                                                  Patience patience) {
+                                                                  CallTimeouts call_timeouts) {
     MR_CO_TRY(auto reply, co_await ask_about<pb::SuccessorResponse>(stream, "getSegmentsImmediatelyFollowing",
-                                                                    id_of(stream, segment), patience));
+                                                                    id_of(stream, segment), call_timeouts));
     std::vector<Successor> successors;
     for (const auto& entry : reply.segments()) {
         Successor successor{range_of(entry.segment()), {}};
@@ -502,9 +503,9 @@ Task<Result<std::vector<Successor>>> ControllerClient::successors(StreamName str
 }
 
 Task<Result<Endpoint>> ControllerClient::segment_endpoint(StreamName stream, SegmentId segment) {
-    Patience patience = briefly();
-    patience.held = kLocationHeldMax;
-    MR_CO_TRY(auto reply, co_await ask_about<pb::NodeUri>(stream, "getURI", id_of(stream, segment), patience));
+    CallTimeouts call_timeouts = briefly();
+    call_timeouts.held = kLocationHeldMax;
+    MR_CO_TRY(auto reply, co_await ask_about<pb::NodeUri>(stream, "getURI", id_of(stream, segment), call_timeouts));
     if (reply.endpoint().empty() || reply.port() <= 0 || reply.port() > 65535) {
         co_return Error{ErrorCode::kUnavailable, "controller " + controllers_.answered_last() +
                                                      " knows no segment store for " + segment_name(stream, segment)};

@@ -47,13 +47,13 @@ public:
                      std::chrono::nanoseconds connect_timeout);
 
     // Timeouts for calls that the controller answers immediately.
-    Patience normally() const { return {connect_timeout_, std::chrono::nanoseconds{0}}; }
+    CallTimeouts normally() const { return {connect_timeout_, std::chrono::nanoseconds{0}}; }
     // Timeouts for calls that wait for a workflow to finish.
-    Patience for_workflow() const {
+    CallTimeouts for_workflow() const {
         return {.tries = connect_timeout_, .reply = std::chrono::minutes{2}, .changes = true};
     }
     // Short timeouts, for callers that do their own retries.
-    Patience briefly() const;
+    CallTimeouts briefly() const;
 
     // Any call can fail with kUnavailable (names the addresses and the time spent), kNotFound, or the controller's own
     // error. A missing stream always yields kNotFound with its name.
@@ -79,7 +79,7 @@ public:
     Task<Result<bool>> scale_done(StreamName stream, StreamEpoch epoch);
 
     // Sorted by key range; empty if the stream is sealed.
-    Task<Result<std::vector<SegmentRange>>> current_segments(StreamName stream, Patience patience);
+    Task<Result<std::vector<SegmentRange>>> current_segments(StreamName stream, CallTimeouts call_timeouts);
     // Sorted by key range. kNotFound: no such epoch or stream.
     Task<Result<std::vector<SegmentRange>>> epoch_segments(StreamName stream, StreamEpoch epoch);
     // The stream's current head, without the segments that wait for a predecessor.
@@ -90,7 +90,7 @@ public:
     Task<Result<std::vector<SegmentId>>> segments_between(StreamName stream, std::map<SegmentId, std::int64_t> from,
                                                           std::map<SegmentId, std::int64_t> to);
     // Returns no successors if the segment is current or the stream is sealed.
-    Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment, Patience patience);
+    Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment, CallTimeouts call_timeouts);
     // Retries only briefly, but keeps waiting while a live controller delays its reply because the segment has no
     // store.
     Task<Result<Endpoint>> segment_endpoint(StreamName stream, SegmentId segment);
@@ -108,14 +108,14 @@ private:
     Task<Result<std::map<SegmentId, std::int64_t>>> get_segments(StreamName stream, std::int64_t timestamp);
     // Makes the call and parses the reply as the protobuf message `Reply`.
     template <class Reply, class Ask>
-    Task<Result<Reply>> ask(std::string_view name, Ask request, Patience patience);
+    Task<Result<Reply>> ask(std::string_view name, Ask request, CallTimeouts call_timeouts);
     // Makes a mutating call, on the stream `about` if set, and lets `judge` interpret the reply. If the call is refused
     // but an earlier attempt may have succeeded, the error says so.
     template <class Reply, class Ask, class Judge>
     Task<std::invoke_result_t<Judge, const Reply&>> change(std::optional<StreamName> about, std::string_view name,
                                                            Ask request, Judge judge);
     template <class Reply, class Ask>
-    Task<Result<Reply>> ask_about(StreamName stream, std::string_view name, Ask request, Patience patience);
+    Task<Result<Reply>> ask_about(StreamName stream, std::string_view name, Ask request, CallTimeouts call_timeouts);
 
     Runtime runtime_;
     Controllers controllers_;

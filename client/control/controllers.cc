@@ -105,10 +105,10 @@ Controllers::MemberPtr Controllers::first_except(const std::vector<MemberPtr>& t
     return nullptr;
 }
 
-Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::string body, Patience patience) {
+Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::string body, CallTimeouts call_timeouts) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-    const MonotonicTime end = runtime_.clock.now() + patience.tries;
-    const Deadline reply_by{end + patience.reply};
+    const MonotonicTime end = runtime_.clock.now() + call_timeouts.tries;
+    const Deadline reply_by{end + call_timeouts.reply};
     Backoff backoff;
     Fate fate = Fate::kNotApplied;  // covers all attempts so far
     std::map<std::string, std::string> failures;
@@ -117,7 +117,7 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
     for (int attempts = 1;; ++attempts) {
         const MemberPtr member = first_except(tried);
         const std::string address = member->address.to_string();
-        auto reply = co_await attempt(member, method, body, reply_by, patience);
+        auto reply = co_await attempt(member, method, body, reply_by, call_timeouts);
         const bool refused = !reply && reply.error().is(ErrorCode::kUnauthenticated);
         if (is_answer(reply) && !refused) begin_discovery();
         if (reply) {
@@ -132,7 +132,7 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
         if (refused) refusal = error;
         if ((!may_pass(error) && (!refused || member->given || !several())) || gate_.closed()) co_return error;
         // Retrying is useless until an operator intervenes, for example to free a full disk.
-        if (patience.changes && error.is(ErrorCode::kFailedPrecondition)) co_return error;
+        if (call_timeouts.changes && error.is(ErrorCode::kFailedPrecondition)) co_return error;
         // A controller that stops cancels the calls that it has not finished.
         const bool unreachable = error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kCancelled);
         const bool overdue = reply_by.passed(runtime_.clock);
@@ -152,9 +152,10 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
             for (const MemberPtr& other : members_) {
                 if (!other->probe_failure.empty()) failures.emplace(other->address.to_string(), other->probe_failure);
             }
-            if (unreachable) co_return none_reached(failures, patience.tries, fate, patience.changes);
+            if (unreachable) co_return none_reached(failures, call_timeouts.tries, fate, call_timeouts.changes);
             if (overdue && error.is(ErrorCode::kTimedOut)) {
-                co_return none_reached(failures, patience.tries + patience.reply, fate, patience.changes);
+                co_return none_reached(failures, call_timeouts.tries + call_timeouts.reply, fate,
+                                       call_timeouts.changes);
             }
             co_return std::move(error).while_doing("controller " + address);
         }
@@ -163,21 +164,21 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
 }
 
 Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string method, std::string body,
-                                               Deadline reply_by, Patience patience) {
+                                               Deadline reply_by, CallTimeouts call_timeouts) {
     if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
     if (rpc_ == nullptr) co_return co_await send(member, std::move(method), std::move(body), reply_by);
 
     // Probe first: a frozen controller would apply the change when it wakes, long after another controller has.
-    if (patience.changes && several()) {
+    if (call_timeouts.changes && several()) {
         const auto awake = co_await attempt(member, proto::controller_method("getControllerServerList"), "", reply_by,
-                                            {patience.tries, patience.reply});
+                                            {call_timeouts.tries, call_timeouts.reply});
         if (!is_answer(awake)) co_return Error{awake.error().code(), awake.error().detail()};
         if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
     }
 
     // A channel cannot cancel a single call, so the call runs in the background and may outlive this wait.
     const auto reply = std::make_shared<Reply>();
-    const Deadline deadline{std::max(reply_by.when(), runtime_.clock.now() + patience.held)};
+    const Deadline deadline{std::max(reply_by.when(), runtime_.clock.now() + call_timeouts.held)};
     gate_.spawn(runtime_.executor,
                 [this, member, reply, deadline, method = std::move(method), body = std::move(body)]() -> Task<void> {
                     reply->set(co_await send(member, method, body, deadline));
@@ -190,8 +191,8 @@ Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string met
             co_return std::move(*result);
         }
         begin_check(member);
-        const bool silent = member->heard_at < runtime_.clock.now() - patience.reply;
-        if (patience.held.count() > 0 && silent && reply_by.passed(runtime_.clock)) {
+        const bool silent = member->heard_at < runtime_.clock.now() - call_timeouts.reply;
+        if (call_timeouts.held.count() > 0 && silent && reply_by.passed(runtime_.clock)) {
             reply->set(
                 Error{ErrorCode::kTimedOut, member->address.to_string() + " did not answer in time", Fate::kUnknown});
         }

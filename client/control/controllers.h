@@ -24,7 +24,7 @@
 namespace millrace::client {
 
 // How long a call retries, and how much longer an attempt may wait for its reply.
-struct Patience {
+struct CallTimeouts {
     std::chrono::nanoseconds tries;
     std::chrono::nanoseconds reply;
     // The minimum time that an attempt may wait, as long as its controller answers probes.
@@ -46,7 +46,7 @@ public:
     Controllers(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address);
 
     // `method` is the full path. An error's fate covers all attempts; kUnavailable names all addresses tried.
-    Task<Result<Answer>> call(std::string method, std::string body, Patience patience);
+    Task<Result<Answer>> call(std::string method, std::string body, CallTimeouts call_timeouts);
 
     // Probes the current controller in the background, because its answers may be outdated: a controller that has lost
     // ZooKeeper still answers getURI from memory.
@@ -84,7 +84,7 @@ private:
     // Returns the first member that is not in `tried`, starting at the current one; null if there is none.
     MemberPtr first_except(const std::vector<MemberPtr>& tried) const;
     Task<Result<std::string>> attempt(MemberPtr member, std::string method, std::string body, Deadline reply_by,
-                                      Patience patience);
+                                      CallTimeouts call_timeouts);
     Task<Result<std::string>> send(MemberPtr member, std::string method, std::string body, Deadline deadline);
 
     void begin_check(const MemberPtr& member);

@@ -37,7 +37,7 @@ int main(int argc, char** argv) {
         return 2;
     }
     const std::string position_file = argv[3];
-    const std::chrono::seconds patience{argc == 5 ? std::atoi(argv[4]) : 2};
+    const std::chrono::seconds max_wait{argc == 5 ? std::atoi(argv[4]) : 2};
     const auto stream = millrace::StreamName::parse(argv[2]);
     if (!stream) return fail("the stream", stream.error());
     const auto client = millrace::Client::create({.controller = argv[1]});
@@ -56,7 +56,7 @@ int main(int argc, char** argv) {
     constexpr std::uint64_t kSaveEvery = 1000;
     std::uint64_t events = 0;
     for (;;) {
-        const auto next = (*reader)->next(patience);
+        const auto next = (*reader)->next(max_wait);
         if (!next && next.error().is(millrace::ErrorCode::kTruncated)) {
             std::cerr << "consumer: " << next.error().detail() << "; continuing after the gap" << std::endl;
             continue;

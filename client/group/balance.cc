@@ -48,7 +48,7 @@ std::size_t Balancer::target(const State& state, const std::string& reader, Mill
         return state.distances.contains(other) ? state.distances.at(other) : 0;
     };
     // A Java reader polls the state, and then waits up to a second for each reader before it acquires a segment.
-    const Millis patience = std::min(Millis{state.config.refresh_interval_ms}, kTakeoverMax) +
+    const Millis max_wait = std::min(Millis{state.config.refresh_interval_ms}, kTakeoverMax) +
                             std::chrono::seconds{state.assigned.size() + 10};
     std::erase_if(offers_, [&](const auto& entry) {
         const auto& [other, seen] = entry;
@@ -56,7 +56,7 @@ std::size_t Balancer::target(const State& state, const std::string& reader, Mill
             distance(other) != seen.distance)
             return true;
         // A Java reader that has read nothing shows no sign of life, so offer it segments again from time to time.
-        return seen.stalled ? now - seen.since > 20 * patience : state.unassigned.empty();
+        return seen.stalled ? now - seen.since > 20 * max_wait : state.unassigned.empty();
     });
     if (!state.unassigned.empty()) {
         const std::set<std::string> leased = leased_readers(state);
@@ -67,7 +67,7 @@ std::size_t Balancer::target(const State& state, const std::string& reader, Mill
     }
     std::set<std::string> stalled;
     for (auto& [other, seen] : offers_) {
-        seen.stalled = now - seen.since >= patience;
+        seen.stalled = now - seen.since >= max_wait;
         if (seen.stalled) stalled.insert(other);
     }
     return shares_of(state, stalled).at(reader);

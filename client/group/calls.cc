@@ -131,10 +131,10 @@ Task<Result<void>> update_subscriber(ControllerClient& controller, GroupName gro
     request.set_generation(config.generation);
     request.set_readergroupid(uuid_text(config));
     put_cut(stream, cut, *request.mutable_streamcut());
-    Patience patience = controller.normally();
-    patience.changes = true;
+    CallTimeouts call_timeouts = controller.normally();
+    call_timeouts.changes = true;
     Reply reply;
-    MR_CO_TRY_VOID(co_await call_into(controller, "updateSubscriberStreamCut", patience, request, reply));
+    MR_CO_TRY_VOID(co_await call_into(controller, "updateSubscriberStreamCut", call_timeouts, request, reply));
     const std::string what = "reader group " + group.to_string() + " cannot release events of " + stream.to_string();
     switch (reply.status()) {
         case Reply::SUCCESS:

@@ -21,10 +21,10 @@ wire::RequestId request_id_of(const wire::Message& message) {
 RequestConnection::RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link)
     : runtime_{runtime}, link_{std::move(link)} {
     gate_.spawn(runtime_.executor, [this]() -> Task<void> { co_await receive_loop(); });
-    link_->every_second([this] { look_at_silence(); });
+    link_->every_second([this] { check_silence(); });
 }
 
-void RequestConnection::look_at_silence() {
+void RequestConnection::check_silence() {
     const bool heard = std::exchange(received_seen_, link_->received_bytes()) != link_->received_bytes();
     silent_seconds_ = heard || waiting_.empty() ? 0 : silent_seconds_ + 1;
     // A read at the tail may wait for ever, so only an unanswered keep-alive indicates a failure.

@@ -42,7 +42,7 @@ private:
     };
 
     Task<void> receive_loop();
-    void look_at_silence();
+    void check_silence();
     void end(Error reason);
 
     Runtime runtime_;

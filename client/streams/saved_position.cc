@@ -15,9 +15,9 @@ namespace {
 
 // Within this distance of a segment's start, the check walks all events before the position.
 constexpr std::int64_t kNearBytes = 64 * 1024;
-// Further in, it makes this many reads of kLookBytes after the position.
-constexpr int kLooks = 4;
-constexpr std::int64_t kLookBytes = 4 * 1024;
+// Further in, it makes this many reads of kProbeReadBytes after the position.
+constexpr int kChecksMax = 4;
+constexpr std::int64_t kProbeReadBytes = 4 * 1024;
 
 Error does_not_fit(std::string detail) { return {ErrorCode::kFailedPrecondition, std::move(detail)}; }
 
@@ -32,8 +32,8 @@ Task<Result<bool>> event_begins_at(SegmentQuestions& ask, StreamName stream, Seg
         // The earlier bytes are not events, so fall back to the bytes after the position.
     }
     std::int64_t at = offset;
-    for (int look = 0; look < kLooks && at < end; ++look) {
-        MR_CO_TRY(const ByteBuffer bytes, co_await ask.bytes(stream, segment, at, std::min(at + kLookBytes, end)));
+    for (int look = 0; look < kChecksMax && at < end; ++look) {
+        MR_CO_TRY(const ByteBuffer bytes, co_await ask.bytes(stream, segment, at, std::min(at + kProbeReadBytes, end)));
         const auto next = pass_events(bytes.view(), at, end, end);
         // Writers append whole events, so the last one must be complete.
         if (!next || (*next < end && end - *next < static_cast<std::int64_t>(wire::kEventHeaderBytes))) co_return false;

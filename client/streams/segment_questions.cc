@@ -11,12 +11,12 @@ Task<Result<wire::Message>> SegmentQuestions::ask(StreamName stream, SegmentId s
                                                   std::function<wire::Message(wire::RequestId)> make) {
     constexpr std::chrono::seconds kSingleAttempt{5};
     const bool once = callers_retry_ != nullptr;
-    Retry own{clock_, patience_, patience_, kFailoverAllowance};
+    Retry own{clock_, max_wait_, max_wait_, kFailoverAllowance};
     Retry& retry = once ? *callers_retry_ : own;
     while (true) {
         retry.trying();
         auto reply =
-            co_await pool_.call(stream, segment, make, retry, once ? kSingleAttempt : patience_ + kFailoverAllowance);
+            co_await pool_.call(stream, segment, make, retry, once ? kSingleAttempt : max_wait_ + kFailoverAllowance);
         Error error{ErrorCode::kInternal, ""};
         if (!reply) {
             error = std::move(reply).error();

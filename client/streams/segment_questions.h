@@ -17,7 +17,7 @@ class SegmentQuestions {
 public:
     // Retries an unreachable store for the client's connect timeout.
     explicit SegmentQuestions(ClientCore& client)
-        : clock_{client.runtime.clock}, pool_{client.pool}, patience_{client.timeouts.connect} {}
+        : clock_{client.runtime.clock}, pool_{client.pool}, max_wait_{client.timeouts.connect} {}
     // Makes a single attempt; the caller retries according to `retry`.
     SegmentQuestions(Clock& clock, SegmentPool& pool, Retry& retry)
         : clock_{clock}, pool_{pool}, callers_retry_{&retry} {}
@@ -35,7 +35,7 @@ private:
 
     Clock& clock_;
     SegmentPool& pool_;
-    const std::chrono::nanoseconds patience_{};
+    const std::chrono::nanoseconds max_wait_{};
     Retry* const callers_retry_ = nullptr;
 };
 

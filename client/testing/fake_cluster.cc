@@ -139,14 +139,14 @@ Task<void> FakeCluster::accept_loop(std::size_t store) {
 
 Task<void> FakeCluster::serve(std::shared_ptr<Peer> peer) {
     peers_.push_back(peer);
-    bool go_on = true;
-    while (go_on && !gate_.closed()) {
+    bool keep_going = true;
+    while (keep_going && !gate_.closed()) {
         auto frames = co_await peer->connection.receive();
         if (!frames) break;
         for (const wire::Frame& frame : *frames) {
             auto message = wire::decode(frame);
-            go_on = message.ok() && handle(*peer, std::move(*message));
-            if (!go_on) break;
+            keep_going = message.ok() && handle(*peer, std::move(*message));
+            if (!keep_going) break;
             if (append_delay.count() > 0 && frame.type == wire::FrameType::kAppendBlockEnd) {
                 co_await sleep_for(runtime_.clock, append_delay);
             }

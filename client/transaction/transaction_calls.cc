@@ -36,11 +36,12 @@ Error TransactionCalls::unknown(TransactionId id) const {
                                       ": it belongs to another or a deleted stream, or it ended over a day ago"};
 }
 
-Task<Result<TransactionCalls::Created>> TransactionCalls::create(std::chrono::milliseconds lease, Patience patience) {
+Task<Result<TransactionCalls::Created>> TransactionCalls::create(std::chrono::milliseconds lease,
+                                                                 CallTimeouts call_timeouts) {
     auto request = transaction_request<pb::CreateTxnRequest>(stream_);
     request.set_lease(lease.count());
     pb::CreateTxnResponse reply;
-    MR_CO_TRY_VOID(co_await call_into(controller_, "createTransaction", patience, request, reply));
+    MR_CO_TRY_VOID(co_await call_into(controller_, "createTransaction", call_timeouts, request, reply));
     Created created{{reply.txnid().highbits(), reply.txnid().lowbits()}, {}};
     for (const pb::SegmentRange& parent : reply.activesegments()) {
         created.parents.push_back({SegmentId{parent.segmentid().segmentid()}, {parent.minkey(), parent.maxkey()}});

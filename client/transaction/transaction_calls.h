@@ -21,7 +21,7 @@ public:
         std::vector<SegmentRange> parents;
     };
     // If a reply is lost, an empty transaction remains on the server until it expires.
-    Task<Result<Created>> create(std::chrono::milliseconds lease, Patience patience);
+    Task<Result<Created>> create(std::chrono::milliseconds lease, CallTimeouts call_timeouts);
     // The segments that create() returned.
     Task<Result<std::vector<SegmentRange>>> parents(TransactionId id);
 

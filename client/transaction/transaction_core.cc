@@ -53,7 +53,7 @@ Task<Result<std::shared_ptr<TransactionalWriterCore>>> TransactionalWriterCore::
 Task<Result<std::shared_ptr<TransactionCore>>> TransactionalWriterCore::begin() {
     ControllerClient& controller = client_.controller;
     // The protocol has no status for a sealed stream, so its refusal looks like an error that is worth retrying.
-    Patience once = controller.normally();
+    CallTimeouts once = controller.normally();
     once.reply = std::exchange(once.tries, {});
     auto created = co_await calls_.create(options_.lease, once);
     if (!created) {

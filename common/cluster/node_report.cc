@@ -25,7 +25,7 @@ std::string_view to_string(BookieState state) {
 
 void NodeReport::limit_size() {
     constexpr std::string_view kCut = "...";
-    while (bookie && bookie->crowding.size() > kCrowdingMax) bookie->crowding.erase(std::prev(bookie->crowding.end()));
+    while (bookie && bookie->pinning.size() > kPinningMax) bookie->pinning.erase(std::prev(bookie->pinning.end()));
     std::erase_if(troubles, [](const Trouble& trouble) { return trouble.sentence.empty(); });
     troubles.resize(std::min(troubles.size(), kTroublesMax));
     for (auto& [part, sentence] : troubles) {
@@ -51,7 +51,7 @@ void set_report(records::NodeReport* record, const NodeReport& report) {
         bookie.set_state(static_cast<records::BookieState>(report.bookie->state));
         bookie.set_ledgers(report.bookie->ledgers);
         bookie.set_nearly_full(report.bookie->nearly_full);
-        for (const std::int64_t ledger : report.bookie->crowding) bookie.add_crowding(ledger);
+        for (const std::int64_t ledger : report.bookie->pinning) bookie.add_pinning(ledger);
     }
     record->set_logs_on_built_in(report.logs_on_built_in);
     record->set_logs_on_bookkeeper(report.logs_on_bookkeeper);
@@ -72,7 +72,7 @@ NodeReport to_report(const records::NodeReport& record) {
     report.bookie = BookieReport{to_endpoint(bookie.address()),
                                  is_known ? static_cast<BookieState>(bookie.state()) : BookieState::kFailed,
                                  bookie.ledgers(),
-                                 {bookie.crowding().begin(), bookie.crowding().end()},
+                                 {bookie.pinning().begin(), bookie.pinning().end()},
                                  bookie.nearly_full()};
     return report;
 }

@@ -26,7 +26,7 @@ struct BookieReport {
     Endpoint address;
     BookieState state = BookieState::kStarting;
     std::uint64_t ledgers = 0;
-    std::set<std::int64_t> crowding{};  // ids of the ledgers that keep its oldest journal files
+    std::set<std::int64_t> pinning{};  // ids of the ledgers that keep its oldest journal files
     bool nearly_full = false;
     bool operator==(const BookieReport&) const = default;
 };
@@ -38,7 +38,7 @@ struct Trouble {
 };
 
 struct NodeReport {
-    static constexpr std::size_t kCrowdingMax = 256;
+    static constexpr std::size_t kPinningMax = 256;
     static constexpr std::size_t kTroublesMax = 8;
     static constexpr std::size_t kTroubleBytesMax = 400;
 

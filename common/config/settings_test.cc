@@ -16,7 +16,7 @@ struct Sample : SettingsSet {
     Setting<ByteSize> journal{*this, "journal-bytes-max", 0_MiB, "Of the journal; 0: no limit"};
     Section rest{*this, "The rest"};
     Setting<Path> directory{*this, "data-dir", Path{}, "Where data lies", {.required = true, .placeholder = "DIR"}};
-    Setting<Duration> patience{*this, "patience-seconds", 10s, "Waits", {.min = 1ms, .max = 1h}};
+    Setting<Duration> max_wait{*this, "patience-seconds", 10s, "Waits", {.min = 1ms, .max = 1h}};
     Setting<std::uint64_t> port{*this, "port", 9090, "Listens", {.max = 65535}};
     Setting<bool> fast{*this, "fast", false, "Hurries"};
     Setting<std::string> bind{*this, "bind", "127.0.0.1", "Address", {.allow_empty = false}};
@@ -79,7 +79,7 @@ TEST(Settings, ReadEveryType) {
                                           {"token", "abc"}}));
     ASSERT_TRUE(loaded.ok()) << loaded.error().detail();
     EXPECT_EQ(*sample.cache, 1_GiB);
-    EXPECT_EQ(*sample.patience, 250ms);
+    EXPECT_EQ(*sample.max_wait, 250ms);
     EXPECT_EQ(*sample.port, 0u);
     EXPECT_TRUE(*sample.fast);
     EXPECT_EQ(*sample.bind, "::");

@@ -154,10 +154,10 @@ public:
     virtual Task<Result<Statistics>> statistics() = 0;
 
     // Explains why ordinary writes are refused for lack of space; empty if they are accepted. Each write and each
-    // look_at_space() updates it.
+    // check_free_space() updates it.
     virtual std::string lack_of_space() const = 0;
     // Checks the free space and refills the reserve as far as possible. Writes do the same.
-    virtual Task<Result<void>> look_at_space() = 0;
+    virtual Task<Result<void>> check_free_space() = 0;
 
     // The error (kIo, kNoSpace or kCorrupt) of the write, flush or background job that stopped the store. All later
     // calls return kUnavailable, because only open() can determine the state on disk.

@@ -42,8 +42,9 @@ public:
         const std::shared_ptr<Tenant> tenant = tenants_.of(scope_of(scope));
         const MonotonicTime now = clock_.now();
         const MonotonicTime turn = tenant->calls.ready_at();
-        const bool is_crowded = tenant->waiting_calls >= kWaitingCallsPerScope || waiting_calls_ >= kWaitingCallsMax;
-        if (turn > now + kCallDelayMax || (turn > now && is_crowded))
+        const bool is_short_of_space =
+            tenant->waiting_calls >= kWaitingCallsPerScope || waiting_calls_ >= kWaitingCallsMax;
+        if (turn > now + kCallDelayMax || (turn > now && is_short_of_space))
             co_return Error{ErrorCode::kNoSpace, tenants_.note_refusal(*tenant, Limit::kRequests)};
         tenant->calls.charge(1, now);
         if (turn <= now) co_return ok();

@@ -35,7 +35,7 @@ Task<void> StoredBytes::end_round(Usage here, std::uint32_t containers) {
         incomplete_since_.reset();
     else if (!incomplete_since_)
         incomplete_since_ = now;
-    const bool waits = incomplete_since_ && now - *incomplete_since_ < kPatience;
+    const bool waits = incomplete_since_ && now - *incomplete_since_ < kMaxWait;
     if (incomplete_since_ && !waits && now >= quiet_until_) {
         quiet_until_ = now + Tenants::kLogEvery;
         MR_LOG_WARN(

@@ -21,7 +21,7 @@ class StoredBytes {
 public:
     // While the sums lack a container, as during a move, no scope's sum falls. This lasts at most so long, because a
     // halted container must not keep scopes from making room.
-    static constexpr std::chrono::seconds kPatience{30};
+    static constexpr std::chrono::seconds kMaxWait{30};
 
     // Sends a request of kShareUsageMethod to the controller that adds up the cluster's usage.
     using Exchange = std::function<Task<Result<std::string>>(std::string request)>;

@@ -105,13 +105,13 @@ Task<Result<std::optional<ChangeId>>> EnsembleSession::fate_of(Nonce nonce) {
                                                  " bytes that are not a nonce, so the fate of a write cannot be known"};
     }
     slots_->settled(nonce);
-    if (!WriteSlots::tells_of(reply.node->value, nonce)) co_return std::optional<ChangeId>{};
+    if (!WriteSlots::holds_nonce(reply.node->value, nonce)) co_return std::optional<ChangeId>{};
     co_return std::optional{reply.node->stat.changed};
 }
 
 // ---- The session's slots ----
 
-Task<Result<void>> EnsembleSession::insist(std::vector<Operation> operations, Deadline deadline) {
+Task<Result<void>> EnsembleSession::retry_until_answered(std::vector<Operation> operations, Deadline deadline) {
     while (!deadline.passed(runtime_.clock)) {
         SessionRequest request;
         request.kind = Kind::kMulti;
@@ -128,9 +128,9 @@ Task<Result<void>> EnsembleSession::make_slots(Deadline deadline) {
     for (const std::string& parent : WriteSlots::parents(session_)) {
         std::vector<Operation> one;
         one.emplace_back(Create{parent, ""});
-        MR_CO_TRY_VOID(co_await insist(std::move(one), deadline));
+        MR_CO_TRY_VOID(co_await retry_until_answered(std::move(one), deadline));
     }
-    co_return co_await insist(WriteSlots::creation(session_), deadline);
+    co_return co_await retry_until_answered(WriteSlots::creation(session_), deadline);
 }
 
 // ---- Called by the transport ----

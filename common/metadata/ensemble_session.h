@@ -105,7 +105,7 @@ protected:
     // Creates the session's write slots. Leaves existing nodes unchanged.
     Task<Result<void>> make_slots(Deadline deadline);
     // Retries a multi, without a write slot, until it succeeds or finds that its node already exists.
-    Task<Result<void>> insist(std::vector<Operation> operations, Deadline deadline);
+    Task<Result<void>> retry_until_answered(std::vector<Operation> operations, Deadline deadline);
     // Writes an empty multi, which acts as a barrier after the session's earlier writes.
     Task<Result<void>> write_nothing();
     Watched watched() const;

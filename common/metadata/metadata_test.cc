@@ -142,7 +142,7 @@ TEST(SettledStore, TellsWhatItCouldNotFindOut) {
     ASSERT_FALSE(unknown.ok());
     EXPECT_TRUE(unknown.error().is(ErrorCode::kUnavailable)) << unknown.error().to_string();
     EXPECT_EQ(unknown.error().fate(), Fate::kUnknown);
-    EXPECT_EQ(world.now() - began, SettledStore::kPatience);
+    EXPECT_EQ(world.now() - began, SettledStore::kMaxWait);
     store.expire();
     const Result<ChangeId> over = create("/c");
     EXPECT_TRUE(over.error().is(ErrorCode::kClosed));
@@ -201,7 +201,7 @@ TEST(WriteSlots, ForgetTheOldestUnsettledWriteOnly) {
     slots.ended(Nonce{1002});
     slots.begin(Nonce{0xab}, sets);
     const std::string& value = std::get<Set>(sets.front()).value;
-    EXPECT_TRUE(WriteSlots::tells_of(value, Nonce{0xab}));
+    EXPECT_TRUE(WriteSlots::holds_nonce(value, Nonce{0xab}));
     EXPECT_TRUE(WriteSlots::is_legal(value) && WriteSlots::is_legal(""));
     EXPECT_FALSE(WriteSlots::is_legal(value.substr(1)) || WriteSlots::is_legal("00000000000000Ab"));
     EXPECT_TRUE(slots.where(Nonce{kWritesInFlightMax + kUnsettledMax}).has_value());

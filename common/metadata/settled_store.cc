@@ -39,45 +39,45 @@ Task<Result<std::optional<ChangeId>>> settle(MetadataStore& store, Clock& clock,
     for (;;) {
         Result<std::optional<ChangeId>> fate = co_await store.fate_of(nonce);
         if (fate || !fate.error().is(ErrorCode::kUnavailable)) co_return fate;
-        const bool go_on = co_await pauses.next();
-        if (go_on) continue;
+        const bool keep_going = co_await pauses.next();
+        if (keep_going) continue;
         const ErrorCode code = store.state() == SessionState::kExpired ? ErrorCode::kClosed : ErrorCode::kTimedOut;
         co_return Error{code, "cannot determine the outcome of a write: " + fate.error().detail()};
     }
 }
 
 Task<Result<Node>> SettledStore::get(std::string path, Freshness freshness) {
-    Pauses pauses{store_, clock_, Deadline::after(clock_, patience_)};
+    Pauses pauses{store_, clock_, Deadline::after(clock_, max_wait_)};
     for (;;) {
         Result<Node> result = co_await store_.get(path, {freshness, {}});
         if (result || !result.error().is(ErrorCode::kUnavailable)) co_return result;
-        const bool go_on = co_await pauses.next();
-        if (!go_on) co_return result;
+        const bool keep_going = co_await pauses.next();
+        if (!keep_going) co_return result;
     }
 }
 
 Task<Result<std::optional<Stat>>> SettledStore::stat(std::string path, Freshness freshness) {
-    Pauses pauses{store_, clock_, Deadline::after(clock_, patience_)};
+    Pauses pauses{store_, clock_, Deadline::after(clock_, max_wait_)};
     for (;;) {
         Result<std::optional<Stat>> result = co_await store_.stat(path, {freshness, {}});
         if (result || !result.error().is(ErrorCode::kUnavailable)) co_return result;
-        const bool go_on = co_await pauses.next();
-        if (!go_on) co_return result;
+        const bool keep_going = co_await pauses.next();
+        if (!keep_going) co_return result;
     }
 }
 
 Task<Result<std::vector<std::string>>> SettledStore::children(std::string path, Freshness freshness) {
-    Pauses pauses{store_, clock_, Deadline::after(clock_, patience_)};
+    Pauses pauses{store_, clock_, Deadline::after(clock_, max_wait_)};
     for (;;) {
         Result<std::vector<std::string>> result = co_await store_.children(path, {freshness, {}});
         if (result || !result.error().is(ErrorCode::kUnavailable)) co_return result;
-        const bool go_on = co_await pauses.next();
-        if (!go_on) co_return result;
+        const bool keep_going = co_await pauses.next();
+        if (!keep_going) co_return result;
     }
 }
 
 Task<Result<ChangeId>> SettledStore::multi(std::vector<Operation> operations, Purpose purpose) {
-    const Deadline deadline = Deadline::after(clock_, patience_);
+    const Deadline deadline = Deadline::after(clock_, max_wait_);
     Pauses pauses{store_, clock_, deadline};
     for (;;) {
         const Nonce nonce = store_.new_nonce();
@@ -93,8 +93,8 @@ Task<Result<ChangeId>> SettledStore::multi(std::vector<Operation> operations, Pu
         } else if (!error.is(ErrorCode::kUnavailable)) {
             co_return error;
         }
-        const bool go_on = co_await pauses.next();
-        if (!go_on) co_return error;
+        const bool keep_going = co_await pauses.next();
+        if (!keep_going) co_return error;
     }
 }
 

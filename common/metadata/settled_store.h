@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Wraps a metadata store with retries, so that a write takes effect exactly once or fails with a reason. It retries
-// transient errors for up to `patience`. It settles a write of unknown fate by looking up the nonce: if the write took
+// transient errors for up to `max_wait`. It settles a write of unknown fate by looking up the nonce: if the write took
 // effect, the call succeeds; otherwise it resends the write. Callers see Fate::kUnknown only if the time runs out or
 // the session ends first.
 // Thread rule: the session's executor. Lifetime: the store and the clock must outlive this object and its calls.
@@ -23,10 +23,10 @@ Task<Result<std::optional<ChangeId>>> settle(MetadataStore& store, Clock& clock,
 
 class SettledStore {
 public:
-    static constexpr std::chrono::seconds kPatience{10};
+    static constexpr std::chrono::seconds kMaxWait{10};
 
-    SettledStore(MetadataStore& store, Clock& clock, std::chrono::nanoseconds patience = kPatience)
-        : store_{store}, clock_{clock}, patience_{patience} {}
+    SettledStore(MetadataStore& store, Clock& clock, std::chrono::nanoseconds max_wait = kMaxWait)
+        : store_{store}, clock_{clock}, max_wait_{max_wait} {}
 
     // See MetadataStore. To set a watch, use unsettled().
     Task<Result<Node>> get(std::string path, Freshness freshness = Freshness::kSession);
@@ -43,7 +43,7 @@ public:
 private:
     MetadataStore& store_;
     Clock& clock_;
-    std::chrono::nanoseconds patience_;
+    std::chrono::nanoseconds max_wait_;
 };
 
 }  // namespace millrace::metadata

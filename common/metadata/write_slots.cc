@@ -93,6 +93,6 @@ bool WriteSlots::is_legal(const std::string& value) {
     return value.empty() || (value.size() == 16 && value.find_first_not_of("0123456789abcdef") == std::string::npos);
 }
 
-bool WriteSlots::tells_of(const std::string& value, Nonce nonce) { return value == hexadecimal(nonce.number(), 16); }
+bool WriteSlots::holds_nonce(const std::string& value, Nonce nonce) { return value == hexadecimal(nonce.number(), 16); }
 
 }  // namespace millrace::metadata

@@ -45,7 +45,7 @@ public:
     // Whether a slot's value is valid: empty or a nonce. Any other value is corrupt.
     static bool is_legal(const std::string& value);
     // Whether the slot's value is this nonce.
-    static bool tells_of(const std::string& value, Nonce nonce);
+    static bool holds_nonce(const std::string& value, Nonce nonce);
 
 private:
     enum class Use : std::uint8_t { kFree, kInFlight, kUnsettled };

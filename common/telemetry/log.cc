@@ -98,7 +98,7 @@ void wait_for_lines_at_abort(int) {
     std::raise(SIGABRT);
 }
 
-void tell_observer(Log& log, Level level, const std::string& line) {
+void notify_observer(Log& log, Level level, const std::string& line) {
     std::shared_ptr<const Observer> observer;
     {
         const std::lock_guard lock{log.observer_mutex};
@@ -122,7 +122,7 @@ void write(Site& site, const Logger* logger, std::initializer_list<Field> fields
     // A simulated test fails on errors that it did not expect.
     if (site.level == Level::kError && simulation_hook != nullptr) simulation_hook->error_line(line);
     Log& log = process_log();
-    if (log.observed.load(std::memory_order_acquire)) tell_observer(log, site.level, line);
+    if (log.observed.load(std::memory_order_acquire)) notify_observer(log, site.level, line);
     log.lines[static_cast<std::size_t>(site.level)]->add();
     const auto now = spdlog::details::os::now().time_since_epoch();
     log.queue.add(site, std::chrono::duration_cast<std::chrono::nanoseconds>(now).count(), std::move(line));
@@ -152,10 +152,10 @@ void write_in_background(BlockingPool& pool) {
     }
 }
 
-bool flush(std::chrono::milliseconds patience) { return process_log().queue.flush(patience); }
+bool flush(std::chrono::milliseconds max_wait) { return process_log().queue.flush(max_wait); }
 
-bool stop_background(std::chrono::milliseconds patience) {
-    if (!process_log().queue.stop(patience)) return false;
+bool stop_background(std::chrono::milliseconds max_wait) {
+    if (!process_log().queue.stop(max_wait)) return false;
     if (queue_at_abort != nullptr) std::signal(SIGABRT, SIG_DFL);
     queue_at_abort = nullptr;
     return true;

@@ -103,14 +103,14 @@ void LogQueue::start(BlockingPool& pool) {
     pool_ = &pool;
 }
 
-bool LogQueue::flush(std::chrono::milliseconds patience) {
+bool LogQueue::flush(std::chrono::milliseconds max_wait) {
     std::unique_lock lock{mutex_};
-    return idle_changed_.wait_for(lock, patience, [this] { return !draining_; });
+    return idle_changed_.wait_for(lock, max_wait, [this] { return !draining_; });
 }
 
-bool LogQueue::stop(std::chrono::milliseconds patience) {
+bool LogQueue::stop(std::chrono::milliseconds max_wait) {
     std::unique_lock lock{mutex_};
-    if (!idle_changed_.wait_for(lock, patience, [this] { return !draining_; })) return false;
+    if (!idle_changed_.wait_for(lock, max_wait, [this] { return !draining_; })) return false;
     pool_ = nullptr;
     return true;
 }

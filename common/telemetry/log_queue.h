@@ -42,8 +42,8 @@ public:
     void add(Site& site, std::int64_t wall_ns, std::string line);
 
     void start(BlockingPool& pool);
-    bool flush(std::chrono::milliseconds patience);
-    bool stop(std::chrono::milliseconds patience);
+    bool flush(std::chrono::milliseconds max_wait);
+    bool stop(std::chrono::milliseconds max_wait);
 
     LogQueueCounts counts() const;
     // Async-signal-safe.

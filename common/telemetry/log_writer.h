@@ -20,11 +20,11 @@ inline constexpr std::size_t kErrorReserveBytes = 1024 * 1024;
 // Starts writing lines on `pool`, one job at a time. The pool needs a dedicated thread, or a slow stderr would delay
 // its other work. It must live until stop_background() has returned true. An abort() waits briefly for queued lines.
 void write_in_background(BlockingPool& pool);
-// Waits up to `patience` until all lines queued so far are written. Returns false if stderr is stuck.
-bool flush(std::chrono::milliseconds patience);
+// Waits up to `max_wait` until all lines queued so far are written. Returns false if stderr is stuck.
+bool flush(std::chrono::milliseconds max_wait);
 // Flushes, then stops background writing. If it returns true, threads write their own lines again and the pool is no
 // longer used. If it returns false, lines still go to the pool, whose threads cannot be joined: exit the process at
 // once.
-bool stop_background(std::chrono::milliseconds patience);
+bool stop_background(std::chrono::milliseconds max_wait);
 
 }  // namespace millrace::log_line

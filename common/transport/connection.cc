@@ -249,7 +249,7 @@ Task<Result<void>> Connection::drained(std::size_t at_most) {
     const auto pass = gate_.enter();
     if (!pass) co_return reason_it_is_over();
     while (!over_ && !has_drained(at_most)) {
-        if (crowded())
+        if (over_send_limit())
             co_await options_.resources->queued_less.wait();
         else
             co_await drained_.wait();

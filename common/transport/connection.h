@@ -71,7 +71,7 @@ public:
     // ConnectionResources::queued_bytes_max. Fails if the connection ends.
     Task<Result<void>> room_to_prepare();
     // Whether drained() would not wait.
-    bool has_drained(std::size_t at_most) const { return queue_.bytes() <= at_most && !crowded(); }
+    bool has_drained(std::size_t at_most) const { return queue_.bytes() <= at_most && !over_send_limit(); }
     std::size_t queued_bytes() const { return queue_.bytes(); }
 
     // Declares that the peer must complete `what` (such as "an append block") within frame_limit. Other frames do not
@@ -125,8 +125,8 @@ private:
         std::uint64_t frames_seen = 0;
         MonotonicTime write_since;
         std::uint64_t written_seen = 0;
-        std::optional<MonotonicTime> crowded_since;
-        std::uint64_t crowded_written = 0;
+        std::optional<MonotonicTime> over_limit_since;
+        std::uint64_t written_at_limit = 0;
         MonotonicTime heard_at;
         std::uint64_t heard_bytes_seen = 0;
         MonotonicTime keep_alive_at;
@@ -138,7 +138,7 @@ private:
     bool may_send() const { return !over_ && !writes_ended_; }
     void sent(std::size_t queued_before);
     void count_queued(std::size_t before);
-    bool crowded() const { return options_.resources != nullptr && options_.resources->crowded(); }
+    bool over_send_limit() const { return options_.resources != nullptr && options_.resources->over_send_limit(); }
     void flush();
     void flush_soon();
     void wrote(std::size_t bytes);
@@ -153,10 +153,10 @@ private:
     void watch_later();
     void set_watch(std::chrono::nanoseconds after);
     void look();
-    bool look_at_receiving(MonotonicTime now);
-    bool look_at_memory(MonotonicTime now);
-    bool look_at_sending(MonotonicTime now);
-    bool look_at_silence(MonotonicTime now);
+    bool check_receiving(MonotonicTime now);
+    bool check_memory(MonotonicTime now);
+    bool check_sending(MonotonicTime now);
+    bool check_silence(MonotonicTime now);
     std::chrono::nanoseconds idle_interval() const;
 
     Runtime runtime_;

@@ -68,19 +68,19 @@ struct ConnectionResources {
     // drained() waits while the unsent bytes of all connections exceed this. 0: no limit.
     std::size_t queued_bytes_max = 0;
     std::size_t reserved_bytes = 0;  // the total of all SendReservations
-    Signal queued_less{};            // notified when crowded() or full() becomes false
+    Signal queued_less{};            // notified when over_send_limit() or full() becomes false
 
-    bool crowded() const { return queued_bytes_max != 0 && counters.queued_bytes > queued_bytes_max; }
-    // Like crowded(), but includes reserved bytes. It does not block replies that are ready, because a reservation can
-    // last as long as the storage hangs.
+    bool over_send_limit() const { return queued_bytes_max != 0 && counters.queued_bytes > queued_bytes_max; }
+    // Like over_send_limit(), but includes reserved bytes. It does not block replies that are ready, because a
+    // reservation can last as long as the storage hangs.
     bool full() const { return queued_bytes_max != 0 && counters.queued_bytes + reserved_bytes > queued_bytes_max; }
     // Changes queued_bytes or reserved_bytes.
     template <class Change>
     void change_unsent(Change&& change) {
-        const bool was_crowded = crowded();
+        const bool was_over_limit = over_send_limit();
         const bool was_full = full();
         std::forward<Change>(change)();
-        if ((was_crowded && !crowded()) || (was_full && !full())) queued_less.notify_all();
+        if ((was_over_limit && !over_send_limit()) || (was_full && !full())) queued_less.notify_all();
     }
 };
 

@@ -11,7 +11,7 @@
 namespace millrace::transport {
 namespace {
 
-constexpr std::chrono::seconds kLookEvery{1};
+constexpr std::chrono::seconds kCheckInterval{1};
 
 std::string seconds(std::chrono::nanoseconds duration) {
     const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(duration).count();
@@ -29,7 +29,7 @@ void Connection::watch_soon() {
     watch_.frame_bytes_seen = received_bytes_;
     watch_.frames_seen = received_frames_;
     watch_.short_interval = true;
-    set_watch(kLookEvery);
+    set_watch(kCheckInterval);
 }
 
 void Connection::watch_later() {
@@ -55,21 +55,21 @@ void Connection::set_watch(std::chrono::nanoseconds after) {
 
 void Connection::look() {
     const MonotonicTime now = runtime_.clock.now();
-    bool pending = look_at_receiving(now);
-    if (!over_) pending = look_at_memory(now) || pending;
-    if (!over_) pending = look_at_sending(now) || pending;
-    if (!over_) look_at_silence(now);
+    bool pending = check_receiving(now);
+    if (!over_) pending = check_memory(now) || pending;
+    if (!over_) pending = check_sending(now) || pending;
+    if (!over_) check_silence(now);
     if (over_) return;
     if (pending) {
         watch_.short_interval = true;
-        set_watch(kLookEvery);
+        set_watch(kCheckInterval);
     } else {
         watch_later();
     }
 }
 
-// Each look_at_*() function returns whether the connection is still waiting for something.
-bool Connection::look_at_receiving(MonotonicTime now) {
+// Each check_*() function returns whether the connection is still waiting for something.
+bool Connection::check_receiving(MonotonicTime now) {
     bool pending = false;
     if (received_bytes_ < wire::kFrameHeaderBytes && options_.first_frame_limit.count() > 0) {
         pending = true;
@@ -126,7 +126,7 @@ bool Connection::look_at_receiving(MonotonicTime now) {
 }
 
 // Enforces a minimum rate on a peer that holds memory for which other connections wait.
-bool Connection::look_at_memory(MonotonicTime now) {
+bool Connection::check_memory(MonotonicTime now) {
     const bool large = in_.has_large_frame() && in_.inside_frame();
     if (options_.resources == nullptr || !options_.resources->received || !receiving()) return large;
     if (!large && more_expected_ == nullptr) return false;
@@ -147,15 +147,15 @@ bool Connection::look_at_memory(MonotonicTime now) {
     return false;
 }
 
-bool Connection::look_at_sending(MonotonicTime now) {
+bool Connection::check_sending(MonotonicTime now) {
     // While the shard has too many unsent bytes, a peer with a backlog must read at a minimum rate.
-    if (!crowded() || queue_.bytes() <= kPressureQueuedBytes) {
-        watch_.crowded_since.reset();
-    } else if (!watch_.crowded_since) {
-        watch_.crowded_since = now;
-        watch_.crowded_written = written_bytes_;
-    } else if (const auto held = now - *watch_.crowded_since; held >= kPressureGrace) {
-        const std::uint64_t took = written_bytes_ - watch_.crowded_written;
+    if (!over_send_limit() || queue_.bytes() <= kPressureQueuedBytes) {
+        watch_.over_limit_since.reset();
+    } else if (!watch_.over_limit_since) {
+        watch_.over_limit_since = now;
+        watch_.written_at_limit = written_bytes_;
+    } else if (const auto held = now - *watch_.over_limit_since; held >= kPressureGrace) {
+        const std::uint64_t took = written_bytes_ - watch_.written_at_limit;
         const auto held_ms =
             static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(held).count());
         if (took * 1000 / held_ms < kPressureBytesPerSecond) {
@@ -166,8 +166,8 @@ bool Connection::look_at_sending(MonotonicTime now) {
                                                 " wait for it, and others wait for memory"});
             return false;
         }
-        watch_.crowded_since = now;
-        watch_.crowded_written = written_bytes_;
+        watch_.over_limit_since = now;
+        watch_.written_at_limit = written_bytes_;
     }
     if (queue_.bytes() == 0 || written_bytes_ != watch_.written_seen) {
         watch_.written_seen = written_bytes_;
@@ -181,7 +181,7 @@ bool Connection::look_at_sending(MonotonicTime now) {
     return queue_.bytes() > 0;
 }
 
-bool Connection::look_at_silence(MonotonicTime now) {
+bool Connection::check_silence(MonotonicTime now) {
     if (received_bytes_ != watch_.heard_bytes_seen || !receiving()) {
         watch_.heard_bytes_seen = received_bytes_;
         watch_.heard_at = watch_.keep_alive_at = now;

@@ -17,10 +17,10 @@ namespace {
 constexpr std::size_t kNamesAtOnce = 4096;
 constexpr std::chrono::minutes kBetweenWarnings{1};
 // The longest interval between samples of the age clock.
-constexpr std::chrono::minutes kBetweenLooks{5};
+constexpr std::chrono::minutes kPauseBetweenChecks{5};
 // A controller that has just started asks the leader for the age clock this often.
-constexpr std::chrono::seconds kBetweenFirstLooks{1};
-constexpr int kFirstLooks = 10;
+constexpr std::chrono::seconds kPauseBetweenFirstChecks{1};
+constexpr int kFirstChecks = 10;
 
 }  // namespace
 
@@ -28,15 +28,17 @@ void Retention::start(std::chrono::nanoseconds period) {
     gate_.spawn(runtime_.executor, [this, period]() -> Task<void> {
         // The leader may be starting as well. Retry quickly, so that this neither costs a whole period nor logs a
         // warning.
-        for (int look = 0; look < kFirstLooks && !stopped_ && !share_.leads(); ++look) {
+        for (int look = 0; look < kFirstChecks && !stopped_ && !share_.leads(); ++look) {
             if (!share_.is_empty() && co_await set_clock()) break;
-            if (!stopped_) co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kBetweenFirstLooks);
+            if (!stopped_)
+                co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kPauseBetweenFirstChecks);
         }
         while (!stopped_) {
             const MonotonicTime next = runtime_.clock.now() + period;
             co_await round();
             while (!stopped_ && runtime_.clock.now() < next) {
-                co_await stopping_.wait_until(runtime_.clock, std::min(next, runtime_.clock.now() + kBetweenLooks));
+                co_await stopping_.wait_until(runtime_.clock,
+                                              std::min(next, runtime_.clock.now() + kPauseBetweenChecks));
                 // Ignore a failure; the next sample makes up for it.
                 if (!stopped_) (void)co_await set_clock();
             }
@@ -69,7 +71,7 @@ Task<Result<void>> Retention::keep_all(std::shared_ptr<Tally> tally) {
     if (share_.is_empty()) co_return ok();
     MR_CO_TRY_VOID(co_await set_clock());
     MR_CO_TRY(const auto subscribers, co_await store_.subscribers());
-    std::erase_if(told_kept_, [&subscribers](const StreamName& stream) { return subscribers->of(stream).empty(); });
+    std::erase_if(warned_kept_, [&subscribers](const StreamName& stream) { return subscribers->of(stream).empty(); });
     MR_CO_TRY(const std::vector<std::string> parts, co_await store_.retention_parts());
     std::vector<StreamName> waiting;
     Result<void> listed = ok();
@@ -101,7 +103,7 @@ Task<void> Retention::keep_some(std::vector<StreamName> streams, std::shared_ptr
         ++tally->streams;
         if (kept && *kept) {
             ++tally->kept_for_readers;
-            tell_kept(stream, **kept);
+            warn_kept(stream, **kept);
         }
         if (kept || stopped_) co_return ok();
         metrics_.failures.add();
@@ -127,8 +129,8 @@ void Retention::tell(const Tally& tally, const Result<void>& listed) {
                 {"by", tally.error->to_string()});
 }
 
-void Retention::tell_kept(const StreamName& stream, const stream::ReaderGroupName& group) {
-    if (!told_kept_.insert(stream).second) return;
+void Retention::warn_kept(const StreamName& stream, const stream::ReaderGroupName& group) {
+    if (!warned_kept_.insert(stream).second) return;
     MR_LOG_INFO("events are kept beyond their retention policy, because a reader group has not read them",
                 {"stream", stream.to_string()}, {"group", group.to_string()});
 }

@@ -53,7 +53,7 @@ private:
     Task<void> keep_some(std::vector<StreamName> streams, std::shared_ptr<Tally> tally);
     void tell(const Tally& tally, const Result<void>& listed);
     // Logs that a reader group delays truncation. Logs once per stream, for as long as the stream has subscribers.
-    void tell_kept(const StreamName& stream, const stream::ReaderGroupName& group);
+    void warn_kept(const StreamName& stream, const stream::ReaderGroupName& group);
 
     Runtime runtime_;
     workflow::Share& share_;
@@ -62,7 +62,7 @@ private:
     Keeper keeper_;
     RetentionMetrics metrics_;
     MonotonicTime quiet_until_{};  // suppresses warnings until then
-    std::set<StreamName> told_kept_;
+    std::set<StreamName> warned_kept_;
     bool stopped_ = false;
     Signal stopping_;
     Gate gate_;

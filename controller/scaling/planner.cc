@@ -226,7 +226,7 @@ std::optional<double> Planner::merge_load(const Tracked& one) const {
     return spread && longer ? std::optional{std::max(spread->highest, longer->highest)} : std::nullopt;
 }
 
-double Planner::merge_patience(double now) {
+double Planner::merge_delay(double now) {
     for (; regrets_ > 0 && now - regrets_at_ >= kForgiveAfterSeconds; --regrets_) regrets_at_ += kForgiveAfterSeconds;
     // A stream has a limited number of epochs. With this term, even the worst load needs years to use them up.
     const double thrift = std::floor(std::pow(epoch_ / 500.0, 2));
@@ -234,7 +234,7 @@ double Planner::merge_patience(double now) {
 }
 
 void Planner::plan_merges(Plan& plan, double now) {
-    const double patience = merge_patience(now);
+    const double max_wait = merge_delay(now);
     std::vector<MergeCandidate> candidates;
     bool due = false;
     for (std::size_t i = 0; i < segments_.size(); ++i) {
@@ -243,9 +243,9 @@ void Planner::plan_merges(Plan& plan, double now) {
         const bool cold = i > 0 && candidates.back().load + load < kMergeBelow;
         const double measured = cold ? std::min(one.measured, segments_[i - 1].measured) : 0;
         one.mergeable_for = cold ? one.mergeable_for + measured : 0;
-        due = due || (measured > 0 && one.mergeable_for >= patience);
+        due = due || (measured > 0 && one.mergeable_for >= max_wait);
         // Also merge segments that would be due soon, so that one drop in load costs only one epoch.
-        candidates.push_back({load, width_of(one.segment), one.mergeable_for > (patience - window()) / 2});
+        candidates.push_back({load, width_of(one.segment), one.mergeable_for > (max_wait - window()) / 2});
     }
     const std::size_t count = segments_.size() - plan.splits + plan.request.ranges.size();
     if (!due || count <= bounds_.min_segments) return;

@@ -82,7 +82,7 @@ private:
     std::optional<double> load_to_split(Tracked& one) const;
     // Returns the ranges to split the segment into, or fewer than two if it cannot split.
     std::vector<KeyRange> parts_of(const Tracked& one, double load, std::size_t most) const;
-    double merge_patience(double now);
+    double merge_delay(double now);
     void plan_splits(Plan& plan);
     void plan_merges(Plan& plan, double now);
 

@@ -15,7 +15,7 @@ namespace {
 
 // A round starts once every store has reported, so that it has one report from each. The scaler waits at most this long
 // for a missing report.
-constexpr std::chrono::milliseconds kRoundPatience{1500};
+constexpr std::chrono::milliseconds kRoundTimeout{1500};
 // Reread periodically, because the report of a policy change may get lost.
 constexpr std::chrono::minutes kReadRecordEvery{1};
 constexpr std::chrono::seconds kRetryStreamAfter{5};
@@ -62,7 +62,7 @@ Task<void> Scaler::run() {
     while (!gate_.closed()) {
         co_await reported_.wait();
         if (runtime_.clock.now() < next && !all_have_reported()) continue;
-        next = runtime_.clock.now() + kRoundPatience;
+        next = runtime_.clock.now() + kRoundTimeout;
         forget_old();
         co_await for_streams(stale_streams(), &Scaler::read_record);
         co_await for_streams(end_round(), &Scaler::start_scale);
@@ -76,12 +76,12 @@ bool Scaler::all_have_reported() const {
 
 void Scaler::forget_old() {
     const MonotonicTime now = runtime_.clock.now();
-    const bool crowded = streams_.size() > kStreamsMax / 2;
+    const bool over_send_limit = streams_.size() > kStreamsMax / 2;
     std::erase_if(streams_, [&](const auto& entry) {
         const Watched& watched = entry.second;
         if (now - groups_[watched.group].reported_at > kForgetGroupAfter) return true;
         const bool is_old = now - watched.reported_at > std::chrono::milliseconds{LoadHistory::kKeepMs};
-        return is_old || (crowded && watched.load.is_dormant());
+        return is_old || (over_send_limit && watched.load.is_dormant());
     });
 }
 

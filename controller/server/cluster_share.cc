@@ -12,7 +12,7 @@ namespace millrace::controller {
 
 namespace {
 
-constexpr std::chrono::seconds kLeaderPatience{2};
+constexpr std::chrono::seconds kLeaderTimeout{2};
 
 }  // namespace
 
@@ -49,7 +49,7 @@ Task<Result<records::AgeClockRecord>> ClusterShare::leaders_age_clock() {
     if (leader == nullptr) co_return Error{ErrorCode::kUnavailable, "the cluster has no leader"};
     const std::unique_ptr<rpc::Channel> channel = rpc_.channel(cluster::controller_inside(*leader));
     const Result<std::string> reply =
-        co_await channel->call(std::string{kAgeClockMethod}, "", Deadline::after(clock_, kLeaderPatience));
+        co_await channel->call(std::string{kAgeClockMethod}, "", Deadline::after(clock_, kLeaderTimeout));
     co_await channel->close();
     if (!reply) co_return reply.error();
     co_return store::parsed<records::AgeClockRecord>(std::string{kAgeClockMethod}, *reply);

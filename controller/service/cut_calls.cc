@@ -18,8 +18,9 @@ namespace {
 
 // The cut at the start of the newest segments that clients may know.
 Result<stream::Cut> newest_cut(const StreamRecord& record) {
-    const bool next_is_told = store::newest_told_epoch(record) > static_cast<std::int32_t>(record.current().epoch());
-    const stream::Epoch newest = next_is_told ? store::epoch_of_scale(record) : store::to_epoch(record.current());
+    const bool next_is_announced =
+        store::newest_announced_epoch(record) > static_cast<std::int32_t>(record.current().epoch());
+    const stream::Epoch newest = next_is_announced ? store::epoch_of_scale(record) : store::to_epoch(record.current());
     MR_TRY_VOID(stream::check_tiles(newest.segments));
     return stream::Cut::before(newest);
 }

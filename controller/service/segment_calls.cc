@@ -19,7 +19,7 @@ std::int32_t current_epoch(const StreamRecord& record) { return static_cast<std:
 
 // Clients reach a running scale's new segments, and ask about them, before the new epoch becomes current.
 bool is_published_only(const StreamRecord& record, std::int32_t epoch) {
-    return epoch > current_epoch(record) && epoch == store::newest_told_epoch(record);
+    return epoch > current_epoch(record) && epoch == store::newest_announced_epoch(record);
 }
 
 }  // namespace

@@ -117,7 +117,7 @@ TEST(Calls, DoNotGuessWhatBecameOfAWriteThatCannotBeSettled) {
         ASSERT_FALSE(stream.ok());
         EXPECT_EQ(stream.error().fate(), Fate::kUnknown);
         EXPECT_EQ(multis, 2) << "nothing is sent again";
-        EXPECT_LT(cluster.world().now() - began, 3 * metadata::SettledStore::kPatience);
+        EXPECT_LT(cluster.world().now() - began, 3 * metadata::SettledStore::kMaxWait);
     }
 }
 

@@ -23,7 +23,7 @@ bool goes_back(const records::StreamCutRecord& before, const pb::StreamCut& now)
 // Unlike a cut, a position may have gaps and overlaps. But a position in a future epoch would stall the watermarks.
 bool is_possible(const records::StreamCutRecord& position, const StreamRecord& record) {
     const auto exists = [&record](std::int64_t id) {
-        return id >= 0 && SegmentId{id}.epoch().number() <= store::newest_told_epoch(record);
+        return id >= 0 && SegmentId{id}.epoch().number() <= store::newest_announced_epoch(record);
     };
     return std::cmp_less_equal(position.segments_size(), stream::kMaxCutSegments) &&
            std::ranges::all_of(position.segments(), exists);

@@ -32,7 +32,7 @@ Task<Result<std::vector<stream::CutEntry>>> find_entries(StreamStore& store, Str
     std::map<SegmentId, std::int64_t> offsets;
     for (int i = 0; i < cut.segments_size(); ++i) offsets.emplace(SegmentId{cut.segments(i)}, cut.offsets(i));
     std::vector<stream::CutEntry> entries;
-    const std::int32_t newest = newest_told_epoch(stream->record);
+    const std::int32_t newest = newest_announced_epoch(stream->record);
     for (auto at = offsets.begin(); at != offsets.end();) {
         const std::int32_t epoch = at->first.epoch().number();
         if (epoch < 0 || epoch > newest) co_return not_of_stream(name, at->first);
@@ -50,7 +50,7 @@ Task<Result<std::vector<stream::CutEntry>>> find_entries(StreamStore& store, Str
 
 }  // namespace
 
-std::int32_t newest_told_epoch(const records::StreamRecord& record) {
+std::int32_t newest_announced_epoch(const records::StreamRecord& record) {
     const auto current = static_cast<std::int32_t>(record.current().epoch());
     return record.has_scale() && record.scale().published() ? current + 1 : current;
 }
@@ -59,7 +59,7 @@ Task<Result<std::vector<stream::Segment>>> created_in_epoch(StreamStore& store, 
                                                             std::int32_t epoch) {
     std::vector<stream::Segment> created;
     if (epoch > static_cast<std::int32_t>(stream->record.current().epoch())) {
-        if (epoch != newest_told_epoch(stream->record)) {
+        if (epoch != newest_announced_epoch(stream->record)) {
             co_return Error{ErrorCode::kCorrupt, "stream '" + name.to_string() + "' has segments of epoch " +
                                                      std::to_string(epoch) + ", which does not exist yet"};
         }

@@ -17,7 +17,7 @@ namespace millrace::controller::store {
 using SharedStream = std::shared_ptr<const StoredStream>;
 
 // The newest epoch that clients may know: the current one, or the one that a running scale has announced.
-std::int32_t newest_told_epoch(const records::StreamRecord& record);
+std::int32_t newest_announced_epoch(const records::StreamRecord& record);
 
 // The segments that the epoch created. kCorrupt: a record refers to an epoch that does not exist yet.
 Task<Result<std::vector<stream::Segment>>> created_in_epoch(StreamStore& store, StreamName name, SharedStream stream,

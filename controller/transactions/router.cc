@@ -7,7 +7,7 @@ namespace millrace::controller::transactions {
 
 namespace {
 
-constexpr std::chrono::seconds kHolderPatience{3};
+constexpr std::chrono::seconds kHolderTimeout{3};
 
 }  // namespace
 
@@ -25,7 +25,7 @@ Task<std::optional<Result<std::string>>> Router::forward(StreamName name, rpc::R
     if (!peer.channel) peer.channel = rpc_.channel(address);
     if (clock_.now() < peer.avoid_until) co_return std::nullopt;
 
-    const Deadline deadline = Deadline::after(clock_, kHolderPatience);
+    const Deadline deadline = Deadline::after(clock_, kHolderTimeout);
     const rpc::Metadata headers{{kForwardedHeader, "1"}};
     Result<std::string> reply =
         co_await peer.channel->call(std::move(call.method), std::move(call.body), deadline, headers);
@@ -34,7 +34,7 @@ Task<std::optional<Result<std::string>>> Router::forward(StreamName name, rpc::R
     if (error.is(ErrorCode::kInvalidArgument) || error.is(ErrorCode::kNotFound) ||
         error.is(ErrorCode::kFailedPrecondition))
         co_return Result<std::string>{Error{error.code(), error.detail()}};
-    if (error.is(ErrorCode::kTimedOut) || deadline.passed(clock_)) peer.avoid_until = clock_.now() + kHolderPatience;
+    if (error.is(ErrorCode::kTimedOut) || deadline.passed(clock_)) peer.avoid_until = clock_.now() + kHolderTimeout;
     co_return std::nullopt;
 }
 

@@ -39,7 +39,7 @@ std::vector<std::string> names_of(const StreamName& name, const std::vector<Segm
     return names;
 }
 
-Task<Result<void>> call_patiently(Clock& clock, Steps::SegmentCall call, std::string segment) {
+Task<Result<void>> call_with_retries(Clock& clock, Steps::SegmentCall call, std::string segment) {
     Result<void> result;
     for (int attempt = 0; attempt < kSegmentCallAttempts; ++attempt) {
         result = co_await call(segment, Deadline::after(clock, kSegmentCallTimeout));
@@ -294,7 +294,7 @@ Task<Result<void>> Steps::delete_segments(StreamName name, std::vector<SegmentId
 
 Task<Result<void>> Steps::call_all(StreamName name, std::vector<SegmentId> ids, SegmentCall call) {
     std::function<Task<Result<void>>(std::string)> act = [this, call](std::string segment) {
-        return call_patiently(runtime_.clock, call, std::move(segment));
+        return call_with_retries(runtime_.clock, call, std::move(segment));
     };
     co_return co_await for_all(names_of(name, ids), std::move(act));
 }

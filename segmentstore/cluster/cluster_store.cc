@@ -29,8 +29,8 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     co_return ok();
 }
 
-cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool in_a_hurry) {
-    hand_overs_->follow(in_a_hurry);
+cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool is_urgent) {
+    hand_overs_->follow(is_urgent);
     knows_its_containers_ = knows_its_containers_ || view_.is_registered_here(node_);
     const MonotonicTime now = runtime_.clock.now();
     const auto storage_missing_for = now - storage_missing_since_.value_or(now);
@@ -38,7 +38,7 @@ cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool in_a_hurry)
         assignments_->follow({.leaving = leaving,
                               .cluster_has_bookies = bookies_.writable().size() >= ack_quorum_,
                               .lacks_storage = storage_missing_for >= kCheckEvery,
-                              .lost_storage = storage_missing_for >= kStoragePatience,
+                              .lost_storage = storage_missing_for >= kStorageOutageMax,
                               .awaited = hand_overs_->awaited(),
                               .fenced = logs_->fenced()});
     report.released = hand_overs_->released();

@@ -33,7 +33,7 @@ class ClusterStore {
 public:
     static constexpr std::chrono::seconds kCheckEvery{5};
     // Appends work without the shared storage, so a node keeps its containers through a short outage.
-    static constexpr std::chrono::minutes kStoragePatience{5};
+    static constexpr std::chrono::minutes kStorageOutageMax{5};
 
     ClusterStore(Runtime runtime, metadata::Sessions& sessions, cluster::View& view, ledger::Bookies& bookies,
                  cluster::NodeId node)
@@ -42,7 +42,7 @@ public:
     // Opens the data port, with no container yet. Errors as Network::listen.
     Task<Result<void>> start(ClusterStoreOptions options);
     // See Assignments::follow() and HandOvers::follow(). A container that opens or closes wakes the view's waiters.
-    cluster::ContainerReport follow_map(bool leaving, bool in_a_hurry);
+    cluster::ContainerReport follow_map(bool leaving, bool is_urgent);
     SegmentStore& store() { return *store_; }
     const SegmentStore& store() const { return *store_; }
     const ledger::LedgerLogs& logs() const { return *logs_; }

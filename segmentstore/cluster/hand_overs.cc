@@ -13,13 +13,13 @@ namespace millrace::segmentstore {
 namespace {
 
 // A container has no signal for the progress of its tiering, and its signal for commits has no time limit.
-constexpr std::chrono::milliseconds kLookAtTiering{20};
-constexpr std::chrono::milliseconds kLookAtCommits{2};
+constexpr std::chrono::milliseconds kTieringPoll{20};
+constexpr std::chrono::milliseconds kCommitsPoll{2};
 
 }  // namespace
 
-void HandOvers::follow(bool in_a_hurry) {
-    in_a_hurry_ = in_a_hurry;
+void HandOvers::follow(bool is_urgent) {
+    urgent_hand_over_ = is_urgent;
     if (!view_.is_current()) return;
     for (std::uint32_t number = 0; number < view_.state().containers(); ++number) {
         const Move move{ContainerId{number}, view_.state().map.assigned[number]};
@@ -30,7 +30,7 @@ void HandOvers::follow(bool in_a_hurry) {
     }
 }
 
-bool HandOvers::is_under_way(const Move& move) const {
+bool HandOvers::is_in_progress(const Move& move) const {
     return !gate_.closed() && view_.state().map.assigned[move.container.number()] == move.successor &&
            !view_.state().is_in_place(move.container);
 }
@@ -48,7 +48,7 @@ Task<void> HandOvers::hand_over(Move move) {
     std::optional<Deadline> tier_until;
     MonotonicTime tier_again = clock.now();
     bool redirected = false;
-    while (container && is_under_way(move)) {
+    while (container && is_in_progress(move)) {
         if (successor_is_ready(move) && clock.now() >= tier_again) {
             if (!tier_until) tier_until = Deadline::after(clock, kTieringMax);
             co_await tier_ahead(move, container, *tier_until);
@@ -60,7 +60,7 @@ Task<void> HandOvers::hand_over(Move move) {
             co_await view_.wait();
         }
     }
-    while (!redirected && is_under_way(move)) co_await view_.wait();
+    while (!redirected && is_in_progress(move)) co_await view_.wait();
     if (!redirected) (void)co_await redirect_if_moved(move.container);
     released_.erase(move.container);
     leaving_.erase(move.container);
@@ -82,7 +82,7 @@ Task<void> HandOvers::tier_ahead(Move move, ContainerHandle container, Deadline 
 Task<bool> HandOvers::tier_once(Move move, ContainerHandle container, Deadline deadline) {
     const container::Lsn end = container->committed();
     std::optional<std::uint64_t> snapshots;  // the snapshot count when the data had moved
-    while (is_under_way(move) && !in_a_hurry_ && !deadline.passed(runtime_.clock)) {
+    while (is_in_progress(move) && !urgent_hand_over_ && !deadline.passed(runtime_.clock)) {
         if (container->stopped() || !container->tiering_trouble().empty()) break;
         if (container->cursor().lsn < end) {
             container->tier_now();
@@ -92,7 +92,7 @@ Task<bool> HandOvers::tier_once(Move move, ContainerHandle container, Deadline d
             const bool is_idle = container->tiering_step() == container::TieringStep::kIdle;
             if (is_idle || container->counts().snapshots > *snapshots) co_return true;
         }
-        co_await sleep_for(runtime_.clock, kLookAtTiering);
+        co_await sleep_for(runtime_.clock, kTieringPoll);
     }
     co_return false;
 }
@@ -103,15 +103,15 @@ Task<bool> HandOvers::pause_and_release(Move move, ContainerHandle container) {
     store_.directory().set_paused(move.container, true);
     const Deadline deadline = Deadline::after(clock, kPauseMax);
     // Answer what was admitted, so that no client has to guess whether its request took effect.
-    while (is_under_way(move) && !deadline.passed(clock) && !container->stopped() &&
+    while (is_in_progress(move) && !deadline.passed(clock) && !container->stopped() &&
            !container->committed(container->admitted())) {
-        co_await sleep_for(clock, kLookAtCommits);
+        co_await sleep_for(clock, kCommitsPoll);
     }
     MR_PROBE("cluster.container_released");
     released_.insert(move.container);
     view_.wake();
-    while (is_under_way(move) && !deadline.passed(clock)) co_await view_.wait();
-    if (is_under_way(move)) {
+    while (is_in_progress(move) && !deadline.passed(clock)) co_await view_.wait();
+    if (is_in_progress(move)) {
         MR_LOG_WARN("the next owner of a container is late", {"container", move.container.number()},
                     {"to_node", move.successor});
     }
@@ -128,7 +128,7 @@ Task<bool> HandOvers::redirect_if_moved(ContainerId container) {
     store_.redirect(container);
     // Held requests must not reach the container in the moment before it closes.
     while (store_.directory().find(container) && !store_.status(container).wanted) {
-        co_await store_.directory().changed().wait_until(runtime_.clock, runtime_.clock.now() + kLookAtTiering);
+        co_await store_.directory().changed().wait_until(runtime_.clock, runtime_.clock.now() + kTieringPoll);
     }
     co_return true;
 }
@@ -147,7 +147,7 @@ Task<bool> HandOvers::await_release(ContainerId container) {
     if (!has_owner_to_wait_for(container)) co_return false;
     awaited_.insert(container);
     view_.wake();
-    const Deadline deadline = Deadline::after(runtime_.clock, kReleasePatience);
+    const Deadline deadline = Deadline::after(runtime_.clock, kReleaseTimeout);
     while (!gate_.closed() && view_.is_registered_here(node_) &&
            view_.state().map.assigned[container.number()] == node_ && has_owner_to_wait_for(container) &&
            !deadline.passed(runtime_.clock)) {

@@ -27,14 +27,14 @@ public:
     // Takeovers slow each other down, so the owner releases only a few containers at a time.
     static constexpr std::size_t kPausedMax = 8;
     // The successor fences an owner that has not released the container within this time.
-    static constexpr std::chrono::seconds kReleasePatience{30};
+    static constexpr std::chrono::seconds kReleaseTimeout{30};
 
     HandOvers(Runtime runtime, SegmentStore& store, cluster::View& view, cluster::NodeId node)
         : runtime_{runtime}, store_{store}, view_{view}, node_{node} {}
 
     // Begins to hand over each container that serves here although the map assigns it elsewhere. Call this after every
-    // change of the view. `in_a_hurry`: the node ends soon, so it skips the tiering.
-    void follow(bool in_a_hurry);
+    // change of the view. `is_urgent`: the node ends soon, so it skips the tiering.
+    void follow(bool is_urgent);
     // For the successor: waits until it should fence the owner, or until the container is no longer assigned here.
     // Returns false if there was no owner to wait for.
     Task<bool> await_release(ContainerId container);
@@ -58,7 +58,7 @@ private:
     Task<bool> pause_and_release(Move move, ContainerHandle container);
     // Closes the container here if another node serves it now, and sends its clients there.
     Task<bool> redirect_if_moved(ContainerId container);
-    bool is_under_way(const Move& move) const;
+    bool is_in_progress(const Move& move) const;
     bool successor_is_ready(const Move& move) const;
     bool has_owner_to_wait_for(ContainerId container) const;
 
@@ -66,7 +66,7 @@ private:
     SegmentStore& store_;
     cluster::View& view_;
     const cluster::NodeId node_;
-    bool in_a_hurry_ = false;
+    bool urgent_hand_over_ = false;
     std::set<ContainerId> leaving_;  // each has a hand_over() running
     std::set<ContainerId> released_;
     std::set<ContainerId> awaited_;

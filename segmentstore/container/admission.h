@@ -30,9 +30,11 @@ public:
     }
 
     // Appends wait while the condition holds, even if there is room. The caller must notify changed() when it ends.
-    void hold_back_while(std::function<bool()> condition) { held_back_ = std::move(condition); }
+    void throttle_while(std::function<bool()> condition) { throttle_condition_ = std::move(condition); }
 
-    bool available() const { return taken_ < bytes_max_ && log_takes(1) && !(held_back_ && held_back_()); }
+    bool available() const {
+        return taken_ < bytes_max_ && log_takes(1) && !(throttle_condition_ && throttle_condition_());
+    }
     // Extra credit that lets a throttled connection still send an occasional frame.
     static constexpr std::size_t kReserveBytes = 16 * 1024 * 1024;
     bool reserve_available() const { return taken_ < bytes_max_ + kReserveBytes && log_takes(2); }
@@ -85,7 +87,7 @@ private:
 
     const std::size_t bytes_max_;
     std::vector<Limit> limits_;
-    std::function<bool()> held_back_;
+    std::function<bool()> throttle_condition_;
     std::size_t taken_ = 0;
     std::size_t troubled_ = 0;
     Signal changed_;

@@ -453,7 +453,7 @@ void Container::on_full(bool full) {
 
 std::optional<MonotonicTime> Container::refuses_from() const {
     if (!full()) return std::nullopt;
-    return full_since_ + kFullPatience;
+    return full_since_ + kFullDiskWaitMax;
 }
 
 void Container::forget_give_up() {

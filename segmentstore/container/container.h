@@ -67,12 +67,12 @@ class Container final : private tiering::TieredContainer {
 public:
     // A disk that is full for less than this counts as a transient error, such as a delay in creating a file. The log
     // writer retries five times meanwhile. New operations wait this long; then the container refuses them.
-    static constexpr std::chrono::seconds kFullPatience{1};
+    static constexpr std::chrono::seconds kFullDiskWaitMax{1};
     // Sessions abandon waiting replies after this long without progress (25 retries), so clients get an answer within
     // seconds even if the disk stays full. The admitted operations still commit as soon as there is space.
     static constexpr std::chrono::seconds kFullGiveUp{5};
     static constexpr std::chrono::seconds kProofEvery = Reader::kProofEvery;
-    static constexpr std::chrono::seconds kReadPatience = Reader::kPatience;
+    static constexpr std::chrono::seconds kReadRetryMax = Reader::kMaxWait;
 
     struct Counts {
         std::uint64_t appended_events = 0;  // committed by this process

@@ -844,7 +844,7 @@ TEST_F(ContainerTest, AReaderOfALogThatIsOutOfReachComesAgain) {
     EXPECT_EQ(nothing.status, ReadStatus::kData);
     EXPECT_TRUE(nothing.data.empty());
     EXPECT_FALSE(nothing.at_tail || nothing.end_of_segment);
-    EXPECT_GE(world.clock().now() - asked, Container::kReadPatience);
+    EXPECT_GE(world.clock().now() - asked, Container::kReadRetryMax);
     // A short outage does not fail a read.
     const auto patient = start_read(0);
     world.run_for(500ms);

@@ -26,7 +26,7 @@ namespace millrace::container {
 class Reader {
 public:
     // How long a read retries while the log is unreachable.
-    static constexpr std::chrono::seconds kPatience{2};
+    static constexpr std::chrono::seconds kMaxWait{2};
     // While readers wait at the end of a segment, a replaceable owner checks its ownership at this interval.
     static constexpr std::chrono::seconds kProofEvery{2};
 

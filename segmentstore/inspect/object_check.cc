@@ -50,7 +50,7 @@ Task<Result<container::Snapshot>> check_snapshot(storage::ObjectStorage& storage
 
 }  // namespace
 
-Task<Result<CheckedObject>> look_at_object(storage::ObjectStorage& storage, storage::ObjectName name) {
+Task<Result<CheckedObject>> inspect_object(storage::ObjectStorage& storage, storage::ObjectName name) {
     CheckedObject object;
     MR_CO_TRY(object.bytes, co_await storage.size(name));
     MR_CO_TRY(const Bytes bytes, co_await storage.read(name, 0, tiering::kObjectHeaderBytes));
@@ -68,7 +68,7 @@ Task<Result<CheckedObject>> look_at_object(storage::ObjectStorage& storage, stor
 }
 
 Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storage::ObjectName name) {
-    MR_CO_TRY(CheckedObject object, co_await look_at_object(storage, name));
+    MR_CO_TRY(CheckedObject object, co_await inspect_object(storage, name));
     if (object.kind == tiering::ObjectKind::kSnapshot) {
         MR_CO_TRY_VOID(co_await check_snapshot(storage, name, object.bytes));
     }
@@ -81,7 +81,7 @@ Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storag
 
 Task<Result<std::optional<container::Snapshot>>> read_snapshot(storage::ObjectStorage& storage,
                                                                storage::ObjectName name) {
-    MR_CO_TRY(const CheckedObject object, co_await look_at_object(storage, name));
+    MR_CO_TRY(const CheckedObject object, co_await inspect_object(storage, name));
     if (object.kind != tiering::ObjectKind::kSnapshot) co_return std::optional<container::Snapshot>{};
     MR_CO_TRY(container::Snapshot snapshot, co_await check_snapshot(storage, name, object.bytes));
     co_return std::optional{std::move(snapshot)};

@@ -21,8 +21,8 @@ struct CheckedObject {
 };
 
 // Reads the object's header and, for a data object, its footer.
-Task<Result<CheckedObject>> look_at_object(storage::ObjectStorage& storage, storage::ObjectName name);
-// Like look_at_object(), but verifies every byte. kCorrupt and kUnsupported name the object.
+Task<Result<CheckedObject>> inspect_object(storage::ObjectStorage& storage, storage::ObjectName name);
+// Like inspect_object(), but verifies every byte. kCorrupt and kUnsupported name the object.
 Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storage::ObjectName name);
 // Reads and verifies a snapshot without its anchor. Empty: the object has segment data.
 Task<Result<std::optional<container::Snapshot>>> read_snapshot(storage::ObjectStorage& storage,

@@ -16,7 +16,7 @@ namespace millrace::inspect {
 
 struct VerifyReport {
     // Whether the journal was readable. If not, the list of damage is incomplete.
-    bool looked_at_all = false;
+    bool checked_all = false;
     // Corrupt or missing data. Each line names the file or object and the offset.
     std::vector<std::string> damage;
     // Files that this user has no permission to read.

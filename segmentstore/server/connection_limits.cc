@@ -82,7 +82,7 @@ Task<void> ConnectionLimits::take_turn(const Permit& permit, limits::Cost cost) 
             debtor_.emplace(permit, cost);
             co_return;
         }
-        co_await stop_.wait_until(clock, std::min(ready + head_start_of_others(now - since), now + kLookEvery));
+        co_await stop_.wait_until(clock, std::min(ready + head_start_of_others(now - since), now + kCheckInterval));
     }
 }
 
@@ -100,7 +100,7 @@ Task<void> ConnectionLimits::pause() {
             if (requests_ > 1) connection_.send_encoded([](ByteBuffer& out) { wire::encode(wire::KeepAlive{}, out); });
             keep_alive_at = now + kKeepAliveEvery;
         }
-        co_await fewer_.wait_until(clock, debtor_ ? std::min(paid_at, now + kLookEvery) : keep_alive_at);
+        co_await fewer_.wait_until(clock, debtor_ ? std::min(paid_at, now + kCheckInterval) : keep_alive_at);
     }
 }
 

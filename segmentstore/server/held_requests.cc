@@ -67,7 +67,7 @@ Task<bool> HeldRequests::wait_for_turn(ContainerId place, const Request& request
             next_passes = clock.now() + kThrottledRequestEvery;
         }
         // Some throttling conditions expire without a notification, so poll as well.
-        const MonotonicTime look = std::min(next_passes, clock.now() + kThrottledLookEvery);
+        const MonotonicTime look = std::min(next_passes, clock.now() + kThrottledCheckEvery);
         const MonotonicTime refuses = throttle.refuses_from(*container).value_or(look);
         co_await shared_.credits.changed().wait_until(clock, std::min(look, refuses));
     }

@@ -33,7 +33,7 @@ class HeldRequests {
 public:
     // One throttled request still gets through at this interval.
     static constexpr std::chrono::seconds kThrottledRequestEvery{4};
-    static constexpr std::chrono::seconds kThrottledLookEvery{1};
+    static constexpr std::chrono::seconds kThrottledCheckEvery{1};
     // How long requests wait for a container to open.
     static constexpr std::chrono::seconds kOpeningLimit{30};
     // The session keeps reading until it holds this many bytes of requests, so that it can serve the ones behind them.

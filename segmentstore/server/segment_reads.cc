@@ -131,7 +131,7 @@ Task<bool> SegmentReads::wait_for_room() {
                                                         " wait, and too many on all connections for another"});
             co_return false;
         }
-        co_await stop_.wait_until(clock, clock.now() + kRoomLookEvery);
+        co_await stop_.wait_until(clock, clock.now() + kRoomCheckEvery);
     }
     co_return true;
 }

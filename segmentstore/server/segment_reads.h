@@ -39,7 +39,7 @@ public:
     static constexpr std::size_t kWaitingAlways = 100;
     // A connection closes after waiting this long for room under the store-wide limit.
     static constexpr std::chrono::seconds kRoomLimit{60};
-    static constexpr std::chrono::seconds kRoomLookEvery{1};
+    static constexpr std::chrono::seconds kRoomCheckEvery{1};
     // The session reads data for a reply only while at most this many bytes wait to be sent.
     static constexpr std::size_t kReadBelowQueued = 256 * 1024;
 

@@ -176,7 +176,7 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
     // If journal and storage share a disk, a backlog slows tiering further: it must reread evicted bytes from the
     // journal.
     if (options_.storage_directory.empty()) {
-        credits_.hold_back_while([this] { return cache_.backlogged(runtime_.clock.now(), credits_.taken()); });
+        credits_.throttle_while([this] { return cache_.backlogged(runtime_.clock.now(), credits_.taken()); });
     }
     co_return ok();
 }
@@ -299,12 +299,12 @@ std::string SegmentStoreImpl::storage_trouble() const {
 // Polls for free space, because the operating system sends no notification when other programs change it.
 Task<void> SegmentStoreImpl::watch_space() {
     while (!closing_) {
-        co_await storage_->look_at_space();
+        co_await storage_->check_free_space();
         const bool is_short =
             !storage_->lack_of_space().empty() || (with_journal_ && !journal_->lack_of_space().empty());
         containers_.for_each([is_short](container::Container& one) { one.space_is_short(is_short); });
         if (options_.logs_lack_room) credits_.changed().notify_all();
-        if (!closing_) co_await closed_.wait_until(runtime_.clock, runtime_.clock.now() + kLookAtSpaceEvery);
+        if (!closing_) co_await closed_.wait_until(runtime_.clock, runtime_.clock.now() + kCheckSpaceEvery);
     }
 }
 

@@ -26,7 +26,7 @@ namespace millrace::segmentstore {
 class SegmentStoreImpl final : public SegmentStore {
 public:
     static constexpr std::chrono::seconds kHousekeepingEvery{5};
-    static constexpr std::chrono::seconds kLookAtSpaceEvery{1};
+    static constexpr std::chrono::seconds kCheckSpaceEvery{1};
     // Disk space reserved for operations that free space, capped at 1/16 of each disk.
     static constexpr std::uint64_t kJournalReserveBytes = 16 * 1024 * 1024;
     static constexpr std::uint64_t kStorageReserveBytes = 96 * 1024 * 1024;

@@ -47,7 +47,7 @@ public:
     static constexpr std::size_t kMaxReadBytes = 2 * 1024 * 1024;
     static constexpr std::int32_t kMinReadBytes = 8;
     // For small appends, the session checks the throttle only once per this many bytes.
-    static constexpr std::size_t kLookEvery = AppendRun::kBytesMax;
+    static constexpr std::size_t kCheckInterval = AppendRun::kBytesMax;
     static constexpr std::chrono::seconds kDrainLimit{5};
     // A slice that waits for the log may pin at most this multiple of its own size. Admission copies smaller slices.
     static constexpr std::size_t kMaxPinned = 4;

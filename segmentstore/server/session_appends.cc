@@ -184,7 +184,7 @@ bool Session::has_to_wait(wire::FrameType type, const SessionWriter& writer) {
                       (shared_.throttle.is_common() || room_seen_in_ == writer.container.get());
     if (seen && held_.empty()) return false;
     if (held_.has_to_wait(type, writer.place)) return true;
-    room_seen_ = shared_.credits.taken() + kLookEvery;
+    room_seen_ = shared_.credits.taken() + kCheckInterval;
     room_seen_in_ = writer.container.get();
     return false;
 }

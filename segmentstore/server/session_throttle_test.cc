@@ -295,7 +295,7 @@ TEST_F(SessionTest, WritersThatAreHeldBackStillGetAFrameThrough) {
     create_segment();
     create_segment("s/t/1.#epoch.0");
     bool held_back = true;
-    credits_.hold_back_while([&held_back] { return held_back; });
+    credits_.throttle_while([&held_back] { return held_back; });
     Connected& c = connect();
     set_up(c);
     send(c, append(1, "1"), append(2, "2"), append(3, "3"));

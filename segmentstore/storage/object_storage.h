@@ -64,7 +64,7 @@ public:
     virtual Task<Result<std::vector<ObjectName>>> list(ContainerId container) = 0;
 
     // Checks the free space, if the storage can run out of it. Call it about once a second.
-    virtual Task<void> look_at_space() { co_return; }
+    virtual Task<void> check_free_space() { co_return; }
     // Explains why ordinary objects lack space, as of the last check; empty if they do not.
     virtual std::string lack_of_space() const { return {}; }
 };

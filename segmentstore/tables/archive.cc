@@ -16,7 +16,7 @@ static_assert(container::is_internal_name(kChangelog) && container::is_internal_
 constexpr std::int64_t kReadPieceBytes = 1024 * 1024;
 // The pieces are small, because client appends wait behind each one.
 constexpr std::size_t kCopyPieceBytes = 256 * 1024;
-constexpr std::chrono::seconds kRoomPatience{30};
+constexpr std::chrono::seconds kRoomTimeout{30};
 
 Error archive_closed() { return {ErrorCode::kClosed, "the container stopped"}; }
 Error log_is_full() { return {ErrorCode::kNoSpace, "the log has no room"}; }
@@ -175,7 +175,7 @@ void Archive::remove_garbage() {
 Task<Result<void>> Archive::wait_for_room(std::uint64_t file_bytes) {
     Clock& clock = shared_.runtime.clock;
     container::AdmissionCredits& credits = shared_.credits;
-    for (const MonotonicTime limit = clock.now() + kRoomPatience; clock.now() < limit;) {
+    for (const MonotonicTime limit = clock.now() + kRoomTimeout; clock.now() < limit;) {
         if (cancelled_ || container_.stopped()) co_return archive_closed();
         // Small files may use the reserve: a checkpoint is the step that frees the space of deleted tables.
         const bool has_room = !credits.log_short() || (file_bytes <= kCopyPieceBytes && credits.available_to_free());

@@ -10,9 +10,9 @@ namespace millrace::tables {
 namespace {
 
 constexpr std::chrono::seconds kCheckpointRetry{5};
-constexpr std::chrono::seconds kTieringPatience{60};
+constexpr std::chrono::seconds kTieringTimeout{60};
 // A container has no signal for the progress of its tiering.
-constexpr std::chrono::milliseconds kLookAtCursor{50};
+constexpr std::chrono::milliseconds kCursorPoll{50};
 constexpr std::uint64_t kCheckpointStretchMax = 8;
 // A generous estimate of the bytes that the local store adds to each key.
 constexpr std::int64_t kStoredKeyOverhead = 64;
@@ -45,11 +45,11 @@ Task<void> State::checkpoint_loop() {
                 // A recovery from long-term storage needs the previous checkpoint until this one is tiered. Freeing
                 // space matters more, so do not wait for a storage in trouble or with a full log.
                 const container::Lsn end = container_.committed();
-                const MonotonicTime limit = clock.now() + kTieringPatience;
+                const MonotonicTime limit = clock.now() + kTieringTimeout;
                 while (done && !failure_ && !container_.stopped() && container_.cursor().lsn < end &&
                        container_.tiering_trouble().empty() && !shared_.credits.log_short() && clock.now() < limit) {
                     container_.tier_now();
-                    co_await checkpoint_due_.wait_until(clock, clock.now() + kLookAtCursor);
+                    co_await checkpoint_due_.wait_until(clock, clock.now() + kCursorPoll);
                 }
             }
             archive_.remove_garbage();

@@ -123,13 +123,13 @@ Task<void> Mover::run() {
         trouble_.clear();
         if (*done || parts_.container.stopped()) continue;
         steps_.set_idle();
-        co_await wake_.wait_until(parts_.clock, next_look());
+        co_await wake_.wait_until(parts_.clock, next_check_time());
         const auto late = snapshots_.late_removal();
         if (late && parts_.clock.now() >= *late) removals_due_ = true;
     }
 }
 
-MonotonicTime Mover::next_look() const {
+MonotonicTime Mover::next_check_time() const {
     const MonotonicTime now = parts_.clock.now();
     MonotonicTime look = now + options_.max_age;
     if (const auto late = snapshots_.late_removal()) look = std::min(look, std::max(*late, now));

@@ -82,7 +82,7 @@ private:
     void prove_deaths_soon();
     Task<void> run();
     // The time of the loop's next check, unless something wakes it earlier.
-    MonotonicTime next_look() const;
+    MonotonicTime next_check_time() const;
     Task<void> wait_after_failure(const Error& error, int failures);
     // Runs the next step that is due. Returns false if there is none.
     Task<Result<bool>> do_next();

@@ -19,7 +19,7 @@ bool Windows::add_end(container::LogPosition position, std::uint64_t bytes, Mono
         // Tiering's own operations do not trigger another window.
         if (bytes == cursor_bytes_) return false;
         waiting_since_ = now;
-    } else if (!replaying_ && ends_.back().position != under_way_) {
+    } else if (!replaying_ && ends_.back().position != in_progress_) {
         const std::uint64_t before = ends_.size() > 1 ? ends_[ends_.size() - 2].bytes : cursor_bytes_;
         if (bytes - before < std::min(kMinDistance, options_.window_bytes / 4)) ends_.pop_back();
     }

@@ -37,7 +37,7 @@ public:
     // Returns the end of the next window, if one is due. With `room_needed` (the log needs space), any window is due.
     std::optional<End> due(bool room_needed, MonotonicTime now) const;
     // Pins this end until the cursor reaches it.
-    void keep(const End& end) { under_way_ = end.position; }
+    void keep(const End& end) { in_progress_ = end.position; }
 
     const container::LogPosition& cursor() const { return cursor_; }
     std::uint64_t cursor_bytes() const { return cursor_bytes_; }
@@ -50,7 +50,7 @@ private:
     End newest_;
     container::LogPosition cursor_;
     std::uint64_t cursor_bytes_ = 0;  // the total size of the operations before the cursor
-    container::LogPosition under_way_;
+    container::LogPosition in_progress_;
     MonotonicTime waiting_since_;
     bool replaying_ = true;
 };

@@ -17,7 +17,7 @@ namespace {
 constexpr std::size_t kSendBytes = 64 * 1024;
 constexpr timespec kIdle{.tv_sec = 0, .tv_nsec = 100'000'000};
 // A server that acknowledges nothing for this long has failed.
-constexpr std::chrono::seconds kPatience{30};
+constexpr std::chrono::seconds kMaxWait{30};
 
 double own_cpu_seconds() {
     rusage usage{};
@@ -190,16 +190,16 @@ private:
     // Handles socket events, and resumes the connections that have room again.
     void take_events() {
         epoll_event events[64];
-        const timespec patience = until_more_is_due();
-        const int count = checked(::epoll_pwait2(epoll_, events, 64, &patience, nullptr));
+        const timespec max_wait = until_more_is_due();
+        const int count = checked(::epoll_pwait2(epoll_, events, 64, &max_wait, nullptr));
         for (int i = 0; i < count; ++i) {
             Lane& lane = *static_cast<Lane*>(events[i].data.ptr);
             if ((events[i].events & EPOLLIN) != 0) receive(lane);
             send_more(lane);
         }
         if (count > 0) heard_ = SteadyClock::now();
-        if (SteadyClock::now() - heard_ > kPatience) {
-            std::fprintf(stderr, "no acknowledgement for %lld s\n", static_cast<long long>(kPatience.count()));
+        if (SteadyClock::now() - heard_ > kMaxWait) {
+            std::fprintf(stderr, "no acknowledgement for %lld s\n", static_cast<long long>(kMaxWait.count()));
             std::exit(1);
         }
     }

@@ -29,7 +29,7 @@ protected:
     }
 
     static bool read_one(EventReader& reader, ByKey& events) {
-        const auto next = reader.next(kPatience).value();
+        const auto next = reader.next(kMaxWait).value();
         const std::string payload{as_text(next.event.payload)};
         if (!payload.empty()) events[payload.front()].push_back(payload);
         return next.outcome == EventReader::Outcome::kEvent;
@@ -80,7 +80,7 @@ TEST_F(Batches, ReportMissingEvents) {
         fails(client_->create_batch_reader({stream_, first.segment, 1, first.end}), ErrorCode::kFailedPrecondition));
     ASSERT_TRUE(streams().truncate(stream_, tail));
     EXPECT_TRUE(fails(client_->batch_ranges(stream_, {.from = head}), ErrorCode::kTruncated));
-    EXPECT_TRUE(fails(client_->create_batch_reader(first).value()->next(kPatience), ErrorCode::kTruncated));
+    EXPECT_TRUE(fails(client_->create_batch_reader(first).value()->next(kMaxWait), ErrorCode::kTruncated));
     recreate();
     EXPECT_TRUE(fails(client_->create_batch_reader(first), ErrorCode::kFailedPrecondition));
 }

@@ -9,7 +9,7 @@ protected:
     std::string read(std::size_t size) {
         std::string bytes;
         while (bytes.size() < size) {
-            const auto next = reader_->read(size - bytes.size(), kPatience);
+            const auto next = reader_->read(size - bytes.size(), kMaxWait);
             if (!next) return next.error().to_string();
             if (next->outcome != ByteReader::Outcome::kBytes) break;
             bytes += as_text(next->bytes);
@@ -38,7 +38,7 @@ TEST_F(ByteStreams, WriteSeekTruncateSeal) {
     ASSERT_TRUE(writer_->truncate(7));
     EXPECT_EQ(*reader_->bounds(), (ByteBounds{1001, writer_->offset()}));
     ASSERT_TRUE(reader_->seek(1000));
-    EXPECT_TRUE(fails(reader_->read(1, kPatience), ErrorCode::kTruncated));
+    EXPECT_TRUE(fails(reader_->read(1, kMaxWait), ErrorCode::kTruncated));
 
     ASSERT_TRUE(writer_->seal());
     EXPECT_TRUE(fails(client_->create_byte_writer(stream_), ErrorCode::kSealed));
@@ -68,19 +68,19 @@ TEST_F(ByteStreams, SurviveARestartAndCloseWithoutAServer) {
 }
 
 TEST_F(ByteStreams, GiveUpAfterTheRetryTimeout) {
-    const auto client = Client::create({cluster_.controller(), kPatience, std::chrono::milliseconds{50}}).value();
+    const auto client = Client::create({cluster_.controller(), kMaxWait, std::chrono::milliseconds{50}}).value();
     const auto writer = client->create_byte_writer(stream_).value();
     const auto reader = client->create_byte_reader(stream_).value();
     cluster_.stop();
     ASSERT_TRUE(writer->write("x"));
     EXPECT_TRUE(fails(writer->flush(), ErrorCode::kUnavailable));
-    EXPECT_TRUE(fails(reader->read(1, kPatience), ErrorCode::kUnavailable));
+    EXPECT_TRUE(fails(reader->read(1, kMaxWait), ErrorCode::kUnavailable));
 }
 
 TEST_F(ByteStreams, LeaveARecreatedStreamAlone) {
     recreate();
     EXPECT_TRUE(fails(writer_->seal(), ErrorCode::kNotFound));
-    EXPECT_TRUE(fails(reader_->read(1, kPatience), ErrorCode::kNotFound));
+    EXPECT_TRUE(fails(reader_->read(1, kMaxWait), ErrorCode::kNotFound));
     EXPECT_TRUE(client_->create_byte_writer(stream_));
     recreate({.min_segments = 2});
     EXPECT_TRUE(fails(client_->create_byte_reader(stream_), ErrorCode::kFailedPrecondition));

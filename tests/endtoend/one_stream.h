@@ -12,11 +12,11 @@ namespace millrace::testing {
 
 class OneStream : public ::testing::Test {
 protected:
-    static constexpr std::chrono::seconds kPatience{120};
+    static constexpr std::chrono::seconds kMaxWait{120};
 
     OneStream() {
         cluster_.start();
-        client_ = Client::create({.controller = cluster_.controller(), .connect_timeout = kPatience}).value();
+        client_ = Client::create({.controller = cluster_.controller(), .connect_timeout = kMaxWait}).value();
         streams().create_scope(stream_.scope).value();
         streams().create_stream(stream_, {}).value();
     }

@@ -86,19 +86,19 @@ private:
     void carry(const LetterPtr& letter, std::chrono::nanoseconds held) {
         const std::string& from = letter->from.host;
         const std::string& to = letter->to.host;
-        if (under_way_ >= options.under_way_max) {
+        if (in_progress_ >= options.under_way_max) {
             MR_PROBE("sim.message.network_full");
             --letter->copies;
             return;
         }
-        ++under_way_;
+        ++in_progress_;
         const MonotonicTime leaves = std::max(clock.now(), conditions.clogged_until(from, to));
         clock.schedule(leaves + latency(from, to) + held, executor,
                        [self = shared_from_this(), letter] { self->arrive(letter); });
     }
 
     void arrive(const LetterPtr& letter) {
-        --under_way_;
+        --in_progress_;
         --letter->copies;
         if (conditions.blocked(letter->from.host, letter->to.host)) {
             MR_PROBE("sim.message.blocked");
@@ -136,7 +136,7 @@ private:
         sender->arrived.notify_all();
     }
 
-    std::size_t under_way_ = 0;
+    std::size_t in_progress_ = 0;
 };
 
 namespace {

@@ -303,11 +303,11 @@ TEST_F(S3Rivals, ARunningServerKeepsItsPrefix) {
 }
 
 TEST_F(S3Rivals, AServerThatDidNotAnswerChangesNothingMore) {
-    options_.claim_look = 1h;
+    options_.claim_poll = 1h;
     ASSERT_OK(reopen());
     ASSERT_OK(claim(*storage_, "paused", true));
     ASSERT_OK(run(store(name_of(1), random_bytes(1))));
-    options_.claim_look = options_.claim_wait = 40ms;
+    options_.claim_poll = options_.claim_wait = 40ms;
     const auto restored = open().value();
     ASSERT_OK(claim(*restored, "restored", false));
     EXPECT_THAT(outcome(run(storage_->remove(name_of(1)))), HasSubstr("/restored' on "));

@@ -56,10 +56,10 @@ protected:
             return found == variables_.end() ? "" : found->second;
         };
         options_.first_pause = std::chrono::milliseconds{2};
-        options_.patience = options_.silence_max = std::chrono::minutes{2};
+        options_.max_wait = options_.silence_max = std::chrono::minutes{2};
         options_.part_bytes = kTestPartBytes;
         options_.page_keys = 3;
-        options_.claim_look = std::chrono::milliseconds{40};
+        options_.claim_poll = std::chrono::milliseconds{40};
     }
     ~ServersFixture() override {
         if (!endpoint_.empty()) clear_faults();

@@ -290,7 +290,7 @@ Task<Result<Statistics>> Core::statistics() {
     co_return statistics;
 }
 
-Task<Result<void>> Core::look_at_space() {
+Task<Result<void>> Core::check_free_space() {
     return on_pool([](DbHandle& handle) -> Result<void> {
         handle.space->look();
         return ok();

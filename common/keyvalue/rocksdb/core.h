@@ -74,7 +74,7 @@ public:
     Task<Result<void>> verify();
     Task<Result<Statistics>> statistics();
     std::string lack_of_space() const { return handle_ ? handle_->space->lack() : std::string{}; }
-    Task<Result<void>> look_at_space();
+    Task<Result<void>> check_free_space();
     std::optional<Error> stopped() const { return failed_; }
     Task<Error> failed();
     Task<void> close();

@@ -115,7 +115,7 @@ public:
     Task<Result<void>> verify() override { return core_->verify(); }
     Task<Result<Statistics>> statistics() override { return core_->statistics(); }
     std::string lack_of_space() const override { return core_->lack_of_space(); }
-    Task<Result<void>> look_at_space() override { return core_->look_at_space(); }
+    Task<Result<void>> check_free_space() override { return core_->check_free_space(); }
     std::optional<Error> stopped() const override { return core_->stopped(); }
     Task<Error> failed() override { return core_->failed(); }
     Task<void> close() override { return core_->close(); }

@@ -88,19 +88,19 @@ private:
         if (begins == inside_) broken(offset);  // a record without its end, or an end without its record
         if (begins) {
             head_.clear();
-            head_looked_at_ = false;
+            head_checked_ = false;
         } else if (!inside_) {
             return;
         }
         inside_ = type != kFull && type != kLast;
         const std::size_t room = kHeadBytes - head_.size();
         head_.append(payload.first(std::min(room, payload.size())));
-        if (!head_looked_at_ && head_.size() == kHeadBytes) look_at_head();
-        if (!inside_ && !broken_at_ && head_looked_at_) last_good_ = last_of_this_;
+        if (!head_checked_ && head_.size() == kHeadBytes) check_head();
+        if (!inside_ && !broken_at_ && head_checked_) last_good_ = last_of_this_;
     }
 
-    void look_at_head() {
-        head_looked_at_ = true;
+    void check_head() {
+        head_checked_ = true;
         LittleEndianReader head{head_.view()};
         const std::uint64_t sequence = head.u64();
         const std::uint32_t count = head.u32();
@@ -114,7 +114,7 @@ private:
 
     const std::string path_;
     ByteBuffer head_;
-    bool head_looked_at_ = false;
+    bool head_checked_ = false;
     bool inside_ = false;
     std::uint64_t last_of_this_ = 0;
     std::optional<std::uint64_t> last_good_;  // the last sequence number before the damage

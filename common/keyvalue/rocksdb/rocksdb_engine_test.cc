@@ -310,7 +310,7 @@ TEST_F(RocksDbEngine, OnAFullDiskWhatMakesRoomGoesOn) {
     }
     EXPECT_EQ(*get("b"), std::nullopt);
     harness.disk().limit(harness.directory(), 32 * 1024 * 1024);
-    ASSERT_TRUE(run_in(harness, [this] { return store->look_at_space(); }).ok());
+    ASSERT_TRUE(run_in(harness, [this] { return store->check_free_space(); }).ok());
     EXPECT_EQ(store->lack_of_space(), "");
     ASSERT_TRUE(put("b", "1", Durability::kSynced).ok());
     // The reserve is full again.
@@ -328,7 +328,7 @@ TEST_F(RocksDbEngine, OnANearlyFullDiskANewReserveIsSharedAndWhatMakesRoomGoesOn
     harness.disk().limit(harness.directory(), kLeft);
     small.reserve_bytes = 16 * 1024 * 1024;
     open(small);
-    for (int i = 0; i < 5; ++i) ASSERT_TRUE(run_in(harness, [this] { return store->look_at_space(); }).ok());
+    for (int i = 0; i < 5; ++i) ASSERT_TRUE(run_in(harness, [this] { return store->check_free_space(); }).ok());
     EXPECT_LE(std::filesystem::file_size(small.directory + "/reserve"), kLeft / 2);
     EXPECT_TRUE(put("b", "1", Durability::kSynced).error().is(ErrorCode::kNoSpace));
     for (int i = 0; i < 50; ++i) {

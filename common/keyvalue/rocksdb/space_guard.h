@@ -33,7 +33,7 @@ public:
     // Admits a write of `bytes`, or fails with kNoSpace.
     Result<void> admit(rocksdb::DB& database, Purpose purpose, std::size_t bytes);
     void wrote(rocksdb::DB& database, std::size_t bytes);
-    // See Store::look_at_space().
+    // See Store::check_free_space().
     void look();
     std::string lack() const;
 

@@ -134,7 +134,7 @@ public:
         });
     }
 
-    Task<Result<void>> look_at_space() {
+    Task<Result<void>> check_free_space() {
         MR_CO_TRY(free_, co_await runtime_.disk.free_bytes(options_.directory));
         co_return ok();
     }
@@ -187,7 +187,7 @@ private:
     Task<Result<void>> write_group(std::shared_ptr<const WriteQueue::Group> group) {
         if (failed_) co_return unavailable();
         co_await sleep_for(runtime_.clock, std::chrono::microseconds{random_.between(1, 100)});
-        MR_CO_TRY_VOID(co_await look_at_space());
+        MR_CO_TRY_VOID(co_await check_free_space());
         if (free_ < options_.keep_free_bytes && group->purpose == Purpose::kOrdinary) co_return no_space();
         // A background flush may have failed meanwhile.
         if (failed_) co_return unavailable();
@@ -464,9 +464,9 @@ public:
         co_return core_->statistics();
     }
     std::string lack_of_space() const override { return core_->lack(); }
-    Task<Result<void>> look_at_space() override {
+    Task<Result<void>> check_free_space() override {
         MR_CO_TRY(const Gate::Pass pass, core_->enter());
-        co_return co_await core_->look_at_space();
+        co_return co_await core_->check_free_space();
     }
     std::optional<Error> stopped() const override { return core_->stopped(); }
     Task<Error> failed() override { return core_->failed(); }

@@ -132,7 +132,7 @@ public:
     }
 
     std::string lack_of_space() const override { return rows_->lack_of_space(); }
-    Task<Result<void>> look_at_space() override { return rows_->look_at_space(); }
+    Task<Result<void>> check_free_space() override { return rows_->check_free_space(); }
 
     bool stopped() const override { return failed_.has_value(); }
     Task<Error> failed() override {
@@ -169,16 +169,16 @@ private:
     using Group = std::vector<std::shared_ptr<QueuedMulti>>;
 
     // Tracks changes to a path between the start of a read and the moment when the read sets its watch.
-    class Onlooker {
+    class PendingWatch {
     public:
-        Onlooker(EmbeddedStore& store, WatchTable::Kind kind, std::string path)
+        PendingWatch(EmbeddedStore& store, WatchTable::Kind kind, std::string path)
             : store_{store},
               kind_{kind},
               path_{std::move(path)},
-              place_{store.onlookers_.insert(store.onlookers_.end(), this)} {}
-        Onlooker(const Onlooker&) = delete;
-        Onlooker& operator=(const Onlooker&) = delete;
-        ~Onlooker() { store_.onlookers_.erase(place_); }
+              place_{store.pending_watches_.insert(store.pending_watches_.end(), this)} {}
+        PendingWatch(const PendingWatch&) = delete;
+        PendingWatch& operator=(const PendingWatch&) = delete;
+        ~PendingWatch() { store_.pending_watches_.erase(place_); }
 
         void note(const TreeEvent& event, ChangeId id) {
             if (concerns(event, kind_, path_)) last_ = id;
@@ -190,7 +190,7 @@ private:
         const WatchTable::Kind kind_;
         const std::string path_;
         ChangeId last_;
-        std::list<Onlooker*>::iterator place_;
+        std::list<PendingWatch*>::iterator place_;
     };
 
     struct Found {
@@ -218,7 +218,7 @@ private:
     }
 
     Task<Result<Found>> find(std::string path, bool with_value);
-    Task<Result<Found>> find_published(std::string path, bool with_value, Onlooker* onlooker);
+    Task<Result<Found>> find_published(std::string path, bool with_value, PendingWatch* pending_watch);
     Task<Result<Listed>> list(std::string path);
     Task<Result<Stats>> read_stats(std::set<std::string> paths);
     Task<Result<void>> published(ChangeId position);
@@ -241,7 +241,7 @@ private:
     ChangeId published_;
     Signal published_changed_;
     WatchTable watches_;
-    std::list<Onlooker*> onlookers_;
+    std::list<PendingWatch*> pending_watches_;
     std::deque<std::shared_ptr<QueuedMulti>> queue_;
     std::size_t queued_bytes_ = 0;
     bool writing_ = false;
@@ -349,13 +349,13 @@ Task<Result<EmbeddedStore::Found>> EmbeddedStore::find(std::string path, bool wi
     co_return found;
 }
 
-// If `onlooker` is set, it must track the same path. The read then repeats until it has missed no change.
+// If `pending_watch` is set, it must track the same path. The read then repeats until it has missed no change.
 Task<Result<EmbeddedStore::Found>> EmbeddedStore::find_published(std::string path, bool with_value,
-                                                                 Onlooker* onlooker) {
+                                                                 PendingWatch* pending_watch) {
     for (;;) {
         MR_CO_TRY(Found found, co_await find(path, with_value));
         MR_CO_TRY_VOID(co_await published(found.position));
-        if (onlooker == nullptr || !onlooker->missed(found.position)) co_return found;
+        if (pending_watch == nullptr || !pending_watch->missed(found.position)) co_return found;
     }
 }
 
@@ -367,9 +367,9 @@ Task<Result<void>> EmbeddedStore::published(ChangeId position) {
 
 Task<Result<Node>> EmbeddedStore::do_get(std::string path, ReadOptions options) {
     MR_CO_TRY(const Gate::Pass pass, enter());
-    std::optional<Onlooker> onlooker;
-    if (options.watcher) onlooker.emplace(*this, WatchTable::Kind::kNode, path);
-    MR_CO_TRY(Found found, co_await find_published(path, true, onlooker ? &*onlooker : nullptr));
+    std::optional<PendingWatch> pending_watch;
+    if (options.watcher) pending_watch.emplace(*this, WatchTable::Kind::kNode, path);
+    MR_CO_TRY(Found found, co_await find_published(path, true, pending_watch ? &*pending_watch : nullptr));
     if (!found.stat) co_return Error{ErrorCode::kNotFound, path + " does not exist"};
     watches_.add(WatchTable::Kind::kNode, path, std::move(options.watcher));
     co_return Node{std::move(found.value), *found.stat};
@@ -377,9 +377,9 @@ Task<Result<Node>> EmbeddedStore::do_get(std::string path, ReadOptions options) 
 
 Task<Result<std::optional<Stat>>> EmbeddedStore::do_stat(std::string path, ReadOptions options) {
     MR_CO_TRY(const Gate::Pass pass, enter());
-    std::optional<Onlooker> onlooker;
-    if (options.watcher) onlooker.emplace(*this, WatchTable::Kind::kNode, path);
-    MR_CO_TRY(Found found, co_await find_published(path, false, onlooker ? &*onlooker : nullptr));
+    std::optional<PendingWatch> pending_watch;
+    if (options.watcher) pending_watch.emplace(*this, WatchTable::Kind::kNode, path);
+    MR_CO_TRY(Found found, co_await find_published(path, false, pending_watch ? &*pending_watch : nullptr));
     watches_.add(WatchTable::Kind::kNode, path, std::move(options.watcher));
     co_return found.stat;
 }
@@ -408,12 +408,12 @@ Task<Result<EmbeddedStore::Listed>> EmbeddedStore::list(std::string path) {
 
 Task<Result<std::vector<std::string>>> EmbeddedStore::do_children(std::string path, ReadOptions options) {
     MR_CO_TRY(const Gate::Pass pass, enter());
-    std::optional<Onlooker> onlooker;
-    if (options.watcher) onlooker.emplace(*this, WatchTable::Kind::kChildren, path);
+    std::optional<PendingWatch> pending_watch;
+    if (options.watcher) pending_watch.emplace(*this, WatchTable::Kind::kChildren, path);
     for (;;) {
         MR_CO_TRY(Listed listed, co_await list(path));
         MR_CO_TRY_VOID(co_await published(listed.position));
-        if (onlooker && onlooker->missed(listed.position)) continue;
+        if (pending_watch && pending_watch->missed(listed.position)) continue;
         if (!listed.exists) co_return Error{ErrorCode::kNotFound, path + " does not exist"};
         watches_.add(WatchTable::Kind::kChildren, path, std::move(options.watcher));
         co_return std::move(listed.names);
@@ -531,7 +531,7 @@ void EmbeddedStore::publish(const std::vector<std::pair<ChangeId, std::vector<Tr
     published_ = position;
     for (const auto& [id, each] : events) {
         for (const TreeEvent& event : each) {
-            for (Onlooker* const onlooker : onlookers_) onlooker->note(event, id);
+            for (PendingWatch* const pending_watch : pending_watches_) pending_watch->note(event, id);
             watches_.tell(event.kind, event.path);
         }
     }

@@ -49,7 +49,7 @@ public:
 
     // See the methods of the same name in keyvalue::Store.
     virtual std::string lack_of_space() const = 0;
-    virtual Task<Result<void>> look_at_space() = 0;
+    virtual Task<Result<void>> check_free_space() = 0;
 
     // stopped() says whether a failure has stopped the store. failed() waits for a failure; close() does not count.
     virtual bool stopped() const = 0;

@@ -63,9 +63,9 @@ protected:
     }
 
     // Returns and clears the events that the watchers received, in order, each as "kind path".
-    std::vector<std::string> told() { return std::exchange(*told_, {}); }
+    std::vector<std::string> told() { return std::exchange(*reported_reasons_, {}); }
     Watcher watcher() {
-        return [told = told_](const WatchEvent& event) {
+        return [told = reported_reasons_](const WatchEvent& event) {
             told->push_back(std::string{to_string(event.kind)} + " " + event.path);
         };
     }
@@ -92,7 +92,7 @@ protected:
 
 private:
     std::unique_ptr<ConformanceHarness> harness_;
-    std::shared_ptr<std::vector<std::string>> told_ = std::make_shared<std::vector<std::string>>();
+    std::shared_ptr<std::vector<std::string>> reported_reasons_ = std::make_shared<std::vector<std::string>>();
 };
 
 inline std::string factory_name(const testing::TestParamInfo<HarnessFactory>& info) { return info.param.name; }

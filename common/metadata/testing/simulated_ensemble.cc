@@ -14,7 +14,7 @@ namespace {
 using Servers = SimulatedEnsemble::Servers;
 using RequestKind = SimulatedRequest::Kind;
 
-constexpr std::chrono::minutes kOpenPatience{1};
+constexpr std::chrono::minutes kOpenTimeout{1};
 
 // Receives the servers' messages for as long as its store lives.
 class SimulatedSession final : public SimulatedClient,
@@ -25,7 +25,7 @@ public:
         : EnsembleSession{runtime}, servers_{std::move(servers)} {}
 
     Task<Result<void>> open() {
-        const Deadline deadline = Deadline::after(runtime_.clock, kOpenPatience);
+        const Deadline deadline = Deadline::after(runtime_.clock, kOpenTimeout);
         servers_->connect(shared_from_this(), runtime_.executor, SessionId{}, ChangeId{});
         co_await state_changed(SessionState::kSuspended, deadline);
         if (state() == SessionState::kSuspended) co_return no_connection();

@@ -11,7 +11,7 @@ namespace millrace::metadata {
 namespace {
 
 const std::vector<std::string> kWorkloadPaths = {"/a", "/b", "/c", "/a/x", "/a/y", "/b/x"};
-constexpr std::chrono::seconds kSettlePatience{30};
+constexpr std::chrono::seconds kSettleTimeout{30};
 
 }  // namespace
 
@@ -99,7 +99,7 @@ Task<void> Workload::one_fiber(MetadataStore& store) {
     for (std::size_t call = 0; call < options_.calls; ++call) {
         if (store.state() == SessionState::kExpired) co_return;
         if (store.state() == SessionState::kSuspended) {
-            co_await store.state_changed(SessionState::kSuspended, Deadline::after(harness_.clock(), kSettlePatience));
+            co_await store.state_changed(SessionState::kSuspended, Deadline::after(harness_.clock(), kSettleTimeout));
             continue;
         }
         const std::uint64_t choice = random_.between(0, 10);
@@ -213,7 +213,7 @@ Task<void> Workload::write(MetadataStore& store, std::vector<Operation> operatio
         known = false;
         if (random_.one_in(2)) {
             const auto fate =
-                co_await settle(store, harness_.clock(), nonce, Deadline::after(harness_.clock(), kSettlePatience));
+                co_await settle(store, harness_.clock(), nonce, Deadline::after(harness_.clock(), kSettleTimeout));
             if (fate) {
                 known = true;
                 id = *fate;

@@ -5,7 +5,7 @@
 // to the executor, which preserves that order.
 //
 // The client completes a call when the server replies or the connection is lost. However, a request made just as the
-// connection breaks waits indefinitely for the next connection. We fail such a call after kStragglerPatience. If it is
+// connection breaks waits indefinitely for the next connection. We fail such a call after kStragglerTimeout. If it is
 // a write, its fate is unknown, so fate_of() sends a barrier write before it reads the slot.
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 
@@ -43,7 +43,7 @@ constexpr std::size_t kWatchBytesMax = 256 * 1024;
 // Resolve names only after losing a connection. Otherwise a DNS outage would end a healthy connection.
 constexpr int kResolveNever = -1;
 // Timeout for a call made just as the connection broke.
-constexpr std::chrono::seconds kStragglerPatience{1};
+constexpr std::chrono::seconds kStragglerTimeout{1};
 
 class ZooKeeperSession;
 
@@ -288,7 +288,7 @@ Task<Result<void>> ZooKeeperSession::open(MonotonicTime began, MonotonicTime& no
         if (found.node) continue;
         std::vector<Operation> one;
         one.emplace_back(Create{path.substr(0, end), ""});
-        MR_CO_TRY_VOID(co_await insist(std::move(one), deadline));
+        MR_CO_TRY_VOID(co_await retry_until_answered(std::move(one), deadline));
     }
     names_ = NodeNames{path, options_.ledgers};
     MR_CO_TRY_VOID(co_await claim(deadline));
@@ -320,7 +320,7 @@ Task<Result<void>> ZooKeeperSession::claim(Deadline deadline) {
         if (others.names.empty()) {
             std::vector<Operation> one;
             one.emplace_back(Create{mark, std::string{kFormat}});
-            MR_CO_TRY_VOID(co_await insist(std::move(one), deadline));
+            MR_CO_TRY_VOID(co_await retry_until_answered(std::move(one), deadline));
         }
         // Read again: the other nodes may come from a process that has just claimed the tree.
         found = co_await ask(Kind::kGet, mark, deadline);
@@ -381,7 +381,7 @@ void ZooKeeperSession::state_reported(int reported, SessionId id) {
         MR_LOG_WARN("ZooKeeper connection lost", {"servers", servers_}, {"session", hexadecimal(id)},
                     {"reason", reason()});
         suspended();
-        runtime_.clock.schedule(suspended_since_ + kStragglerPatience, runtime_.executor,
+        runtime_.clock.schedule(suspended_since_ + kStragglerTimeout, runtime_.executor,
                                 [weak = weak_from_this(), since = suspended_since_] {
                                     const auto self = weak.lock();
                                     if (!self || self->state() != SessionState::kSuspended) return;

@@ -149,8 +149,8 @@ TEST_F(GrpcTls, AClosingServerDeliversItsLastReplyAndTheChannelReconnects) {
     EXPECT_EQ(down.error().code(), ErrorCode::kUnavailable);
     EXPECT_EQ(down.error().fate(), Fate::kNotApplied);
     serve(as_node());
-    const Deadline patience = after(60s);
-    while (!call(client, "/t/echo")) ASSERT_FALSE(patience.passed(runtime_.clock));
+    const Deadline max_wait = after(60s);
+    while (!call(client, "/t/echo")) ASSERT_FALSE(max_wait.passed(runtime_.clock));
 }
 
 TEST_F(GrpcTls, CloseCancelsACallThatWaitsForASilentServer) {

@@ -15,10 +15,10 @@ namespace {
 
 // After a failed attempt, calls fail with its error for this long before one tries again.
 constexpr std::chrono::milliseconds kRetryAfter{100};
-// While a failure is this recent, calls wait only kPatienceAfterFailure for the next attempt. A caller with several
+// While a failure is this recent, calls wait only kWaitAfterFailure for the next attempt. A caller with several
 // servers then loses little time on a silent one.
 constexpr std::chrono::seconds kFailureIsRecent{2};
-constexpr std::chrono::milliseconds kPatienceAfterFailure{250};
+constexpr std::chrono::milliseconds kWaitAfterFailure{250};
 // A frozen server accepts connections and says nothing. Callers need time left to try another.
 constexpr std::chrono::milliseconds kChannelHandshakeMax{4'000};
 constexpr std::chrono::seconds kAttemptMax{60};
@@ -45,7 +45,7 @@ public:
         }
         const std::shared_ptr<Attempt> attempt = attempt_;
         const MonotonicTime limit =
-            failure_ ? std::min(deadline.when(), attempt->began + kPatienceAfterFailure) : deadline.when();
+            failure_ ? std::min(deadline.when(), attempt->began + kWaitAfterFailure) : deadline.when();
         while (attempt->owner != nullptr && runtime_.clock.now() < limit) {
             (void)co_await attempt->ended.wait_until(runtime_.clock, limit);
         }

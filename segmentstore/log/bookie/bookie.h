@@ -78,7 +78,7 @@ struct HeldLedger {
     bool damaged = false;
     // The ledger keeps one of the oldest files while the journal has more than half its quota (2 GiB without one), or
     // any file while the disk is full. Its log should move to a new ledger and be truncated.
-    bool crowding = false;
+    bool pinning = false;
 };
 
 struct BookieStatus {

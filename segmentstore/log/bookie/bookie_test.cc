@@ -140,7 +140,7 @@ TEST_F(BookieTest, AFullQuotaRefusesOnlyOrdinaryAdds) {
     const BookieStatus full = bookie->status();
     EXPECT_TRUE(full.full && full.nearly_full);
     EXPECT_NE(full.lack_of_space.find("at most 6291456 bytes"), std::string::npos) << full.lack_of_space;
-    EXPECT_TRUE(bookie->ledgers().at(0).crowding);
+    EXPECT_TRUE(bookie->ledgers().at(0).pinning);
 
     // More than the rest of the last file can take.
     for (std::int64_t ledger = 10; ledger < 50; ++ledger) {

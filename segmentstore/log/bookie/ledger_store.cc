@@ -71,7 +71,7 @@ LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runt
     journal.total_bytes_max = options_.quota_bytes;
     journal.keep_free_bytes = options_.keep_free_bytes;
     journal.reserve_bytes = options_.reserve_bytes;
-    journal.on_over_limit = [this](ContainerId lane) { crowding_lanes_.insert(lane.number()); };
+    journal.on_over_limit = [this](ContainerId lane) { pinning_lanes_.insert(lane.number()); };
     ledgers_max_ = std::min<std::size_t>(
         kLedgersMax, journal.file_bytes / 4 / (log::LogStateItem::kBytes + log::LogStateItem::kMaxAnchorBytes));
 
@@ -104,7 +104,7 @@ Task<Result<void>> LedgerStore::open() {
     }
     MR_CO_TRY_VOID(co_await journal_->recover_and_start());
     MR_CO_TRY_VOID(co_await load_ledgers());
-    co_await look_at_disk();
+    co_await check_disk();
     if (!failure_.empty()) co_return Error{ErrorCode::kIo, failure_};
     start_upkeep();
     co_return ok();
@@ -432,7 +432,7 @@ Task<Result<void>> LedgerStore::remove(LedgerId id) {
     const std::uint32_t lane = ledger->lane->id.number();
     ledgers_.erase(id);
     by_lane_.erase(lane);
-    crowding_lanes_.erase(lane);
+    pinning_lanes_.erase(lane);
     free_lanes_.insert(lane);
     co_return ok();
 }
@@ -447,7 +447,7 @@ std::vector<HeldLedger> LedgerStore::ledgers() const {
     all.reserve(ledgers_.size());
     for (const auto& [id, ledger] : ledgers_) {
         all.push_back({id, ledger->state.owner, ledger->places.size(), ledger->bytes, ledger->state.fenced,
-                       is_damaged(*ledger), crowding_lanes_.contains(ledger->lane->id.number())});
+                       is_damaged(*ledger), pinning_lanes_.contains(ledger->lane->id.number())});
     }
     return all;
 }

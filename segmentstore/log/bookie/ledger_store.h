@@ -157,7 +157,7 @@ private:
     void start_upkeep();
     Task<bool> pause(std::chrono::nanoseconds duration);
     Task<void> watch_space();
-    Task<void> look_at_disk();
+    Task<void> check_disk();
     bool is_full() const;
     bool reserve_takes(std::uint64_t bytes) const;
     void note_commit(std::chrono::nanoseconds took);
@@ -179,7 +179,7 @@ private:
     std::map<std::uint32_t, LedgerPtr> by_lane_;
     std::set<std::uint32_t> free_lanes_;
     std::uint32_t next_lane_ = 1;
-    std::set<std::uint32_t> crowding_lanes_;
+    std::set<std::uint32_t> pinning_lanes_;
     std::uint64_t last_ticket_ = 0;
     bool read_only_ = false;
     std::string damage_;

@@ -15,7 +15,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr auto kSpaceLookEvery = 1s;
+constexpr auto kSpaceCheckEvery = 1s;
 // Headers, recovery adds and compaction leave this much of the reserve to fences and removals.
 constexpr std::uint64_t kReserveFloor = 1024 * 1024;
 
@@ -28,7 +28,7 @@ constexpr auto kSyncPeriod = 5s;
 constexpr std::uint64_t kLivePart = 8;
 constexpr std::uint64_t kLivePartWhenShort = 2;
 constexpr auto kCompactAfter = 30s;
-constexpr auto kCompactLookEvery = 2s;
+constexpr auto kCompactCheckEvery = 2s;
 // Moving this much is always worth a file, so the small files that restarts leave do not pile up.
 constexpr std::uint64_t kAlwaysWorthMoving = 64 * 1024;
 // Each entry costs a read, so a tiny one counts as this large.
@@ -55,14 +55,14 @@ Task<bool> LedgerStore::pause(std::chrono::nanoseconds duration) {
 }
 
 Task<void> LedgerStore::watch_space() {
-    while (co_await pause(kSpaceLookEvery)) co_await look_at_disk();
+    while (co_await pause(kSpaceCheckEvery)) co_await check_disk();
 }
 
-Task<void> LedgerStore::look_at_disk() {
+Task<void> LedgerStore::check_disk() {
     const Result<DiskSpace> disk = co_await runtime_.disk.space(options_.directory);
     if (disk) disk_room_ = disk->free - std::min({disk->free, options_.keep_free_bytes, disk->total / 8});
     journal_->prepare_next_file();
-    crowding_lanes_.clear();
+    pinning_lanes_.clear();
     journal_->ask_for_truncation();
     const BookieStatus now = status();
     metrics_.ledgers.set(static_cast<double>(now.ledgers));
@@ -131,7 +131,7 @@ Task<void> LedgerStore::compact_now_and_then() {
     };
     std::uint64_t aging = newest_sealed();
     MonotonicTime aged_at = runtime_.clock.now() + kCompactAfter;
-    while (co_await pause(kCompactLookEvery)) {
+    while (co_await pause(kCompactCheckEvery)) {
         if (status().nearly_full) {
             co_await compact(newest_sealed(), kLivePartWhenShort);
         } else if (runtime_.clock.now() >= aged_at) {

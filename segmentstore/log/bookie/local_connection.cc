@@ -67,11 +67,11 @@ private:
     // paused while the disk finished.
     void watch_until(MonotonicTime when, std::uint64_t overdue) {
         watch_ = runtime_.clock.schedule(when, runtime_.executor, [weak = weak_from_this(), overdue] {
-            if (const auto self = weak.lock(); self && !self->over_) self->look_at_calls(overdue);
+            if (const auto self = weak.lock(); self && !self->over_) self->check_calls(overdue);
         });
     }
 
-    void look_at_calls(std::uint64_t overdue) {
+    void check_calls(std::uint64_t overdue) {
         constexpr std::chrono::milliseconds kSecondLook{200};
         watch_.reset();
         if (calls_.empty()) return;

@@ -74,7 +74,7 @@ Result<std::vector<DecodedRecord>> decode_records(const BatchHeader& header, Byt
         record.body_at = static_cast<std::uint32_t>(at);
         at += record.header.body_bytes;
         if (checks != BodyChecks::kNone && crc32c(record.body) != record.header.body_crc) {
-            record.damaged = checks == BodyChecks::kTellOfEntries && record.header.type == RecordType::kEntry;
+            record.damaged = checks == BodyChecks::kMarkDamagedEntries && record.header.type == RecordType::kEntry;
             if (!record.damaged) {
                 return Error{ErrorCode::kCorrupt, "the body of record " + std::to_string(i) + " fails its checksum"};
             }

@@ -49,13 +49,13 @@ struct DecodedRecord {
     RecordHeader header;
     ByteView body;              // points into the batch
     std::uint32_t body_at = 0;  // the body's offset in the batch
-    bool damaged = false;       // an entry's body fails its checksum; needs BodyChecks::kTellOfEntries
+    bool damaged = false;       // an entry's body fails its checksum; needs BodyChecks::kMarkDamagedEntries
 };
 
 enum class BodyChecks : std::uint8_t {
-    kAll,            // a body that fails its checksum fails the batch
-    kTellOfEntries,  // like kAll, but a bad entry is only marked as damaged
-    kNone,           // for tests that show what the checksums are for
+    kAll,                 // a body that fails its checksum fails the batch
+    kMarkDamagedEntries,  // like kAll, but a bad entry is only marked as damaged
+    kNone,                // for tests that show what the checksums are for
 };
 
 // Checks and splits the records of a batch whose header was decoded from the same bytes.

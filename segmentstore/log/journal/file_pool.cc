@@ -85,7 +85,7 @@ Task<Result<FilePool::NewFile>> FilePool::make_first(std::uint64_t least_bytes, 
     }
     total_bytes_ += next.header.file_bytes;
     // The throttle needs to know the free space from the start.
-    MR_CO_TRY_VOID(co_await look_at_disk());
+    MR_CO_TRY_VOID(co_await check_disk());
     co_return std::move(next);
 }
 
@@ -153,7 +153,7 @@ Result<std::uint64_t> FilePool::next_file_bytes() const {
 // Creates a file and adds it to ready_. Returns kNoSpace if it does not fit.
 // REQUIRES: preparing_, which keeps ready_ in the order of the file numbers.
 Task<Result<void>> FilePool::prepare_file() {
-    MR_CO_TRY_VOID(co_await look_at_disk());
+    MR_CO_TRY_VOID(co_await check_disk());
     const Result<std::uint64_t> file_bytes = next_file_bytes();
     prepare_failed_ = !file_bytes;
     lack_of_space_ = file_bytes ? std::string{} : file_bytes.error().detail();
@@ -220,7 +220,7 @@ void FilePool::prepare_in_background() {
     });
 }
 
-Task<Result<void>> FilePool::look_at_disk() {
+Task<Result<void>> FilePool::check_disk() {
     MR_CO_TRY(disk_free_, co_await runtime_.disk.free_bytes(options_.directory));
     co_return ok();
 }
@@ -245,7 +245,7 @@ Task<void> FilePool::watch_short_space() {
         co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + kFullDiskLook);
         if (stopped_) break;
         co_await reserve_.fill();
-        const Result<void> looked = co_await look_at_disk();
+        const Result<void> looked = co_await check_disk();
         if (!looked || !prepare_failed_) continue;
         if (has_space_again())
             events_.on_space_freed();
@@ -260,7 +260,7 @@ void FilePool::give_back(SealedFile file) {
 }
 
 Task<void> FilePool::dispose_of(SealedFile file) {
-    const Result<void> looked = co_await look_at_disk();
+    const Result<void> looked = co_await check_disk();
     while (preparing_ && !stopped_) co_await changed_.wait();
     // An older process's file may share blocks with a copy-on-write clone, so overwriting it could need new space.
     const bool ours = file.item.file_seq >= first_seq_;
@@ -289,7 +289,7 @@ Task<void> FilePool::dispose_of(SealedFile file) {
     if (removed || removed.error().is(ErrorCode::kNotFound)) {
         total_bytes_ -= file.disk_bytes;
         co_await reserve_.fill();
-        (void)co_await look_at_disk();
+        (void)co_await check_disk();
         has_space_again();
         events_.on_space_freed();
     } else if (!stopped_) {

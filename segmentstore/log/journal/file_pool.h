@@ -90,7 +90,7 @@ private:
     Task<Result<void>> prepare_from_reserve(std::uint64_t first_batch_bytes);
     Result<std::uint64_t> next_file_bytes() const;
     bool disk_takes_a_file() const;
-    Task<Result<void>> look_at_disk();
+    Task<Result<void>> check_disk();
     // Whether space has become available since a file creation failed.
     bool has_space_again();
     void watch_space();

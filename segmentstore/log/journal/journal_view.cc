@@ -103,8 +103,8 @@ private:
     std::string torn_;
 };
 
-Task<Result<JournalFileInfo>> look_at(Runtime runtime, std::string directory, std::string name,
-                                      const BatchVisitor& visit) {
+Task<Result<JournalFileInfo>> inspect_file(Runtime runtime, std::string directory, std::string name,
+                                           const BatchVisitor& visit) {
     JournalFileInfo info;
     info.name = std::move(name);
     const std::string path = directory + "/" + info.name;
@@ -153,7 +153,7 @@ Task<Result<std::vector<JournalFileInfo>>> list_journal_files(Runtime runtime, s
     std::vector<JournalFileInfo> files;
     for (const std::string& name : names) {
         if (file_seq_of(name) == 0) continue;  // not a journal file, or not one yet
-        MR_CO_TRY(JournalFileInfo info, co_await look_at(runtime, directory, name, visit));
+        MR_CO_TRY(JournalFileInfo info, co_await inspect_file(runtime, directory, name, visit));
         files.push_back(std::move(info));
     }
     co_return std::move(files);

@@ -284,8 +284,9 @@ private:
     }
 
     Task<Result<WholeBatch>> read(FileWindow& window, const FoundFile& found, BatchPlace place) const {
-        return read_batch(window, found.header, place,
-                          MR_MUTANT("journal.skip_record_checksum") ? BodyChecks::kNone : BodyChecks::kTellOfEntries);
+        return read_batch(
+            window, found.header, place,
+            MR_MUTANT("journal.skip_record_checksum") ? BodyChecks::kNone : BodyChecks::kMarkDamagedEntries);
     }
 
     // Searches from offset `from` for a batch header whose number exceeds `above` and that proves batch `proves`

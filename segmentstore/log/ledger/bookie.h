@@ -59,7 +59,7 @@ public:
     // Whether logs should leave this bookie although it still works. writable() does not list it.
     virtual bool is_retiring(const BookieId& /*bookie*/) const { return false; }
     // Whether a bookie needs the disk space that this ledger keeps in use.
-    virtual bool is_crowding(LedgerId /*ledger*/) const { return false; }
+    virtual bool is_pinning(LedgerId /*ledger*/) const { return false; }
     // Bookies with the same host tend to fail together.
     virtual std::string host_of(const BookieId& bookie) const { return bookie; }
 

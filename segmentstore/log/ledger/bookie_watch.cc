@@ -31,9 +31,9 @@ private:
     const BookieConnection* const key_;
 };
 
-BookieWatch::BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds patience)
-    : runtime_{std::move(runtime)}, bookies_{bookies}, patience_{patience} {
-    look_at_registrations();
+BookieWatch::BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds max_wait)
+    : runtime_{std::move(runtime)}, bookies_{bookies}, max_wait_{max_wait} {
+    check_registrations();
 }
 
 void BookieWatch::start() {
@@ -101,7 +101,7 @@ bool BookieWatch::is_suspect(const BookieId& bookie) const {
 }
 
 std::vector<BookieId> BookieWatch::choose(std::size_t copies, std::size_t at_least) {
-    look_at_registrations();
+    check_registrations();
     std::vector<BookieId> sound, members;
     std::multimap<MonotonicTime, BookieId> suspects;  // the longest without trouble first
     for (const auto& [bookie, known] : known_) {
@@ -180,7 +180,7 @@ Task<void> BookieWatch::tick_loop() {
 }
 
 void BookieWatch::tick() {
-    look_at_registrations();
+    check_registrations();
     close_silent();
     std::erase_if(tickers_, [](const auto& ticker) { return ticker.expired(); });
     // Iterate over a copy, because a ticker may add or remove tickers.
@@ -189,7 +189,7 @@ void BookieWatch::tick() {
         if (const auto ticker = weak.lock()) (*ticker)();
 }
 
-void BookieWatch::look_at_registrations() {
+void BookieWatch::check_registrations() {
     const std::vector<BookieId> writable = bookies_.writable();
     const std::set<BookieId> now{writable.begin(), writable.end()};
     for (const BookieId& bookie : now) known_.try_emplace(bookie);
@@ -223,7 +223,7 @@ Task<void> BookieWatch::probe(BookieId bookie) {
 void BookieWatch::close_silent() {
     std::vector<ConnectionPtr> silent;
     for (const Traffic& traffic : traffic_)
-        if (runtime_.clock.now() - traffic.heard >= patience_) silent.push_back(traffic.connection.lock());
+        if (runtime_.clock.now() - traffic.heard >= max_wait_) silent.push_back(traffic.connection.lock());
     for (const ConnectionPtr& connection : silent) {
         if (!connection) continue;
         MR_LOG_WARN("bookie does not answer", {"bookie", connection->bookie()});

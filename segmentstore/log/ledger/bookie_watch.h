@@ -32,8 +32,8 @@ public:
     // The same for a bookie that only lacked space or its registration, and kept running.
     static constexpr std::chrono::seconds kBriefProbation{2};
 
-    // `bookies` must outlive the watch. It closes a connection with outstanding calls after `patience` of silence.
-    BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds patience);
+    // `bookies` must outlive the watch. It closes a connection with outstanding calls after `max_wait` of silence.
+    BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds max_wait);
 
     void start();
     // Closes the connections with outstanding calls, so that those calls end. `bookies` stays open.
@@ -68,7 +68,7 @@ public:
     std::size_t sound(std::size_t copies) const;
     // Whether the bookie retires, and `at_least` others can take a new ledger.
     bool can_leave(const BookieId& bookie, std::size_t at_least) const;
-    bool is_crowding(LedgerId ledger) const { return bookies_.is_crowding(ledger); }
+    bool is_pinning(LedgerId ledger) const { return bookies_.is_pinning(ledger); }
 
     // The bookies that are not registered as writable, or in trouble, with the reasons; empty: none.
     std::string missing() const;
@@ -103,13 +103,13 @@ private:
     void begin_probation(Known& known, bool is_brief, std::string reason);
     Task<void> tick_loop();
     void tick();
-    void look_at_registrations();
+    void check_registrations();
     void close_silent();
     Task<void> probe(BookieId bookie);
 
     Runtime runtime_;
     Bookies& bookies_;
-    const std::chrono::nanoseconds patience_;
+    const std::chrono::nanoseconds max_wait_;
     std::map<BookieId, Known> known_;
     std::vector<Traffic> traffic_;  // a vector, because there are few connections
     std::vector<std::weak_ptr<Ticker>> tickers_;

@@ -19,7 +19,7 @@ using namespace std::chrono_literals;
 
 // A proof of ownership resends the newest entry. Above this size, asking ZooKeeper is cheaper.
 constexpr std::size_t kProofBytesMax = 16 * 1024;
-constexpr std::chrono::seconds kProofPatience = 2s;
+constexpr std::chrono::seconds kProofTimeout = 2s;
 
 }  // namespace
 
@@ -31,7 +31,7 @@ LedgerLog::LedgerLog(const LedgerContext& context, ContainerId id, std::unique_p
       epoch_{keeper_->record().epoch},
       lease_{std::move(lease)},
       reader_{context.runtime.clock, context.watch, [this](log::Index index) { return find(index); },
-              context.options.member_patience} {}
+              context.options.member_timeout} {}
 
 LedgerLog::~LedgerLog() { MR_CHECK(gate_.inside() == 0 && (closing_ || is_over())); }
 
@@ -153,16 +153,16 @@ Task<Result<void>> LedgerLog::confirm_ownership() {
     const log::Index sent_before{next_.number() + sent_.size()};
     const bool bookies_first = current_->proof_bytes() <= kProofBytesMax || keeper_->busy();
     if (bookies_first) {
-        const bool proven = co_await proven_by_bookies(sent_before, context_.runtime.clock.now() + kProofPatience);
+        const bool proven = co_await proven_by_bookies(sent_before, context_.runtime.clock.now() + kProofTimeout);
         if (is_over()) co_return closed_error();
         if (proven) co_return ok();
     }
-    Result<void> confirmed = co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, kProofPatience);
+    Result<void> confirmed = co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, kProofTimeout);
     if (is_over()) co_return closed_error();
     if (!confirmed && confirmed.error().is(ErrorCode::kFenced)) fail(confirmed.error());
     // While ZooKeeper is unreachable, ask the bookies even if the entry is large.
     if (!confirmed && confirmed.error().is(ErrorCode::kUnavailable) && !bookies_first) {
-        const bool proven = co_await proven_by_bookies(sent_before, context_.runtime.clock.now() + kProofPatience);
+        const bool proven = co_await proven_by_bookies(sent_before, context_.runtime.clock.now() + kProofTimeout);
         if (is_over()) co_return closed_error();
         if (proven) co_return ok();
     }
@@ -192,13 +192,13 @@ Task<bool> LedgerLog::proven_by_bookies(log::Index sent_before, MonotonicTime la
     co_return false;
 }
 
-Task<Result<void>> LedgerLog::ask_record(RecordKeeper::Call call, std::chrono::nanoseconds patience) {
+Task<Result<void>> LedgerLog::ask_record(RecordKeeper::Call call, std::chrono::nanoseconds max_wait) {
     const auto answer = std::make_shared<OneShot<Result<void>>>();
-    context_.watch.spawn([answer, keeper = keeper_, call = std::move(call), patience]() mutable -> Task<void> {
-        answer->set(co_await keeper->call(std::move(call), patience));
+    context_.watch.spawn([answer, keeper = keeper_, call = std::move(call), max_wait]() mutable -> Task<void> {
+        answer->set(co_await keeper->call(std::move(call), max_wait));
     });
     Clock& clock = context_.runtime.clock;
-    auto in_time = co_await answer->wait_until(clock, clock.now() + patience);
+    auto in_time = co_await answer->wait_until(clock, clock.now() + max_wait);
     if (!in_time) co_return Error{ErrorCode::kUnavailable, "ZooKeeper does not answer", Fate::kUnknown};
     co_return std::move(*in_time);
 }
@@ -207,7 +207,7 @@ Task<void> LedgerLog::close() {
     Clock& clock = context_.runtime.clock;
     closing_ = true;
     roll_.notify_all();
-    const MonotonicTime latest = clock.now() + kClosePatience;
+    const MonotonicTime latest = clock.now() + kCloseTimeout;
     const auto busy = [this] { return !sent_.empty() || !waiting_.empty() || rolling_; };
     while (!is_over() && busy() && clock.now() < latest) co_await changed_.wait_until(clock, latest);
     if (!is_over() && current_ && !rolling_) co_await finish_record();
@@ -225,7 +225,7 @@ Task<void> LedgerLog::finish_record() {
     const EntryId last{entry_of(next_).number() - 1};
     const Result<void> finished = co_await ask_record(
         [last, bytes = counted_bytes_, next = next_](OwnedRecord& record) { return record.finish(last, bytes, next); },
-        kClosePatience);
+        kCloseTimeout);
     if (!finished)
         MR_LOG_INFO("log is left open for its next owner", {"log", id_.number()}, {"reason", finished.error()});
 }

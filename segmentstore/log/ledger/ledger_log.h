@@ -34,7 +34,7 @@ public:
     // Limit on the ledgers in a record. At half of it, the log asks to be truncated.
     static constexpr std::size_t kLedgersMax = 128;
     // How long close() waits for bookies, and then for ZooKeeper.
-    static constexpr std::chrono::seconds kClosePatience{2};
+    static constexpr std::chrono::seconds kCloseTimeout{2};
 
     // The log releases `lease` when it closes.
     LedgerLog(const LedgerContext& context, ContainerId id, std::unique_ptr<OwnedRecord> record,
@@ -85,8 +85,8 @@ private:
     void count_entries();
     // Entries from index `sent_before` on were sent after the proof was requested.
     Task<bool> proven_by_bookies(log::Index sent_before, MonotonicTime latest);
-    // Like RecordKeeper::call(), but fails with kUnavailable [unknown] after `patience`.
-    Task<Result<void>> ask_record(RecordKeeper::Call call, std::chrono::nanoseconds patience);
+    // Like RecordKeeper::call(), but fails with kUnavailable [unknown] after `max_wait`.
+    Task<Result<void>> ask_record(RecordKeeper::Call call, std::chrono::nanoseconds max_wait);
     std::optional<LedgerReader::Place> find(log::Index index) const;
 
     // ledger_log_roll.cc: ledgers
@@ -138,7 +138,7 @@ private:
     std::deque<AppendPtr> sent_;     // sent but uncommitted, starting at next_
     std::deque<AppendPtr> waiting_;  // not yet sent
     MonotonicTime next_shedding_{};
-    log::Index next_at_look_;
+    log::Index next_at_last_check_;
     bool stalled_ = false;  // entries are in flight, but none has committed since the last look()
     bool closing_ = false;
     bool asking_who_fenced_ = false;

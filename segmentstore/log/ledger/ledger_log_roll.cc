@@ -22,9 +22,9 @@ constexpr std::chrono::seconds kProofOfClaim = 2s;
 // While old ledgers lack copies, the log asks this often to be truncated.
 constexpr std::chrono::seconds kShedEvery = 5s;
 // A bookie that stays short of space must not make the log roll all the time.
-constexpr std::chrono::seconds kCrowdingAge = 2s;
+constexpr std::chrono::seconds kPinningAge = 2s;
 // An owner whose ledger is fenced waits this long for ZooKeeper to name the process that fenced it.
-constexpr std::chrono::seconds kFencedPatience = 2s;
+constexpr std::chrono::seconds kFencedTimeout = 2s;
 // The polling interval for conditions without a signal, such as how long a member has been unreachable.
 constexpr std::chrono::milliseconds kLook = 100ms;
 
@@ -62,7 +62,7 @@ Task<Result<void>> LedgerLog::begin_ledger(bool is_prepared) {
     next_ledger_ = writer;
     writer->start();
     // Give up quickly on an unreachable member, but wait longer for a slow one.
-    const MonotonicTime latest = clock.now() + context_.options.member_patience;
+    const MonotonicTime latest = clock.now() + context_.options.member_timeout;
     while (!is_over() && !writer->ready() && writer->gone(BookieWatch::kAnswerTime).empty() && clock.now() < latest)
         co_await changed_.wait_until(clock, clock.now() + kLook);
     if (is_over()) co_return closed_error();
@@ -90,7 +90,7 @@ Task<bool> LedgerLog::copy_forward(std::vector<Entry> entries) {
         return true;
     };
     while (!is_over() && !all_confirmed() && !MR_MUTANT("ledger.copy_not_awaited")) {
-        if (writer->gone(context_.options.member_patience).size() > spare) co_return false;
+        if (writer->gone(context_.options.member_timeout).size() > spare) co_return false;
         co_await changed_.wait_until(clock, clock.now() + kLook);
     }
     co_return !is_over();
@@ -191,7 +191,7 @@ void LedgerLog::make_current(log::Index first) {
 std::string LedgerLog::reason_to_roll() const {
     if (is_over() || closing_ || !current_) return "";
     const LedgerLogsOptions& options = context_.options;
-    const std::vector<BookieId> gone = current_->gone(options.member_patience);
+    const std::vector<BookieId> gone = current_->gone(options.member_timeout);
     if (!gone.empty()) return "bookie " + gone.front() + " is gone";
     if (keeper_->record().ledgers.size() + 1 >= kLedgersMax) return "";
     if (!roll_request_.empty()) return roll_request_;
@@ -210,8 +210,8 @@ std::string LedgerLog::request_to_roll() const {
     if (!current_) return "";
     for (const BookieId& bookie : current_->run().members)
         if (context_.watch.can_leave(bookie, context_.options.ack_quorum)) return "bookie " + bookie + " retires";
-    const bool is_young = context_.runtime.clock.now() - current_since_ < kCrowdingAge;
-    return !is_young && context_.watch.is_crowding(current_->run().id) ? "a bookie needs the ledger's space" : "";
+    const bool is_young = context_.runtime.clock.now() - current_since_ < kPinningAge;
+    return !is_young && context_.watch.is_pinning(current_->run().id) ? "a bookie needs the ledger's space" : "";
 }
 
 Task<void> LedgerLog::roll_loop() {
@@ -239,7 +239,7 @@ Task<void> LedgerLog::roll_loop() {
 }
 
 Task<Result<void>> LedgerLog::roll() {
-    for (const BookieId& bookie : current_->gone(context_.options.member_patience))
+    for (const BookieId& bookie : current_->gone(context_.options.member_timeout))
         context_.watch.suspect(bookie, "it does not answer");
     MR_CO_TRY_VOID(co_await begin_ledger(false));
     co_await keeper_->idle();
@@ -299,14 +299,14 @@ void LedgerLog::shed_weak_ledgers() {
 }
 
 void LedgerLog::look() {
-    stalled_ = !sent_.empty() && next_ == std::exchange(next_at_look_, next_);
+    stalled_ = !sent_.empty() && next_ == std::exchange(next_at_last_check_, next_);
     if (current_) current_->look();
     if (next_ledger_) next_ledger_->look();
     reader_.look();
     if (!is_over()) audit_->look(keeper_->record());
     roll_request_ = request_to_roll();
     const bool crowds = std::ranges::any_of(keeper_->record().ledgers, [this](const LedgerRun& run) {
-        return run.id != current_->run().id && context_.watch.is_crowding(run.id);
+        return run.id != current_->run().id && context_.watch.is_pinning(run.id);
     });
     if (crowds && !is_over() && context_.options.wants_truncation) context_.options.wants_truncation(id_);
     shed_weak_ledgers();
@@ -319,10 +319,10 @@ void LedgerLog::ledger_fenced() {
 }
 
 Task<void> LedgerLog::find_out_who_fenced() {
-    const Deadline patience = Deadline::after(context_.runtime.clock, kFencedPatience);
+    const Deadline max_wait = Deadline::after(context_.runtime.clock, kFencedTimeout);
     while (!is_over()) {
         const Result<void> owner =
-            co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, kFencedPatience);
+            co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, kFencedTimeout);
         if (is_over()) co_return;
         if (owner) {
             const std::string ledger = current_ ? to_string(current_->run().id) : "of its own";
@@ -334,7 +334,7 @@ Task<void> LedgerLog::find_out_who_fenced() {
         }
         if (!owner.error().is(ErrorCode::kUnavailable)) co_return fail(owner.error());
         // Assume a takeover. Even if a tool fenced the ledger, it takes no more entries, so writers should move on.
-        if (patience.passed(context_.runtime.clock))
+        if (max_wait.passed(context_.runtime.clock))
             co_return fail({ErrorCode::kFenced, "another process fenced log " + to_string(id_)});
         co_await pause(kRollRetry);
     }

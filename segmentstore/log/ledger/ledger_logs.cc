@@ -19,7 +19,7 @@ public:
         : runtime_{std::move(runtime)},
           records_{records},
           options_{std::move(options)},
-          watch_{runtime_, bookies, options_.member_patience},
+          watch_{runtime_, bookies, options_.member_timeout},
           context_{runtime_, watch_, options_} {
         MR_CHECK(options_.ack_quorum > 1 && options_.ack_quorum <= options_.copies);
         watch_.start();

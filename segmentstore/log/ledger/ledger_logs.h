@@ -26,7 +26,7 @@ struct LedgerLogsOptions {
     std::uint64_t ledger_bytes_max = 64ull * 1024 * 1024;
     std::chrono::nanoseconds ledger_age_max = std::chrono::minutes{10};
     // If a member is unreachable for this long, the log starts a new ledger without it.
-    std::chrono::nanoseconds member_patience = std::chrono::seconds{5};
+    std::chrono::nanoseconds member_timeout = std::chrono::seconds{5};
     // Called on the executor when a log has many ledgers, or old ones that lack copies.
     std::function<void(ContainerId log)> wants_truncation = nullptr;
     // Asked before each attempt to claim a log. After kUnavailable the takeover tries again; any other error ends it.

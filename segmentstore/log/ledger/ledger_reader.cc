@@ -21,7 +21,7 @@ Bytes in_one_piece(std::vector<Bytes> pieces) {
 
 // Tries the members in turn. The first choice varies by entry, to spread the load.
 Task<Result<Bytes>> read_from_members(Clock& clock, BookieWatch& watch, LedgerRun run, EntryId entry,
-                                      std::chrono::nanoseconds patience) {
+                                      std::chrono::nanoseconds max_wait) {
     const std::string name = "entry " + to_string(entry) + " of ledger " + to_string(run.id);
     std::vector<BookieId> order;
     for (const bool suspects : {false, true})
@@ -29,7 +29,7 @@ Task<Result<Bytes>> read_from_members(Clock& clock, BookieWatch& watch, LedgerRu
             const BookieId& bookie = run.members[(i + static_cast<std::size_t>(entry.number())) % run.members.size()];
             if (watch.is_suspect(bookie) == suspects) order.push_back(bookie);
         }
-    const MonotonicTime latest = clock.now() + patience;
+    const MonotonicTime latest = clock.now() + max_wait;
     for (;;) {
         std::string answers;
         bool all_said_no = true;
@@ -56,8 +56,8 @@ Task<Result<Bytes>> read_from_members(Clock& clock, BookieWatch& watch, LedgerRu
 
 }  // namespace
 
-LedgerReader::LedgerReader(Clock& clock, BookieWatch& watch, Finder finder, std::chrono::nanoseconds patience)
-    : clock_{clock}, watch_{watch}, finder_{std::move(finder)}, patience_{patience} {}
+LedgerReader::LedgerReader(Clock& clock, BookieWatch& watch, Finder finder, std::chrono::nanoseconds max_wait)
+    : clock_{clock}, watch_{watch}, finder_{std::move(finder)}, max_wait_{max_wait} {}
 
 LedgerReader::FetchPtr LedgerReader::fetch(log::Index index) {
     if (const auto known = fetches_.find(index); known != fetches_.end()) return known->second;
@@ -66,8 +66,8 @@ LedgerReader::FetchPtr LedgerReader::fetch(log::Index index) {
     const auto fetch = std::make_shared<Fetch>();
     fetches_.emplace(index, fetch);
     watch_.spawn(
-        [&clock = clock_, &watch = watch_, fetch, place = std::move(*place), patience = patience_]() -> Task<void> {
-            fetch->body.emplace(co_await read_from_members(clock, watch, place.run, place.entry, patience));
+        [&clock = clock_, &watch = watch_, fetch, place = std::move(*place), max_wait = max_wait_]() -> Task<void> {
+            fetch->body.emplace(co_await read_from_members(clock, watch, place.run, place.entry, max_wait));
             fetch->done.notify_all();
         });
     return fetch;

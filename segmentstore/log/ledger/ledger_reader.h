@@ -30,10 +30,10 @@ public:
     using Finder = std::function<std::optional<Place>(log::Index)>;
 
     // `watch` must outlive the reader and its calls.
-    LedgerReader(Clock& clock, BookieWatch& watch, Finder finder, std::chrono::nanoseconds patience);
+    LedgerReader(Clock& clock, BookieWatch& watch, Finder finder, std::chrono::nanoseconds max_wait);
 
     // Returns the whole body. Errors: kNotFound; kCorrupt (no member has an intact copy); kUnavailable (members that
-    // may have one did not answer within `patience`); kClosed.
+    // may have one did not answer within `max_wait`); kClosed.
     Task<Result<Bytes>> read(log::Index index);
     // Call this periodically. It frees the cached entries of an idle reader.
     void look();
@@ -52,7 +52,7 @@ private:
     Clock& clock_;
     BookieWatch& watch_;
     const Finder finder_;
-    const std::chrono::nanoseconds patience_;
+    const std::chrono::nanoseconds max_wait_;
     std::map<log::Index, FetchPtr> fetches_;
     std::vector<FetchPtr> awaited_;  // fetches that a read() is waiting for
     log::Index last_;                // the last index read

@@ -168,7 +168,7 @@ void LedgerWriter::give_up(std::size_t member, std::string reason, bool lost) {
     m.trouble = std::move(reason);
     // Notify later, because the log may be inside add().
     watch_.spawn([self = shared_from_this()]() -> Task<void> {
-        self->tell_changed();
+        self->notify_changed();
         co_return;
     });
 }
@@ -215,7 +215,7 @@ Task<void> LedgerWriter::add_to(std::size_t member, ConnectionPtr connection, En
     }
     forget_complete();
     send(member);
-    tell_changed();
+    notify_changed();
 }
 
 void LedgerWriter::refused(std::size_t member, const Error& error) {
@@ -254,7 +254,7 @@ void LedgerWriter::forget_complete() {
     }
 }
 
-void LedgerWriter::tell_changed() {
+void LedgerWriter::notify_changed() {
     if (!is_over()) events_.changed();
 }
 
@@ -267,10 +267,10 @@ std::shared_ptr<LedgerWriter::Proof> LedgerWriter::prove() {
 
 bool LedgerWriter::proven(const Proof& proof) const { return is_quorum(proof.members); }
 
-std::vector<BookieId> LedgerWriter::gone(std::chrono::nanoseconds patience) const {
+std::vector<BookieId> LedgerWriter::gone(std::chrono::nanoseconds max_wait) const {
     std::vector<BookieId> gone;
     for (const Member& m : members_)
-        if (m.given_up || (!m.connection && clock_.now() - m.gone_since >= patience)) gone.push_back(m.id);
+        if (m.given_up || (!m.connection && clock_.now() - m.gone_since >= max_wait)) gone.push_back(m.id);
     return gone;
 }
 
@@ -292,8 +292,8 @@ void LedgerWriter::look() {
 
 // Counts calls instead of time, because a pause of this process says nothing about the members.
 void LedgerWriter::drop_laggards() {
-    if (!ready_ || ++lag_looks_ < kLagLooksMax) return;
-    lag_looks_ = 0;
+    if (!ready_ || ++lag_checks_ < kLagChecksMax) return;
+    lag_checks_ = 0;
     if (lag_mark_ >= first_kept_) {
         for (std::size_t i = 0; i < members_.size(); ++i)
             if (members_[i].connection && (at(lag_mark_).members & member_bit(i)) == 0)

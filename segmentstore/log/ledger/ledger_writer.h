@@ -26,7 +26,7 @@ public:
     static constexpr std::uint64_t kBacklogBytesMax = 16ull * 1024 * 1024;
     // The writer also gives up on a connected member that still lacks a confirmed entry after this many calls of
     // look(). Small entries would take hours to reach the limit above, and have too few copies meanwhile.
-    static constexpr std::uint32_t kLagLooksMax = 5;
+    static constexpr std::uint32_t kLagChecksMax = 5;
     // Limit on unacknowledged entries per member.
     static constexpr std::size_t kInFlightMax = 8;
 
@@ -62,8 +62,8 @@ public:
     // The payload size that prove() sends to each member.
     std::size_t proof_bytes() const { return entries_.back().bytes; }
 
-    // Members that will not come back in time: lost for good, or without a connection for `patience`.
-    std::vector<BookieId> gone(std::chrono::nanoseconds patience) const;
+    // Members that will not come back in time: lost for good, or without a connection for `max_wait`.
+    std::vector<BookieId> gone(std::chrono::nanoseconds max_wait) const;
     // Members that keep the ledger from being ready.
     std::vector<BookieId> without_header() const;
     const LedgerRun& run() const { return run_; }
@@ -118,7 +118,7 @@ private:
     void refused(std::size_t member, const Error& error);
     void forget_complete();
     void drop_laggards();
-    void tell_changed();
+    void notify_changed();
 
     Clock& clock_;
     BookieWatch& watch_;
@@ -133,8 +133,8 @@ private:
     EntryId first_kept_{0};
     std::uint64_t kept_bytes_ = 0;
     std::uint64_t bytes_ = 0;      // total payload size
-    EntryId lag_mark_ = kNoEntry;  // was confirmed `lag_looks_` calls of look() ago
-    std::uint32_t lag_looks_ = 0;
+    EntryId lag_mark_ = kNoEntry;  // was confirmed `lag_checks_` calls of look() ago
+    std::uint32_t lag_checks_ = 0;
     bool ready_ = false;
     bool stopped_ = false;
     bool retired_ = false;

@@ -37,7 +37,7 @@ constexpr std::uint64_t kIdsTogether = 100;
 constexpr std::chrono::milliseconds kFirstPause{1};
 constexpr std::chrono::milliseconds kLongestPause{250};
 // How long to wait for a new session after one expires.
-constexpr std::chrono::seconds kSessionPatience{5};
+constexpr std::chrono::seconds kNewSessionWaitMax{5};
 
 // For ids as large as ours, all supported layouts give the same path.
 std::string node_path(LedgerId ledger) {
@@ -95,7 +95,7 @@ private:
     std::vector<metadata::Operation> operations(const LogChange& change, std::string value) const;
     std::string node_value(const NodeChange& node) const;
     Task<Result<bool>> took_effect(std::uint64_t op_nonce);
-    Task<Result<void>> look_again(LogChange& change);
+    Task<Result<void>> reread_record(LogChange& change);
     static Task<Result<bool>> accept_end(Session session, std::string path, NodeChange& node);
     Task<Result<void>> make_parents(Session session, std::string path);
     Task<Result<LedgerId>> new_ledger();
@@ -136,7 +136,7 @@ Task<Result<LogNode::Session>> LogNode::session() {
     if (closed_) co_return closed();
     Session session = shared_->sessions.current();
     if (session->state() != metadata::SessionState::kExpired) co_return session;
-    session = co_await shared_->sessions.after(session, Deadline::after(shared_->runtime.clock, kSessionPatience));
+    session = co_await shared_->sessions.after(session, Deadline::after(shared_->runtime.clock, kNewSessionWaitMax));
     if (closed_) co_return closed();
     if (session) co_return session;
     co_return Error{ErrorCode::kUnavailable, shared_->sessions.trouble()};
@@ -207,7 +207,7 @@ Task<Result<void>> LogNode::commit(LogChange change) {
                 case ErrorCode::kVersionMismatch:
                 case ErrorCode::kNotFound:
                 case ErrorCode::kAlreadyExists: {
-                    MR_CO_TRY_VOID(co_await look_again(change));
+                    MR_CO_TRY_VOID(co_await reread_record(change));
                     break;
                 }
                 case ErrorCode::kClosed:
@@ -317,7 +317,7 @@ Task<Result<bool>> LogNode::took_effect(std::uint64_t op_nonce) {
 }
 
 // Finds out why the ensemble refused a change. Success: the change can be tried again, perhaps with less to do.
-Task<Result<void>> LogNode::look_again(LogChange& change) {
+Task<Result<void>> LogNode::reread_record(LogChange& change) {
     MR_CO_TRY(const Session session, co_await this->session());
     // The barrier prevents stale reads from a lagging server.
     MR_CO_TRY_VOID(co_await write_nothing(*session));

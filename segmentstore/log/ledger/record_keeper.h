@@ -22,9 +22,9 @@ public:
 
     const LogRecord& record() const { return record_->record(); }
 
-    // kUnavailable [not applied]: an earlier call was still waiting for ZooKeeper at `patience`.
-    Task<Result<void>> call(Call call, std::chrono::nanoseconds patience = std::chrono::seconds{2}) {
-        const MonotonicTime latest = clock_.now() + patience;
+    // kUnavailable [not applied]: an earlier call was still waiting for ZooKeeper at `max_wait`.
+    Task<Result<void>> call(Call call, std::chrono::nanoseconds max_wait = std::chrono::seconds{2}) {
+        const MonotonicTime latest = clock_.now() + max_wait;
         while (busy_ && !closed_) {
             if (clock_.now() >= latest)
                 co_return Error{ErrorCode::kUnavailable, "ZooKeeper has not answered an earlier request"};

@@ -34,7 +34,7 @@ Task<Result<std::unique_ptr<SharedLogOwner>>> SharedLog::take_over(Clock& clock)
     co_await sleep_for(clock, draw_delay());
     epoch_ = millrace::next(epoch_);
     const OwnerEpoch mine = epoch_;
-    const std::size_t count = under_way_.size();
+    const std::size_t count = in_progress_.size();
     std::size_t kept = 0;
     if (count > 0) {
         const std::uint64_t outcome = random_.between(0, 3);
@@ -43,11 +43,11 @@ Task<Result<std::unique_ptr<SharedLogOwner>>> SharedLog::take_over(Clock& clock)
     }
     for (std::size_t i = 0; i < count; ++i) {
         if (i < kept)
-            store(*under_way_[i], State::kSurvived);
+            store(*in_progress_[i], State::kSurvived);
         else
-            under_way_[i]->state = State::kFenced;
+            in_progress_[i]->state = State::kFenced;
     }
-    under_way_.clear();
+    in_progress_.clear();
     co_await sleep_for(clock, draw_delay());
     if (epoch_ != mine) co_return shared_log_fenced(Fate::kNotApplied);
     co_return std::make_unique<SharedLogOwner>(*this, clock, mine);
@@ -87,12 +87,12 @@ Task<Result<Index>> SharedLogOwner::append(std::vector<Bytes> body) {
         ++refused_;
     } else {
         next_asked_ = millrace::next(next_asked_);
-        log_.under_way_.push_back(append);
+        log_.in_progress_.push_back(append);
     }
     co_await travel();
     // Appends arrive in order.
     const auto waits = [&] { return append->state == State::kUnderWay && !dead_ && !unknown_; };
-    while (waits() && log_.under_way_.front() != append) co_await changed_.wait();
+    while (waits() && log_.in_progress_.front() != append) co_await changed_.wait();
     if (waits()) arrive(*append);
     changed_.notify_all();
     co_await travel();
@@ -111,13 +111,13 @@ void SharedLogOwner::arrive(Append& append) {
         return;
     }
     if (log_.draw(log_.faults_.no_space_in)) {
-        for (const auto& refused : log_.under_way_) refused->state = State::kNoSpace;
-        refused_ += log_.under_way_.size();
-        log_.under_way_.clear();
+        for (const auto& refused : log_.in_progress_) refused->state = State::kNoSpace;
+        refused_ += log_.in_progress_.size();
+        log_.in_progress_.clear();
         next_asked_ = log_.next();
         return;
     }
-    log_.under_way_.pop_front();
+    log_.in_progress_.pop_front();
     log_.store(append, State::kStored);
 }
 

@@ -73,7 +73,7 @@ private:
     Index first_{1};
     std::deque<Bytes> entries_;  // the entries from index first_ on
     Bytes anchor_;
-    std::deque<std::shared_ptr<Append>> under_way_;  // the owner's undecided appends, in order
+    std::deque<std::shared_ptr<Append>> in_progress_;  // the owner's undecided appends, in order
     TakeOvers take_overs_;
 };
 

@@ -84,7 +84,7 @@ Task<void> FileStorage::keep_space(std::uint64_t reserve, std::uint64_t keep_fre
     co_await reserve_.fit(reserve);
     const Result<DiskSpace> space = co_await runtime_.remote_disk.space(root_);
     keep_free_ = space ? std::min(keep_free, space->total / 16) : keep_free;
-    co_await look_at_space();
+    co_await check_free_space();
 }
 
 // Checks the mark first, so that it never fills an empty mount point.
@@ -92,7 +92,7 @@ Task<void> FileStorage::fill_reserve() {
     if (!reserve_.whole() && co_await check_mark()) co_await reserve_.fill();
 }
 
-Task<void> FileStorage::look_at_space() {
+Task<void> FileStorage::check_free_space() {
     co_await fill_reserve();
     // Do not report an unreachable storage as full.
     const Result<DiskSpace> space = co_await runtime_.remote_disk.space(root_);
@@ -109,7 +109,7 @@ std::string FileStorage::lack_of_space() const { return free_ < keep_free_ ? no_
 
 Task<Result<void>> FileStorage::admit(std::uint64_t bytes) {
     if (budget_ < bytes) {
-        co_await look_at_space();
+        co_await check_free_space();
         if (free_ < keep_free_ + bytes) co_return no_space();
         budget_ = std::max(bytes, std::min(kBudgetMax, (free_ - keep_free_) / 2));
     }

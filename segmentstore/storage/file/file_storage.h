@@ -31,7 +31,7 @@ public:
     Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free) override;
     std::string lack_of_space() const override;
     // Also refills the reserve.
-    Task<void> look_at_space() override;
+    Task<void> check_free_space() override;
 
     const StorageId& id() const override { return id_; }
     const std::string& place() const override { return root_; }

@@ -285,10 +285,10 @@ TEST_F(SimulatedStorage, ANewReserveLeavesOthersAsMuchAsItHas) {
     const std::uint64_t held = node.disk().contents("/lts/reserve").size();
     EXPECT_GT(held, 3 * kMiB);
     EXPECT_LE(held, 4 * kMiB);
-    for (int i = 0; i < 5; ++i) world.run([&] { return storage->look_at_space(); });
+    for (int i = 0; i < 5; ++i) world.run([&] { return storage->check_free_space(); });
     EXPECT_EQ(node.disk().contents("/lts/reserve").size(), held);
     node.disk().make_room();
-    world.run([&] { return storage->look_at_space(); });
+    world.run([&] { return storage->check_free_space(); });
     EXPECT_EQ(node.disk().contents("/lts/reserve").size(), 10 * kMiB);
 }
 

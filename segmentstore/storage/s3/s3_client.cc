@@ -53,7 +53,7 @@ std::uint64_t Client::random() {
 
 Result<HttpReply> Client::send(const Request& request) {
     const std::string payload_hash = sha256_hex(request.body);
-    const MonotonicTime last_start = http_.clock().now() + options_.patience;
+    const MonotonicTime last_start = http_.clock().now() + options_.max_wait;
     std::chrono::microseconds pause = options_.first_pause;
     bool renewed = false;
     for (int attempts = 1;; ++attempts, pause *= 2) {

@@ -16,13 +16,13 @@ struct Options {
     // The pause before the second attempt is between half of this and all of it. Each further pause is twice as long.
     std::chrono::milliseconds first_pause{100};
     // No attempt begins later than this after the first. A call also waits at most this long for a free thread.
-    std::chrono::milliseconds patience{30'000};
+    std::chrono::milliseconds max_wait{30'000};
     std::chrono::milliseconds silence_max{20'000};
     // S3 demands at least 5 MiB for all parts of an upload but the last.
     std::size_t part_bytes = 8 * 1024 * 1024;
     std::size_t page_keys = 1000;
     // How often a standalone server looks whether another one asks for its storage, and how long that one waits.
-    std::chrono::milliseconds claim_look{3'000};
+    std::chrono::milliseconds claim_poll{3'000};
     std::chrono::milliseconds claim_wait{10'000};
 };
 

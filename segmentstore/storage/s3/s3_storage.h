@@ -58,7 +58,7 @@ private:
     // Runs `work`, which returns a Result, on a thread of `pool`. The caller's frame stays in place meanwhile.
     template <class F, class R = std::invoke_result_t<F&>>
     Task<R> on(ThreadPool& pool, F work) {
-        const MonotonicTime last_start = runtime_.clock.now() + bucket_.client().options().patience;
+        const MonotonicTime last_start = runtime_.clock.now() + bucket_.client().options().max_wait;
         return run_blocking(pool, [this, last_start, work = std::move(work)]() mutable -> R {
             if (runtime_.clock.now() <= last_start) return work();
             return Error{ErrorCode::kUnavailable, place_ + " is too slow: earlier requests still wait for it"};

@@ -93,7 +93,7 @@ Result<void> ServerClaim::take(bool is_new) {
     MR_TRY_VOID(write(true));
     const MonotonicTime until = http.clock().now() + options.claim_wait;
     do {
-        MR_TRY_VOID(http.pause(options.claim_look / 4));
+        MR_TRY_VOID(http.pause(options.claim_poll / 4));
         MR_TRY(found, read());
         if (found && found->holder != mine_.holder) return in_use(*found);
     } while (http.clock().now() < until);
@@ -116,7 +116,7 @@ Result<void> ServerClaim::confirm() {
 
 void ServerClaim::keep() {
     // Writes and removals report the errors, because they confirm too.
-    while (bucket_.client().http().pause(bucket_.client().options().claim_look)) (void)confirm();
+    while (bucket_.client().http().pause(bucket_.client().options().claim_poll)) (void)confirm();
 }
 
 }  // namespace millrace::storage::s3

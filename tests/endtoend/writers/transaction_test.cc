@@ -22,7 +22,7 @@ protected:
     }
     static void publish(Transaction& transaction) {
         transaction.commit().value();
-        transaction.wait_until_visible(kPatience).value();
+        transaction.wait_until_visible(kMaxWait).value();
     }
     void split_first() {
         const auto first = streams().describe(stream_).value().segments.front();
@@ -33,7 +33,7 @@ protected:
     template <class Reader>
     static void drain(Reader& reader, Payloads& into) {
         while (true) {
-            const auto next = reader.next(kPatience).value();
+            const auto next = reader.next(kMaxWait).value();
             ASSERT_NE(next.outcome, Reader::Outcome::kTimedOut);
             if (next.outcome == Reader::Outcome::kEndOfStream) return;
             if (next.outcome == Reader::Outcome::kEvent) into.emplace_back(as_text(next.event.payload));
@@ -164,7 +164,7 @@ TEST_F(Transactions, ReadersAndWritersFollowDuplicateEpochs) {
     expect_from_every_reader(expected);
     // Each position on the way works as a truncation point.
     while (!expected.empty()) {
-        ASSERT_EQ(as_text(follower->next(kPatience).value().event.payload), expected.front());
+        ASSERT_EQ(as_text(follower->next(kMaxWait).value().event.payload), expected.front());
         expected.erase(expected.begin());
         streams().truncate(stream_, follower->position()).value();
         ASSERT_EQ(read(), expected);

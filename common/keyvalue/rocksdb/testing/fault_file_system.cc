@@ -107,7 +107,7 @@ FaultDisk::Call::Call(FaultDisk& disk, std::uint64_t generation, const std::stri
         disk.released_.wait(lock,
                             [&] { return disk.held_.empty() || !path.ends_with(disk.held_) || disk.dead(generation); });
     }
-    under_way_ = std::shared_lock{disk.calls_};
+    in_progress_ = std::shared_lock{disk.calls_};
 }
 
 // Call it inside a Call, without holding the mutex.

@@ -72,7 +72,7 @@ private:
         Call(FaultDisk& disk, std::uint64_t generation, const std::string& path);
 
     private:
-        std::shared_lock<std::shared_mutex> under_way_;
+        std::shared_lock<std::shared_mutex> in_progress_;
     };
 
     // Accounts for one mutating call, inside a Call. Returns the error to inject, or OK to proceed.

@@ -79,7 +79,7 @@ public:
     Task<Result<void>> verify() override { return inner_->verify(); }
     Task<Result<Statistics>> statistics() override { return inner_->statistics(); }
     std::string lack_of_space() const override { return inner_->lack_of_space(); }
-    Task<Result<void>> look_at_space() override { return inner_->look_at_space(); }
+    Task<Result<void>> check_free_space() override { return inner_->check_free_space(); }
     std::optional<Error> stopped() const override { return inner_->stopped(); }
     Task<Error> failed() override { return inner_->failed(); }
     Task<void> close() override { return inner_->close(); }

@@ -72,7 +72,7 @@ LedgersWorkload::LedgersWorkload(std::uint64_t seed, testing::Wire wire)
     options_.cluster = "c1";
     options_.ledger_bytes_max = random.one_in(2) ? random.between(2'000, 60'000) : 1'000'000;
     options_.ledger_age_max = std::chrono::milliseconds{random.between(100, 20'000)};
-    options_.member_patience = std::chrono::milliseconds{random.between(50, 3'000)};
+    options_.member_timeout = std::chrono::milliseconds{random.between(50, 3'000)};
     pace_max_ = random.one_in(4) ? 10'000 : 100'000;
     if (wire_ == testing::Wire::kFrames) serve_bookies();
     world_.enable_rare();

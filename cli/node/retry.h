@@ -15,7 +15,8 @@ namespace millrace::cli {
 // Runs `attempt` in the current session. Retries if the session ends or ZooKeeper does not answer.
 // kClosed: the sessions were closed, or `*stop` became true.
 template <class T, class Attempt>
-Task<Result<T>> insist(Runtime runtime, metadata::Sessions& sessions, Attempt attempt, const bool* stop = nullptr) {
+Task<Result<T>> retry_until_answered(Runtime runtime, metadata::Sessions& sessions, Attempt attempt,
+                                     const bool* stop = nullptr) {
     constexpr std::chrono::milliseconds kPause{200};
     while (stop == nullptr || !*stop) {
         const std::shared_ptr<metadata::MetadataStore> session = sessions.current();
