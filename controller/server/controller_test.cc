@@ -12,7 +12,7 @@
 #include "common/metadata/embedded/embedded_metadata_store.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "controller/testing/scripted_store.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"

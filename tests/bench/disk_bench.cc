@@ -18,7 +18,7 @@
 
 #include "common/runtime/aligned_buffer.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 
 namespace millrace {
 namespace {

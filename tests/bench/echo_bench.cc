@@ -26,7 +26,7 @@
 #include "common/base/binary.h"
 #include "common/base/check.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/gate.h"
 #include "common/transport/connection.h"
 #include "tests/bench/bench.h"

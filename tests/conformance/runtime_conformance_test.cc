@@ -7,7 +7,7 @@
 #include <filesystem>
 
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "tests/conformance/disk_conformance.h"
 #include "tests/conformance/network_conformance.h"
 #include "tests/sim/world.h"

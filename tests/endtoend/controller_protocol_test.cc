@@ -10,7 +10,7 @@
 
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "millrace/client.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"

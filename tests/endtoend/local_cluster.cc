@@ -9,7 +9,7 @@
 #include "common/metadata/embedded/embedded_metadata_store.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "controller/server/controller.h"
 #include "segmentstore/server/segment_store.h"
 

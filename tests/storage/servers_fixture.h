@@ -11,7 +11,7 @@
 #include <thread>
 
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "segmentstore/storage/open_storage.h"
 #include "segmentstore/storage/s3/s3_storage.h"
 

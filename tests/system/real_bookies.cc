@@ -19,7 +19,7 @@
 #include "common/metadata/testing/one_session.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "segmentstore/log/ledger/bookies.h"
 #include "segmentstore/log/ledger/testing/bookies_conformance.h"
 

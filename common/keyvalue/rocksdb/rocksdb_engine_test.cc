@@ -13,7 +13,7 @@
 #include "common/keyvalue/rocksdb/testing/fault_file_system.h"
 #include "common/keyvalue/testing/conformance.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 
 namespace millrace::keyvalue {
 namespace {

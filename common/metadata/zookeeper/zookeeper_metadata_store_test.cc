@@ -20,7 +20,7 @@
 #include "common/metadata/zookeeper/testing/connection_proxy.h"
 #include "common/metadata/zookeeper/testing/real_server.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::metadata {

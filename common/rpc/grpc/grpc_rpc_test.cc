@@ -6,7 +6,7 @@
 #include <gtest/gtest.h>
 
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 

@@ -9,7 +9,7 @@
 #include <map>
 
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/gate.h"
 
 namespace millrace::rpc {

@@ -17,7 +17,7 @@
 #include <gtest/gtest.h>
 
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/asio/thread_pool.h"
 #include "common/runtime/crossing.h"
 #include "common/runtime/gate.h"

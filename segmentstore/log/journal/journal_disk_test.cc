@@ -7,7 +7,7 @@
 #include <filesystem>
 
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/gate.h"
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/log/journal/journal.h"

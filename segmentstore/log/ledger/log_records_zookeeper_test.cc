@@ -10,7 +10,7 @@
 #include "common/metadata/zookeeper/testing/real_server.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/runtime/asio/block_on.h"
+#include "common/runtime/asio/testing/block_on.h"
 #include "segmentstore/log/ledger/log_records.h"
 #include "segmentstore/log/ledger/testing/log_records_workload.h"
 

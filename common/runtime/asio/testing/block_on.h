@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Calls a coroutine from a thread that has no executor. Tests and blocking APIs use it.
+// Calls a coroutine from a thread that has no executor. Only tests and benchmarks use it.
 #pragma once
 
 #include <optional>
