@@ -3,7 +3,7 @@
 // Tests made certificates, files as people save them, and reloading.
 #include <openssl/pem.h>
 
-#include "common/tls/tls_fixture.h"
+#include "common/tls/testing/tls_fixture.h"
 #include "common/tls/x509.h"
 
 namespace millrace::tls {

@@ -6,7 +6,7 @@
 #include <malloc.h>
 
 #include "common/telemetry/metrics.h"
-#include "common/tls/tls_fixture.h"
+#include "common/tls/testing/tls_fixture.h"
 #include "tests/sim/seeded_test.h"
 
 #if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)

@@ -3,7 +3,7 @@
 // Tests who may connect to whom, and that a TLS stream keeps the contract of ByteStream.
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/gate.h"
-#include "common/tls/tls_fixture.h"
+#include "common/tls/testing/tls_fixture.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::tls {

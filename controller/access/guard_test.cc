@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tries every row of the tables of calls with every kind of caller, and then the rules that depend on stored objects.
-#include "controller/access/guard_fixture.h"
+#include "controller/access/testing/guard_fixture.h"
 
 #include <set>
 
