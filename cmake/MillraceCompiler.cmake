@@ -16,14 +16,11 @@ set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 
 set(MILLRACE_SANITIZER "" CACHE STRING "address (with undefined behaviour), thread, or empty")
+option(MILLRACE_POINTER_CHECKS "with the address sanitizer: also check the type and alignment of each pointer" OFF)
 option(MILLRACE_UNITY "compile sources in small batches: a much faster clean build" ON)
 set(CMAKE_UNITY_BUILD ${MILLRACE_UNITY})
-# A build that is compiled once and rarely edited takes larger batches, which read the headers less often.
-if(MILLRACE_SANITIZER OR MILLRACE_CLIENT_ONLY)
-  set(CMAKE_UNITY_BUILD_BATCH_SIZE 8)
-else()
-  set(CMAKE_UNITY_BUILD_BATCH_SIZE 4)
-endif()
+# A batch reads its headers and optimizes their templates only once. The preset "dev" compiles each source alone.
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 8)
 
 if(MILLRACE_CLIENT_ONLY)
   # An enclosing project chooses its own optimisation, linker and compiler cache. Its warnings and linters do not apply
@@ -56,6 +53,11 @@ target_link_options(millrace_flags INTERFACE ${linker})
 if(MILLRACE_SANITIZER STREQUAL "address")
   target_compile_options(millrace_flags INTERFACE -fsanitize=address,undefined -fno-sanitize-recover=all)
   target_link_options(millrace_flags INTERFACE -fsanitize=address,undefined)
+  # These checks guard every use of a pointer and take a quarter of the compile time. The address sanitizer finds most of
+  # the same mistakes, so only scripts/nightly.sh turns them on.
+  if(NOT MILLRACE_POINTER_CHECKS)
+    target_compile_options(millrace_flags INTERFACE -fno-sanitize=null,alignment,object-size,vptr,function)
+  endif()
 elseif(MILLRACE_SANITIZER STREQUAL "thread")
   target_compile_options(millrace_flags INTERFACE -fsanitize=thread)
   target_link_options(millrace_flags INTERFACE -fsanitize=thread)

@@ -35,6 +35,7 @@ night_tests() { scripts/test.sh; }
 night_sanitizers() {
     # The undefined-behaviour sanitizer opens a pipe to learn whether memory is readable. One test leaves no descriptors for it.
     export GTEST_FILTER='-*TooManyOpenFilesConcernsOneConnectionOnly'
+    cmake --preset asan -DMILLRACE_POINTER_CHECKS=ON >/dev/null
     scripts/build.sh asan
     ctest --test-dir build/asan --output-on-failure -j "$(nproc)" -L 'unit|sim|conformance'
     unset GTEST_FILTER
