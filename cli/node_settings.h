@@ -44,8 +44,8 @@ struct NodeSettings : ServerSettings {
                         "Take this node's number with an empty data directory, because its disk is lost; 0: none",
                         {.max = 1'000'000, .placeholder = "ID"}};
     Number trust_disk{*this, "trust-disk", 0,
-                      "Accept the loss of events that a rolled-back data directory lacks; takes the number of the "
-                      "doubt from 'millrace cluster status'"};
+                      "Accept the loss of recent events after the data directory was restored from an older copy; give "
+                      "the number that 'millrace cluster status' shows as '(doubt N)'"};
     Text advertise_inside{*this,
                           "advertise-inside",
                           "",

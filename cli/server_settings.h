@@ -139,7 +139,7 @@ struct ServerSettings : config::SettingsSet {
                      "With fast scaling, how long a segment must exceed its target before it splits; merges wait "
                      "four times as long");
     Number scaling_segments_max = number_setting("scaling-segments-max", Scaling::kSegmentsMax,
-                                                 "Automatic scaling splits no stream into more segments than this");
+                                                 "Maximum number of segments that automatic scaling gives one stream");
     Time watermark_period = time_setting("watermark-period-seconds", Control::kWatermarkPeriod,
                                          "Interval between the watermarks of a stream whose writers note their time");
 

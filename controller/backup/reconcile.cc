@@ -198,8 +198,8 @@ private:
         return ok();
     }
 
-    // A stream never gives a new number to a segment of an epoch that it has passed, and a sealed one gives none at
-    // all. Such a segment belongs to a later stream of the same name.
+    // Returns the lowest number among the segments that belong to a later stream of the same name. Such a segment has a
+    // number that the saved stream had not used yet, although that stream was sealed or past the segment's epoch.
     static std::optional<std::uint32_t> first_number_of_successor(const StreamHistory& history,
                                                                   const std::set<SegmentId>& found) {
         const bool sealed = history.record().state() == records::StreamRecord::SEALED;
