@@ -19,6 +19,7 @@ constexpr std::size_t kHostsShownMax = 8;
 // OpenSSL expands some lists of a ClientHello to many times their size. Real clients stay far below these limits.
 constexpr std::size_t kCipherListBytesMax = 512;
 constexpr std::size_t kNameListBytesMax = 128;
+constexpr std::size_t kChoiceListBytesMax = 256;
 
 std::size_t number_at(ByteView bytes, std::size_t index) { return std::to_integer<std::size_t>(bytes[index]); }
 
@@ -103,10 +104,16 @@ public:
     bool accept_hello(SSL* ssl) {
         const unsigned char* list = nullptr;
         oversized_ = SSL_client_hello_get0_ciphers(ssl, &list) > kCipherListBytesMax;
-        for (const unsigned type : {TLSEXT_TYPE_certificate_authorities, TLSEXT_TYPE_status_request}) {
-            std::size_t size = 0;
-            if (SSL_client_hello_get0_ext(ssl, type, &list, &size) == 1 && size > kNameListBytesMax) oversized_ = true;
-        }
+        const auto limit = [&](std::initializer_list<unsigned> types, std::size_t most) {
+            for (const unsigned type : types) {
+                std::size_t size = 0;
+                if (SSL_client_hello_get0_ext(ssl, type, &list, &size) == 1 && size > most) oversized_ = true;
+            }
+        };
+        limit({TLSEXT_TYPE_certificate_authorities, TLSEXT_TYPE_status_request}, kNameListBytesMax);
+        limit({TLSEXT_TYPE_application_layer_protocol_negotiation, TLSEXT_TYPE_signature_algorithms,
+               TLSEXT_TYPE_signature_algorithms_cert, TLSEXT_TYPE_supported_groups},
+              kChoiceListBytesMax);
         return !oversized_;
     }
 
@@ -250,7 +257,7 @@ private:
         if (oversized_) {
             return {reason::kTooLarge,
                     Error{ErrorCode::kUnavailable,
-                          session_.peer() + " lists too many ciphers or authorities in its TLS hello"}};
+                          session_.peer() + " lists too many algorithms, protocols or authorities in its TLS hello"}};
         }
         if (refusal_.empty()) return failure;
         return {reason::kCertificate, Error{ErrorCode::kUnauthenticated, refusal_}};

@@ -76,33 +76,57 @@ public:
         for (std::string flight; !(flight = next_flight()).empty();) send(flight);
     }
 
+    std::string padding;  // goes into the hello, as an extension that the server does not know
+
 private:
+    SSL* make_ssl() {
+        const auto add = [](SSL*, unsigned, const unsigned char** bytes, std::size_t* size, int*, void* text) {
+            *bytes = reinterpret_cast<const unsigned char*>(static_cast<std::string*>(text)->data());
+            *size = static_cast<std::string*>(text)->size();
+            return *size > 0 ? 1 : 0;
+        };
+        SSL_CTX_add_client_custom_ext(library_.get(), 0xABCD, add, nullptr, &padding, nullptr, nullptr);
+        return SSL_new(library_.get());
+    }
+
     Site& site_;
     Owned<SSL_CTX, SSL_CTX_free> library_{SSL_CTX_new(TLS_client_method())};
-    SslPtr ssl_{SSL_new(library_.get())};
+    SslPtr ssl_{make_ssl()};
 
 public:
     StreamPtr stream = site_.connect_plain(site_.client);
 };
 
-void pad_hello(RawClient& client) {
+void offer_protocols(RawClient& client, std::size_t count) {
     std::string protocols;
-    while (protocols.size() < kClientHelloBytesMax - 600) protocols += "\x63" + std::string(0x63, 'p');
+    for (; count > 0; --count) protocols += "\x63" + std::string(0x63, 'p');
     SSL_set_alpn_protos(client.ssl(), reinterpret_cast<const unsigned char*>(protocols.data()),
                         static_cast<unsigned>(protocols.size()));
 }
 
+// OpenSSL would keep each repetition as a number and as a pointer.
+void offer_signatures(RawClient& client, std::size_t count) {
+    std::vector<int> pairs;
+    for (; count > 0; --count) pairs.insert(pairs.end(), {NID_sha256, EVP_PKEY_EC});
+    SSL_set1_sigalgs(client.ssl(), pairs.data(), std::ssize(pairs));
+}
+
+void pad_hello(RawClient& client) {
+    offer_protocols(client, 2);
+    offer_signatures(client, 120);
+    client.padding.resize(kClientHelloBytesMax - 800);
+}
+
 // Repeats a cipher suite, which OpenSSL would keep as a pointer each time.
-std::string with_many_ciphers(std::string hello) {
-    constexpr std::size_t kMore = 2000;
+std::string with_many_ciphers(std::string hello, std::size_t more = 2000) {
     const auto lengthen = [&](std::size_t at) {
         const std::size_t sum =
-            static_cast<unsigned char>(hello[at]) * 256U + static_cast<unsigned char>(hello[at + 1]) + kMore;
+            static_cast<unsigned char>(hello[at]) * 256U + static_cast<unsigned char>(hello[at + 1]) + more;
         hello.replace(at, 2, record_header(0, sum).substr(3));
     };
     const std::size_t ciphers = 44 + static_cast<unsigned char>(hello[43]);  // behind the session id
     for (const std::size_t length_field : {std::size_t{3}, std::size_t{7}, ciphers}) lengthen(length_field);
-    for (std::size_t i = 0; i < kMore; i += 2) hello.insert(ciphers + 2, "\xc0\x2b");
+    for (std::size_t i = 0; i < more; i += 2) hello.insert(ciphers + 2, "\xc0\x2b");
     return hello;
 }
 
@@ -119,7 +143,10 @@ TEST(TlsHandshake, AStalledConnectionHoldsAtMost64KiBAndEnds) {
     const auto after_hello = [](std::function<std::string(RawClient&)> rest) -> Stall {
         return [rest](RawClient& client) {
             pad_hello(client);
-            client.send(client.next_flight());
+            // In TLS 1.3 a changed hello would change the keys, so the stall would not get as far.
+            const bool changes = SSL_get_max_proto_version(client.ssl()) == TLS1_2_VERSION;
+            if (changes) client.padding.resize(client.padding.size() - 400);
+            client.send(with_many_ciphers(client.next_flight(), changes ? 400 : 0));
             client.send(rest(client));
         };
     };
@@ -139,6 +166,16 @@ TEST(TlsHandshake, AStalledConnectionHoldsAtMost64KiBAndEnds) {
          }},
         {"many ciphers", "too_large", [](RawClient& c) { c.send(with_many_ciphers(c.next_flight())); }},
         {"many authorities", "too_large", name_many_authorities},
+        {"many protocols", "too_large",
+         [](RawClient& c) {
+             offer_protocols(c, 24);
+             c.send(c.next_flight());
+         }},
+        {"many signatures", "too_large",
+         [](RawClient& c) {
+             offer_signatures(c, 1200);
+             c.send(c.next_flight());
+         }},
         {"a huge second message", "too_large", after_hello([&](RawClient&) { return huge_hello; })},
         {"part of a record", "timed_out",
          after_hello([](RawClient&) { return record_header(23, 5000) + std::string(4999, 'x'); })},
@@ -254,6 +291,28 @@ TEST(TlsHandshake, Version12WorksButCannotRenegotiate) {
     client.stream->close();
     site.world.run_for(1s);
     EXPECT_FALSE(read);
+}
+
+TEST(TlsHandshake, AFewKeyUpdatesPassButAFloodEndsTheConnection) {
+    Site site;
+    site.serve(site.showing(site.server_pair()));
+    for (const auto& [updates, bytes_between] : {std::pair{8, 1}, {40, 512 * 1024}, {200, 0}, {200, 1}}) {
+        RawClient client{site, TLS1_3_VERSION};
+        client.complete();
+        Result<std::string> read;
+        site.world.spawn([&]() -> Task<void> { read = co_await read_to_end(*site.accepted.back()); });
+        const std::string data(static_cast<std::size_t>(bytes_between), 'x');
+        for (int i = 0; i < updates; ++i) {
+            SSL_key_update(client.ssl(), SSL_KEY_UPDATE_NOT_REQUESTED);
+            SSL_do_handshake(client.ssl());
+            if (bytes_between > 0) SSL_write(client.ssl(), data.data(), bytes_between);
+        }
+        client.send(client.next_flight());
+        client.stream->end_writing();
+        site.world.run_for(60s);
+        EXPECT_THAT(verdict(read), HasSubstr(updates < 200 ? "ok" : "too many TLS messages without data"));
+        if (read) EXPECT_EQ(read->size(), data.size() * static_cast<std::size_t>(updates));
+    }
 }
 
 TEST(TlsHandshake, ACutOrChangedRecordIsAnErrorAndNotAnEnd) {

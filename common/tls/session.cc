@@ -20,6 +20,9 @@ constexpr std::size_t kBatchBytes = 4 * kRecordBytes;
 constexpr std::size_t kSmallReadBytes = 1024;
 // Only a peer that provokes replies from TLS itself, and does not read them, gets beyond one batch.
 constexpr std::size_t kUnsentMax = 2 * kBatchBytes;
+// A key update has 27 bytes and costs as much time as many kilobytes of data, and OpenSSL accepts any number of them.
+constexpr std::uint64_t kFreeControlMessages = 32;
+constexpr std::uint64_t kBytesPerControlMessage = 256 * 1024;
 
 class Stream final : public ByteStream {
 public:
@@ -90,6 +93,8 @@ const BIO_METHOD* Session::bio_method() {
             Session& session = *static_cast<Session*>(BIO_get_data(bio));
             BIO_clear_retry_flags(bio);
             *count = std::min({size, session.unread_.size(), session.readable_});
+            // One SSL_read_ex() consumes all control messages in a row, so the limit must stop it here.
+            if (session.flooded()) *count = 0;
             if (*count == 0) {
                 BIO_set_retry_read(bio);
                 return 0;
@@ -149,6 +154,22 @@ int Session::shake(std::size_t count) {
     return verdict;
 }
 
+void Session::limit_control_messages() {
+    SSL_set_msg_callback_arg(ssl(), this);
+    SSL_set_msg_callback(ssl(), [](int sent, int, int type, const void* bytes, std::size_t size, SSL*, void* self) {
+        // TLS 1.2 shows a record's type in its header. TLS 1.3 hides it, and OpenSSL reports the message instead.
+        const bool other_record =
+            type == SSL3_RT_HEADER && size > 0 && *static_cast<const unsigned char*>(bytes) != SSL3_RT_APPLICATION_DATA;
+        if (sent == 0 && (other_record || type == SSL3_RT_HANDSHAKE || type == SSL3_RT_ALERT)) {
+            ++static_cast<Session*>(self)->control_messages_;
+        }
+    });
+}
+
+bool Session::flooded() const {
+    return control_messages_ > kFreeControlMessages + plain_bytes_ / kBytesPerControlMessage;
+}
+
 // Decrypts until `into` is full or `unread_` is used up.
 std::size_t Session::decrypt(MutableByteView into) {
     std::size_t filled = 0;
@@ -157,12 +178,15 @@ std::size_t Session::decrypt(MutableByteView into) {
         ERR_clear_error();
         const int result = SSL_read_ex(ssl(), into.data() + filled, into.size() - filled, &count);
         filled += count;
+        plain_bytes_ += count;
         if (result == 1) continue;
         const int verdict = SSL_get_error(ssl(), result);
         if (verdict == SSL_ERROR_ZERO_RETURN) {
             peer_ended_ = true;
         } else if (verdict != SSL_ERROR_WANT_READ) {
             failure_ = take_failure(peer_).error;
+        } else if (flooded()) {
+            failure_ = Error{ErrorCode::kUnavailable, peer_ + " sends too many TLS messages without data"};
         }
     }
     if (out_.size() > kUnsentMax && !failure_) {
@@ -221,6 +245,7 @@ std::size_t Session::encrypt(Pieces& pieces) {
             return 0;
         }
         done += record.size();
+        plain_bytes_ += record.size();
     }
     return size;
 }
@@ -321,6 +346,7 @@ void Session::close() {
 Error Session::closed_here() const { return Error{ErrorCode::kClosed, "the connection with " + peer_ + " is closed"}; }
 
 std::unique_ptr<ByteStream> make_stream(std::shared_ptr<Session> session, std::string peer_name) {
+    session->limit_control_messages();
     return std::make_unique<Stream>(std::move(session), std::move(peer_name));
 }
 

@@ -37,6 +37,9 @@ public:
     // Sends everything that OpenSSL has written so far.
     Task<Result<void>> flush();
 
+    // Ends the handshake. From now on the peer may send only a few messages that carry no data.
+    void limit_control_messages();
+
     // After the handshake; see ByteStream.
     Task<Result<std::size_t>> read_some(MutableByteView into);
     Task<Result<void>> write(std::span<const ByteView> pieces);
@@ -54,6 +57,7 @@ private:
     void send_soon();
     void say_goodbye();
     Error closed_here() const;
+    bool flooded() const;
 
     const Executor executor_;
     const std::unique_ptr<ByteStream> inner_;
@@ -65,6 +69,8 @@ private:
     std::size_t readable_ = std::numeric_limits<std::size_t>::max();  // how much of `unread_` OpenSSL may take
     bool more_expected_ = false;                                      // the last read filled its buffer
     bool peer_ended_ = false;
+    std::uint64_t control_messages_ = 0;  // received after the handshake
+    std::uint64_t plain_bytes_ = 0;       // in both directions
 
     ByteBuffer out_;  // ciphertext that no write has taken yet
     bool flushing_ = false;
