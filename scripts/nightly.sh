@@ -3,7 +3,7 @@
 #
 # nightly.sh [PART...]: everything that the tests of scripts/test.sh leave out because it takes long: some hours in all.
 #   sanitizers  all tests in the address-sanitizer build, and those of client and server with the thread sanitizer
-#   seeds       simulated crashes, 2,000 seeds of each workload and 20,000 of the cluster
+#   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload and 20,000 of the cluster
 #   images      100,000 journal directories as crashes and bad disks leave them
 #   fuzz        each fuzzer for two minutes
 #   kills       real servers under kill -9: 30, 200 and 200 times
