@@ -17,7 +17,7 @@ constexpr std::size_t kHeaderBytes = 5;  // type, version (2), length (2)
 constexpr std::size_t kDrainBytesMax = 256 * 1024;
 constexpr std::size_t kHostsShownMax = 8;
 // OpenSSL expands some lists of a ClientHello to many times their size. Real clients stay far below these limits.
-constexpr std::size_t kCipherListBytesMax = 512;
+constexpr std::size_t kCipherListBytesMax = 256;
 constexpr std::size_t kNameListBytesMax = 128;
 constexpr std::size_t kChoiceListBytesMax = 256;
 

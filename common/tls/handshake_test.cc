@@ -145,8 +145,8 @@ TEST(TlsHandshake, AStalledConnectionHoldsAtMost64KiBAndEnds) {
             pad_hello(client);
             // In TLS 1.3 a changed hello would change the keys, so the stall would not get as far.
             const bool changes = SSL_get_max_proto_version(client.ssl()) == TLS1_2_VERSION;
-            if (changes) client.padding.resize(client.padding.size() - 400);
-            client.send(with_many_ciphers(client.next_flight(), changes ? 400 : 0));
+            if (changes) client.padding.resize(client.padding.size() - 180);
+            client.send(with_many_ciphers(client.next_flight(), changes ? 180 : 0));
             client.send(rest(client));
         };
     };
