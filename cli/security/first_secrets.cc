@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/security/first_secrets.h"
 
+#include <filesystem>
 #include <utility>
 
+#include "cli/machine.h"
 #include "cli/security/secret_files.h"
 #include "cli/security/secret_names.h"
 #include "common/auth/tokens.h"
@@ -28,7 +30,7 @@ public:
     Result<std::vector<std::string>> make(WallTime now) {
         if (lacks_authority()) MR_TRY_VOID(make_authority(now));
         if (wanted_.users && !has(kUsers)) MR_TRY_VOID(make_users());
-        if (lacks_profile()) MR_TRY_VOID(add(kAdminProfile, profile()));
+        if (lacks_profile()) MR_TRY_VOID(add(kAdminProfile, profile(now)));
         if (wanted_.token_key && !has(kTokenKey)) MR_TRY_VOID(add(kTokenKey, auth::generate_token_key()));
         return std::move(made_);
     }
@@ -74,13 +76,25 @@ private:
         return add(kUsers, admin.to_line() + "\n");
     }
 
-    std::string profile() const {
+    // Empty for a certificate from a public authority, which a client accepts only without a CA file.
+    std::string given_authority(WallTime now) const {
+        if (wanted_.given_certificate.empty() || wanted_.given_authorities.empty()) return {};
+        const Result<std::string> certificate = read_small_file(wanted_.given_certificate);
+        const Result<std::string> authorities = read_small_file(wanted_.given_authorities);
+        if (!certificate || !authorities || !tls::verify(*certificate, *authorities, now)) return {};
+        std::error_code ignored;
+        return std::filesystem::absolute(wanted_.given_authorities, ignored).string();
+    }
+
+    std::string profile(WallTime now) const {
         std::string text = "# Use it with --profile or MILLRACE_PROFILE. Paths are relative to this file.\n";
         if (!wanted_.controller.empty()) {
             text += std::string{"controller = "} + (wanted_.uses_tls ? "tls://" : "") + wanted_.controller + "\n";
         }
         text += "user = admin\npassword-file = " + std::string{kAdminPassword} + "\n";
-        return wanted_.uses_tls && has(kCa) ? text + "tls-ca = " + std::string{kCa} + "\n" : text;
+        std::string authority = given_authority(now);
+        if (authority.empty() && has(kCa)) authority = kCa;
+        return wanted_.uses_tls && !authority.empty() ? text + "tls-ca = " + authority + "\n" : text;
     }
 
     const std::string& directory_;

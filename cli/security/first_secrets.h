@@ -20,6 +20,9 @@ struct Wanted {
     bool restores_admin = false;
     bool uses_tls = true;
     std::string controller{};  // HOST:PORT for admin.profile; empty if unknown
+    // The paths in tls-cert and tls-ca. admin.profile names the second if it vouches for the first.
+    std::string given_certificate{};
+    std::string given_authorities{};
 };
 
 // Returns the names of the new files. A complete directory may be read-only.

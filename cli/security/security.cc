@@ -95,6 +95,8 @@ Task<Result<void>> Security::make_secrets() {
         co_return Error{ErrorCode::kInvalidArgument,
                         "a controller has no data directory, so name the cluster's secrets with --secrets-dir"};
     }
+    wanted.given_certificate = *settings_.tls_cert;
+    wanted.given_authorities = *settings_.tls_ca;
     if (*server_.controller_port != 0) {
         const std::string host = host_for_clients();
         const auto port = static_cast<std::uint16_t>(*server_.controller_port);

@@ -172,6 +172,19 @@ class CertificatesTest(SecureTest):
         os.replace(secrets.pem + ".kept", secrets.key)
         wait_for(lambda: self.health(server) == {"status": "serving"}, "the good file", pause_s=0.2)
 
+    def test_the_first_profile_names_a_given_authority_that_signed_the_server(self):
+        own, other = Authority(self.path("own")), Authority(self.path("other"))
+        pem, key = own.issue("stream")
+        for name, authority in (("signed", own), ("unrelated", other)):
+            files = ("--tls-cert", pem, "--tls-key", key, "--tls-ca", authority.pem)
+            server = Server(self.path(name), "--security", "on", *files)
+            self.addCleanup(server.close)
+            server.start()
+            profile = Path(self.path(name), "secrets", "admin.profile")
+            self.assertEqual("tls-ca" in profile.read_text(), authority is own)
+            if authority is own:
+                self.done(run("scope", "list", "--profile", str(profile)))
+
     def test_a_given_certificate_changes_under_a_writer(self):
         # Like a public authority: it signs neither users nor nodes, and its certificates name no address.
         public = Authority(self.path("public"))
