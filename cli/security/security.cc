@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/security/security.h"
 
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -17,6 +18,7 @@
 #include "cli/security/server_certificate.h"
 #include "common/auth/auth_service.h"
 #include "common/limits/limits.h"
+#include "common/rpc/grpc/callers.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/tls/network.h"
 #include "controller/access/guard.h"
@@ -28,6 +30,18 @@ namespace millrace::cli {
 namespace {
 
 constexpr std::chrono::seconds kRefreshEvery{1};
+
+// A server that runs out of descriptors cannot open its next journal file, and exits. So strangers must not get them
+// all: the data port may take a half, the controller a quarter, and the handshakes of four ports an eighth.
+constexpr std::size_t kDataPortDivisor = 2;
+constexpr std::size_t kControllerDivisor = 4;
+constexpr std::size_t kHandshakesDivisor = 32;
+
+std::size_t share_of_descriptors(std::size_t divisor) {
+    rlimit limit{};
+    if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) limit.rlim_cur = RLIM_INFINITY;
+    return std::max<std::size_t>(1, limit.rlim_cur / divisor);
+}
 constexpr std::chrono::hours kWarnEvery{24};
 
 // Empty if the name does not fit into a certificate.
@@ -210,7 +224,9 @@ Task<Result<void>> Security::start_auth() {
 bool Security::shows_node_certificate() const { return certificate_ && (node_host_ || certificate_->is_issued()); }
 
 tls::Options Security::tls_options(const char* port) const {
-    return {.credentials = certificate_->credentials(), .server_names = node_names_, .port = port};
+    tls::Options options{.credentials = certificate_->credentials(), .server_names = node_names_, .port = port};
+    options.handshakes_max = std::min(options.handshakes_max, share_of_descriptors(kHandshakesDivisor));
+    return options;
 }
 
 Runtime Security::with(const std::unique_ptr<Network>& network) const { return with_network(runtime_, network.get()); }
@@ -227,6 +243,10 @@ Network& Security::apache_network(bool uses_tls) {
 std::unique_ptr<rpc::Rpc> Security::make_rpc() const {
     rpc::GrpcOptions options{.connections = *server_.connections_max};
     if (certificate_) options.tls = tls_options("controller");
+    const auto callers =
+        auth_ ? std::make_shared<rpc::Callers>(rpc::CallerLimits::within(share_of_descriptors(kControllerDivisor)))
+              : nullptr;
+    options.callers = callers;
     std::unique_ptr<rpc::Rpc> rpc = count_calls(rpc::make_grpc_rpc(runtime_, std::move(options)), runtime_.clock);
     controller::access::Admit admit;
     if (limits_) admit = [this](std::string scope) { return limits_->admit_call(std::move(scope)); };
@@ -234,11 +254,18 @@ std::unique_ptr<rpc::Rpc> Security::make_rpc() const {
     const bool groups_need_update = settings_.group_permission->word == "update";
     return controller::access::guard_calls(
         std::move(rpc), auth_->authenticator(), auth_->tokens(),
-        {.to_use_groups = groups_need_update ? Permission::kReadUpdate : Permission::kRead, .admit = std::move(admit)});
+        {.to_use_groups = groups_need_update ? Permission::kReadUpdate : Permission::kRead,
+         .admit = std::move(admit),
+         .on_login = [callers](const std::string& peer) { callers->logged_in(peer); }});
 }
 
 segmentstore::SegmentStoreOptions Security::protect(segmentstore::SegmentStoreOptions options) const {
     options.limits = limits_.get();
+    if (const std::size_t most = share_of_descriptors(kDataPortDivisor); auth_ && options.connections_max > most) {
+        MR_LOG_WARN("the limit on open files is too low for connections-max; raise it with ulimit -n or LimitNOFILE",
+                    {"connections", most});
+        options.connections_max = most;
+    }
     if (auth_) options.tokens = segmentstore::signed_tokens(auth_->tokens(), runtime_.clock);
     if (shows_node_certificate()) {
         options.is_node = [this](const ByteStream& stream) {

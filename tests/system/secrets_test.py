@@ -15,9 +15,10 @@ import unittest
 from pathlib import Path
 
 from bookies import Ensemble
-from harness import MILLRACE, PATIENCE_S, Server, SystemTest, run, spawn, wait_for
+from harness import MILLRACE, PATIENCE_S, Server, SystemTest, connect, run, spawn, wait_for
 from namespaces import in_own_network
 from nodes import ClusterCase, needs_apache_bookies
+from raw_calls import OK
 from raw_frames import Refused
 from secure import Authority, Secrets, SecureNodes, SecureTest, base64url, owner_of, secure_server, write_private
 
@@ -184,6 +185,23 @@ class CertificatesTest(SecureTest):
             self.assertEqual("tls-ca" in profile.read_text(), authority is own)
             if authority is own:
                 self.done(run("scope", "list", "--profile", str(profile)))
+
+    def test_strangers_cannot_take_all_descriptors(self):
+        server = secure_server(self.path("data"), self.secrets)
+        self.addCleanup(server.close)
+        server.prefix = ("prlimit", "--nofile=400:400")
+        server.start()
+        user = self.secrets.calls(server.controller)
+        self.addCleanup(user.close)
+        admin = self.secrets.basic("admin")
+        self.assertEqual(user.call("listScopes", b"", admin).status, OK)
+        tls = self.secrets.tls(protocol="h2")
+        for address, count in ((server.controller, 140), (server.segmentstore, 400)):
+            for _ in range(count):
+                self.addCleanup(connect(address, tls).close)
+        self.assertLess(len(os.listdir(f"/proc/{server.process.pid}/fd")), 350)
+        self.assertEqual(user.call("listScopes", b"", admin).status, OK)
+        self.done(self.secrets.run(server.controller, "scope", "create", "s"))
 
     def test_a_given_certificate_changes_under_a_writer(self):
         # Like a public authority: it signs neither users nor nodes, and its certificates name no address.

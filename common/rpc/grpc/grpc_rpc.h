@@ -28,6 +28,8 @@ struct ChannelOptions {
     std::chrono::milliseconds ping_after = std::chrono::minutes{6};
 };
 
+class Callers;
+
 struct GrpcOptions {
     ChannelOptions channels{};
     // A server budgets memory for this many connections, in addition to kMaxRunningBytes for calls.
@@ -35,6 +37,8 @@ struct GrpcOptions {
     // If set, servers and channels speak only TLS; give make_grpc_rpc() the plain network all the same. A call fails
     // with kUnauthenticated if a certificate is refused, or if only one side speaks TLS.
     std::optional<tls::Options> tls{};
+    // If set, servers limit what connections can hold before they log in (callers.h). Handlers must report each login.
+    std::shared_ptr<Callers> callers{};
 };
 
 // The Rpc's servers and channels belong to the runtime's executor. Await their close() before destroying them. They may

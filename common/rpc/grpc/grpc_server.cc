@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // We accept connections ourselves and hand them to gRPC, because its own listener would treat 0.0.0.0 as including
-// IPv6. With TLS, gRPC receives the plain end of a relay instead.
+// IPv6. With TLS or users, gRPC receives the plain end of a relay instead.
 // For each call, the poller's thread reads the request and posts it to the executor. The handler runs there as a
 // coroutine inside the server's gate, and its result goes back to gRPC. A cancelled call finishes at once, and the
 // server drops the handler's late result.
@@ -32,13 +32,9 @@ constexpr std::size_t kBytesPerConnection = 16 * 1024;
 constexpr std::chrono::milliseconds kAcceptRetry{100};
 // How long a closing server waits for relays to deliver replies that gRPC has already written.
 constexpr std::chrono::seconds kLastRepliesMax{2};
-
-// Spells "1.2.3.4:5" or "[::1]:5" as gRPC does for a connection of its own.
-std::string in_library_notation(std::string address) {
-    const std::size_t bracket = address.rfind(']');
-    if (bracket == std::string::npos) return "ipv4:" + address;
-    return "ipv6:%5B" + address.replace(bracket, 1, "%5D").substr(1);
-}
+constexpr std::chrono::milliseconds kSweepEvery{500};
+// A stranger's request of up to this size needs no share of the bytes, so large requests cannot keep a login out.
+constexpr std::size_t kSmallRequestBytes = 2 * 1024;
 
 grpc::Status to_grpc(const Error& error) {
     return {static_cast<grpc::StatusCode>(status_of(error)), status_text(error)};
@@ -64,10 +60,18 @@ public:
         return false;
     }
     void give_back(std::size_t amount) { taken_.fetch_sub(amount); }
+    std::size_t most() const { return most_; }
 
 private:
     const std::size_t most_;
     std::atomic<std::size_t> taken_{0};
+};
+
+// What running calls may hold.
+struct Budget {
+    Allowance calls;
+    Allowance bytes;
+    std::size_t free_bytes = 0;  // a request of up to this size does not count towards `bytes`
 };
 
 class GrpcServer;
@@ -82,8 +86,13 @@ public:
     void accept();
     // Only the first call has an effect. Any thread.
     void finish(Result<std::string> result);
+    // Ends the call even if its client reads nothing. Any thread.
+    void cancel() { context_.TryCancel(); }
+    // Counts the call and its request towards `budget`, and returns the request. REQUIRES: it has arrived.
+    Result<Request> admit(Budget& budget);
 
 private:
+    Result<void> take_slot(Budget& budget);
     void on_accepted(bool ok);
     void on_read(bool ok);
 
@@ -93,8 +102,9 @@ private:
     grpc::ByteBuffer request_;
     grpc::ByteBuffer reply_;
     void* ended_tag_ = nullptr;
-    // The call's share of the server's allowances, held until both call and handler end. Poller's thread only.
-    bool counted_ = false;
+    std::uint64_t number_ = 0;  // only on a server with users
+    // The call's share of the server's allowances, held until both call and handler end.
+    Budget* budget_ = nullptr;
     std::size_t counted_bytes_ = 0;
     std::atomic<bool> finished_{false};
 };
@@ -111,8 +121,9 @@ public:
             options.tls->protocol = "h2";
             if (options.tls->port.empty()) options.tls->port = "controller";
             secure = tls::make_network(runtime_, std::move(*options.tls));
-            relays_.emplace(runtime_);
         }
+        callers_ = options.callers;
+        if (secure || callers_) relays_.emplace(runtime_, callers_);
         MR_CO_TRY(listener_, co_await (secure ? *secure : runtime_.network).listen(std::move(listen)));
         grpc::ServerBuilder builder;
         // Allow clients to ping every few seconds, even when idle.
@@ -137,6 +148,7 @@ public:
         }
         std::make_shared<Call>(*this)->accept();
         gate_.spawn(runtime_.executor, [this] { return accept_connections(); });
+        if (callers_) gate_.spawn(runtime_.executor, [this] { return sweep(); });
         co_return ok();
     }
 
@@ -149,6 +161,7 @@ public:
         }
         closing_ = true;
         listener_->close();
+        stopping_.notify_all();
         using std::chrono::system_clock;
         // gRPC wants a wall-clock deadline, so convert the time left. A week stands for "never".
         const std::chrono::nanoseconds longest = std::chrono::hours{24 * 7};
@@ -166,6 +179,27 @@ public:
         co_await run_blocking(runtime_.blocking, [poller = poller_.get()] {
             poller->close();
             return true;
+        });
+    }
+
+    // On a server with users, a call takes its slot only once its request is complete. Until then it waits in
+    // `incomplete_`. The poller's thread calls these two, in this order.
+    std::uint64_t await_request(std::weak_ptr<Call> call, std::string connection) {
+        post(runtime_.executor,
+             [this, number = ++last_number_, call = std::move(call), connection = std::move(connection)] {
+                 incomplete_.emplace(number, Incomplete{call, runtime_.clock.now()});
+                 callers_->count_call(connection);
+                 if (incomplete_.size() > callers_->limits().incomplete_calls) cancel_oldest();
+             });
+        return last_number_;
+    }
+    // `call` is null if the request never came.
+    void end_waiting(std::uint64_t number, std::shared_ptr<Call> call, std::string connection) {
+        post(runtime_.executor, [this, number, call = std::move(call), connection = std::move(connection)]() mutable {
+            if (incomplete_.erase(number) == 0 || !call) return;
+            Result<Request> request = call->admit(callers_->is_user(connection) ? budget_ : strangers_budget_);
+            if (!request) return call->finish(std::move(request).error());
+            run(std::move(call), std::move(request).value());
         });
     }
 
@@ -203,11 +237,30 @@ public:
     const Executor& executor() const { return runtime_.executor; }
     grpc::AsyncGenericService& service() { return service_; }
     Poller& poller() { return *poller_; }
-    Allowance& calls() { return calls_; }
-    Allowance& bytes() { return bytes_; }
-    bool uses_tls() const { return relays_.has_value(); }
+    Budget& budget() { return budget_; }
+    bool has_users() const { return callers_ != nullptr; }
+    bool uses_relays() const { return relays_.has_value(); }
 
 private:
+    struct Incomplete {
+        std::weak_ptr<Call> call;
+        MonotonicTime began;
+    };
+
+    void cancel_oldest() {
+        if (const auto call = incomplete_.extract(incomplete_.begin()).mapped().call.lock()) call->cancel();
+    }
+
+    Task<void> sweep() {
+        while (!closing_) {
+            const MonotonicTime now = runtime_.clock.now();
+            callers_->end_late_strangers(now);
+            const MonotonicTime late = now - callers_->limits().request_time;
+            while (!incomplete_.empty() && incomplete_.begin()->second.began <= late) cancel_oldest();
+            (void)co_await stopping_.wait_until(runtime_.clock, now + kSweepEvery);
+        }
+    }
+
     // Returns the descriptor that gRPC serves the connection on.
     Result<int> hand_over(Result<std::unique_ptr<ByteStream>> accepted) {
         MR_TRY(std::unique_ptr<ByteStream> stream, std::move(accepted));
@@ -237,21 +290,27 @@ private:
     Runtime runtime_;
     const std::map<std::string, Handler> handlers_;
     const Handler otherwise_;
-    Allowance calls_{kMaxRunningCalls};
-    Allowance bytes_{kMaxRunningBytes};
+    Budget budget_{Allowance{kMaxRunningCalls}, Allowance{kMaxRunningBytes}};
+    // A call that waits for its password's check outlives an evicted connection, so strangers have a budget apart.
+    Budget strangers_budget_{Allowance{kMaxRunningCalls}, Allowance{kMaxRunningBytes / 4}, kSmallRequestBytes};
+    std::shared_ptr<Callers> callers_;                // only with users
+    std::map<std::uint64_t, Incomplete> incomplete_;  // the oldest first
+    std::uint64_t last_number_ = 0;                   // poller's thread only
     grpc::AsyncGenericService service_;
     std::unique_ptr<Poller> poller_;
     std::unique_ptr<grpc::Server> server_;  // must be destroyed before the poller's queue
     std::unique_ptr<Listener> listener_;
     std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> connections_;
-    std::optional<Relays> relays_;  // only with TLS
+    std::optional<Relays> relays_;  // only with TLS or users
+    Signal stopping_;
     bool closing_ = false;
     Gate gate_;
 };
 
 Call::~Call() {
-    if (counted_) server_.calls().give_back(1);
-    server_.bytes().give_back(counted_bytes_);
+    if (budget_ == nullptr) return;
+    budget_->calls.give_back(1);
+    budget_->bytes.give_back(counted_bytes_);
 }
 
 void Call::accept() {
@@ -271,10 +330,10 @@ void Call::on_accepted(bool ok) {
         return;
     }
     std::make_shared<Call>(server_)->accept();
-    counted_ = server_.calls().take(1);
-    if (!counted_) {
-        finish(Error{ErrorCode::kNoSpace,
-                     "this server runs " + std::to_string(kMaxRunningCalls) + " calls already: try again"});
+    if (server_.has_users()) {
+        number_ = server_.await_request(weak_from_this(), context_.peer());
+    } else if (Result<void> taken = take_slot(server_.budget()); !taken) {
+        finish(std::move(taken).error());
         return;
     }
     server_.poller().begin([this, self = shared_from_this()] {
@@ -283,34 +342,46 @@ void Call::on_accepted(bool ok) {
 }
 
 void Call::on_read(bool ok) {
-    if (!ok) {
-        finish(Error{ErrorCode::kInvalidArgument, "the call carried no message"});
-        return;
+    if (server_.has_users()) server_.end_waiting(number_, ok ? shared_from_this() : nullptr, context_.peer());
+    if (!ok) return finish(Error{ErrorCode::kInvalidArgument, "the call carried no message"});
+    if (server_.has_users()) return;
+    Result<Request> request = admit(server_.budget());
+    if (!request) return finish(std::move(request).error());
+    post(server_.executor(),
+         [&server = server_, self = shared_from_this(), request = std::move(request).value()]() mutable {
+             server.run(std::move(self), std::move(request));
+         });
+}
+
+Result<void> Call::take_slot(Budget& budget) {
+    if (budget_ == nullptr && !budget.calls.take(1)) {
+        return Error{ErrorCode::kNoSpace,
+                     "this server runs " + std::to_string(budget.calls.most()) + " calls already: try again"};
     }
+    budget_ = &budget;
+    return ok();
+}
+
+Result<Request> Call::admit(Budget& budget) {
+    grpc::ByteBuffer received;
+    received.Swap(&request_);
+    MR_TRY_VOID(take_slot(budget));
     // Check the limit before copying the request out of gRPC's buffer.
-    if (!server_.bytes().take(request_.Length())) {
-        request_.Clear();
-        finish(Error{ErrorCode::kNoSpace, "the requests in progress on this server take " +
-                                              std::to_string(kMaxRunningBytes) + " bytes already: try again"});
-        return;
-    }
-    counted_bytes_ = request_.Length();
-    Result<std::string> body = server_body(request_);
-    if (!body) {
-        finish(std::move(body));
-        return;
+    if (const std::size_t bytes = received.Length(); bytes > budget.free_bytes) {
+        if (!budget.bytes.take(bytes)) {
+            return Error{ErrorCode::kNoSpace, "the requests in progress on this server take " +
+                                                  std::to_string(budget.bytes.most()) + " bytes already: try again"};
+        }
+        counted_bytes_ = bytes;
     }
     Request request;
+    MR_TRY(request.body, server_body(received));
     request.method = context_.method();
-    request.body = std::move(body).value();
     request.peer = context_.peer();
     for (const auto& [key, value] : context_.client_metadata()) {
         request.metadata.emplace(std::string{key.data(), key.size()}, std::string{value.data(), value.size()});
     }
-    request_.Clear();
-    post(server_.executor(), [&server = server_, self = shared_from_this(), request = std::move(request)]() mutable {
-        server.run(std::move(self), std::move(request));
-    });
+    return request;
 }
 
 void Call::finish(Result<std::string> result) {
@@ -321,7 +392,7 @@ void Call::finish(Result<std::string> result) {
             if (result.error().is(ErrorCode::kNoSpace) && result.error().fate() == Fate::kNotApplied) {
                 context_.AddTrailingMetadata(kRefusedKey, "1");
             }
-            if (server_.uses_tls() && status_of(result.error()) == StatusCode::kUnavailable) {
+            if (server_.uses_relays() && status_of(result.error()) == StatusCode::kUnavailable) {
                 context_.AddTrailingMetadata(kAnsweredKey, "1");
             }
             stream_.Finish(to_grpc(result.error()), tag);

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Tests real gRPC over our TLS on loopback: identities, refusals, reconnecting and closing.
+// Tests real gRPC over our TLS on loopback: identities, refusals, reconnecting, closing, and callers that stall.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/rpc/grpc/callers.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/gate.h"
 #include "common/tls/certificates.h"
 #include "common/tls/credentials.h"
+#include "common/tls/network.h"
 
 namespace millrace::rpc {
 namespace {
@@ -22,6 +24,7 @@ protected:
     GrpcTls() { machine_.start_thread("test"); }
     ~GrpcTls() override {
         run([this]() -> Task<bool> {
+            stalled_.clear();
             for (auto& channel : channels_) co_await channel->close();
             if (server_) co_await server_->close(after(1s));
             channels_.clear();
@@ -52,6 +55,10 @@ protected:
         run([&]() -> Task<bool> {
             if (server_) co_await server_->close(after(30s));
             Handler handler = [this](Request request) -> Task<Result<std::string>> {
+                if (request.method == "/t/login") {
+                    callers_->logged_in(request.peer);
+                    co_return request.peer;
+                }
                 if (request.method == "/t/name") co_return request.certificate_name;
                 if (request.method == "/t/peer") co_return request.peer;
                 if (request.method == "/t/busy") co_return Error{ErrorCode::kUnavailable, "busy"};
@@ -61,7 +68,7 @@ protected:
                 }
                 co_return request.body;
             };
-            const auto rpc = make_grpc_rpc(runtime_, {.tls = options});
+            const auto rpc = make_grpc_rpc(runtime_, {.tls = options, .callers = callers_});
             server_ = (co_await rpc->serve({"127.0.0.1", port_}, {}, std::move(handler))).value();
             port_ = server_->local().port;
             co_return true;
@@ -86,6 +93,45 @@ protected:
         return reply.error().detail();
     }
 
+    // Connects, and begins `calls` calls whose requests never come. Before that it may log in with a complete call.
+    std::unique_ptr<ByteStream> stall(int calls, bool as_user = false) {
+        using namespace std::string_literals;
+        const auto frame = [](char type, char flags, int id, const std::string& body) {
+            return "\0\0"s + static_cast<char>(body.size()) + type + flags + "\0\0"s + static_cast<char>(id >> 8) +
+                   static_cast<char>(id) + body;
+        };
+        const std::string headers = "\x83\x86\4\x08/t/login\1\1x\0\2te\x08trailers\x0f\x10\x10"s + "application/grpc";
+        std::string first = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, "");
+        if (as_user) first += frame(1, 4, 1, headers) + frame(0, 1, 1, std::string(5, '\0'));
+        std::string rest;
+        for (int i = 0; i < calls; ++i) rest += frame(1, 4, 3 + 2 * i, headers);
+        const auto network = tls::make_network(runtime_, showing());
+        auto stream = run([&] { return network->connect({"localhost", port_}, after(60s)); }).value();
+        send(*stream, first);
+        if (as_user) EXPECT_TRUE(receives(*stream, "ipv4:"));
+        send(*stream, rest + frame(6, 0, 0, "all sent"));
+        (void)receives(*stream, "all sent");
+        return stream;
+    }
+    void send(ByteStream& stream, const std::string& text) {
+        const ByteView bytes = as_bytes(text);
+        (void)run([&] { return stream.write({&bytes, 1}); });
+    }
+    // False if the connection ends first.
+    bool receives(ByteStream& stream, std::string_view wanted) {
+        std::string seen;
+        for (ByteBuffer buffer(1); !seen.ends_with(wanted); seen += as_text(buffer.view())) {
+            const auto count = run([&] { return stream.read_some(buffer.mutable_view()); });
+            if (!count || *count == 0) return false;
+        }
+        return true;
+    }
+    ByteStream& stalling(int calls, bool as_user = false) { return *stalled_.emplace_back(stall(calls, as_user)); }
+    void serve_users(CallerLimits limits) {
+        callers_ = std::make_shared<Callers>(limits);
+        serve(as_node());
+    }
+
     AsioRuntime machine_;
     const Runtime runtime_ = machine_.bundle();
     const WallTime now_ = runtime_.clock.wall_now();
@@ -94,6 +140,8 @@ protected:
     std::unique_ptr<Server> server_;
     std::vector<std::unique_ptr<Channel>> channels_;
     OneShot<bool> entered_;
+    std::shared_ptr<Callers> callers_;
+    std::vector<std::unique_ptr<ByteStream>> stalled_;
 };
 
 TEST_F(GrpcTls, EachCallCarriesItsOwnConnectionsNameAndAddress) {
@@ -151,6 +199,49 @@ TEST_F(GrpcTls, AClosingServerDeliversItsLastReplyAndTheChannelReconnects) {
     serve(as_node());
     const Deadline max_wait = after(60s);
     while (!call(client, "/t/echo")) ASSERT_FALSE(max_wait.passed(runtime_.clock));
+}
+
+TEST_F(GrpcTls, CallsWithoutARequestKeepNobodyOut) {
+    serve_users({.login_time = 1h, .request_time = 1h});
+    Channel& user = channel(showing());
+    const std::string peer = answer(user, "/t/login");
+    for (const bool as_user : {false, true}) {
+        for (int i = 0; i < 5; ++i) stalling(830, as_user);
+        EXPECT_EQ(answer(user, "/t/peer"), peer);
+        EXPECT_THAT(answer(channel(showing()), "/t/login"), testing::StartsWith("ipv4:"));
+    }
+    EXPECT_FALSE(receives(*stalled_[0], "the end"));
+    // The user's oldest call gets RST_STREAM.
+    EXPECT_TRUE(receives(*stalled_[5], std::string_view{"\0\0\4\3\0\0\0\0\3", 9}));
+}
+
+TEST_F(GrpcTls, AStrangerThatSendsTooMuchIsEndedButAUserIsNot) {
+    serve_users({.stranger_bytes = 64 * 1024});
+    Channel& client = channel(showing());
+    const std::string body(1024 * 1024, 'x');
+    EXPECT_FALSE(call(client, "/t/echo", body));
+    EXPECT_THAT(answer(client, "/t/login"), testing::StartsWith("ipv4:"));
+    EXPECT_TRUE(call(client, "/t/echo", body));
+}
+
+TEST_F(GrpcTls, TimeEndsStrangersAndIncompleteCallsButNotIdleUsers) {
+    serve_users({.login_time = 2s, .request_time = 2s});
+    Channel& user = channel(showing());
+    Channel& idle = channel(showing());
+    const std::string peer = answer(user, "/t/login");
+    const std::string first = answer(idle, "/t/peer");
+    EXPECT_TRUE(receives(stalling(1, true), std::string_view{"\0\0\4\3\0\0\0\0\3", 9}));
+    EXPECT_FALSE(receives(stalling(0), "the end"));
+    EXPECT_EQ(answer(user, "/t/peer"), peer);
+    EXPECT_THAT(answer(idle, "/t/login"), testing::AllOf(testing::StartsWith("ipv4:"), testing::Ne(first)));
+}
+
+TEST_F(GrpcTls, ANewcomerEndsTheOldestStrangerAlsoWithoutTls) {
+    callers_ = std::make_shared<Callers>(CallerLimits{.strangers = 1, .login_time = 1h});
+    serve(std::nullopt);
+    stalled_.push_back(run([&] { return runtime_.network.connect({"127.0.0.1", port_}, after(60s)); }).value());
+    EXPECT_THAT(answer(channel(std::nullopt, "127.0.0.1"), "/t/login"), testing::StartsWith("ipv4:127.0.0.1:"));
+    EXPECT_FALSE(receives(*stalled_[0], "the end"));
 }
 
 TEST_F(GrpcTls, CloseCancelsACallThatWaitsForASilentServer) {

@@ -14,12 +14,13 @@ constexpr std::chrono::seconds kHangUpMax{1};
 
 // Returns how reading ended. It goes on reading after a failed write, because closing a socket with unread bytes resets
 // the connection, which could discard the last reply.
-Task<Result<void>> copy_stream(ByteStream& from, ByteStream& to) {
+Task<Result<void>> copy_stream(ByteStream& from, ByteStream& to, Callers* callers = nullptr, std::string name = {}) {
     ByteBuffer buffer(kIdleBufferBytes);
     for (;;) {
         MR_CO_TRY(const std::size_t count, co_await from.read_some(buffer.mutable_view()));
         const ByteView received = buffer.view().first(count);
         if (count == 0) co_return ok();
+        if (callers != nullptr) callers->count_bytes(name, count);
         (void)co_await to.write({&received, 1});
         const std::size_t wanted = count >= kIdleBufferBytes ? kBusyBufferBytes : kIdleBufferBytes;
         if (buffer.size() != wanted) buffer = ByteBuffer(wanted);
@@ -27,6 +28,12 @@ Task<Result<void>> copy_stream(ByteStream& from, ByteStream& to) {
 }
 
 }  // namespace
+
+std::string in_library_notation(std::string address) {
+    const std::size_t bracket = address.rfind(']');
+    if (bracket == std::string::npos) return "ipv4:" + address;
+    return "ipv6:%5B" + address.replace(bracket, 1, "%5D").substr(1);
+}
 
 void Relay::end() {
     ending = ended = true;
@@ -41,6 +48,10 @@ Result<Relays::Started> Relays::start(std::unique_ptr<ByteStream> remote) {
     relay->remote = std::move(remote);
     relay->library = std::move(pair.ours);
     relays_.emplace(pair.name, relay);
+    if (callers_) {
+        callers_->add(pair.name, in_library_notation(relay->remote->peer()), runtime_.clock.now(),
+                      [relay] { relay->end(); });
+    }
     gate_.spawn(runtime_.executor, [this, relay, name = pair.name] { return to_library(relay, name); });
     gate_.spawn(runtime_.executor, [this, relay] { return to_remote(relay); });
     return Started{relay, pair.theirs};
@@ -48,11 +59,11 @@ Result<Relays::Started> Relays::start(std::unique_ptr<ByteStream> remote) {
 
 const ByteStream* Relays::find(const std::string& library_peer) const {
     const auto found = relays_.find(library_peer);
-    return found == relays_.end() ? nullptr : found->second->remote.get();
+    return found == relays_.end() || found->second->ended ? nullptr : found->second->remote.get();
 }
 
 Task<void> Relays::to_library(std::shared_ptr<Relay> relay, std::string name) {
-    Result<void> read = co_await copy_stream(*relay->remote, *relay->library);
+    Result<void> read = co_await copy_stream(*relay->remote, *relay->library, callers_.get(), name);
     if (!read) relay->failure = std::move(read).error();
     // gRPC hangs up in turn, after it has read what is left.
     relay->ending = true;
@@ -61,6 +72,7 @@ Task<void> Relays::to_library(std::shared_ptr<Relay> relay, std::string name) {
     if (!relay->failure && !relay->ended) (void)co_await relay->changed.wait_until(runtime_.clock, limit);
     relay->end();
     relays_.erase(name);
+    if (callers_) callers_->remove(name);
     fewer_.notify_all();
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Copies bytes between TLS connections and gRPC, which sees only plain text on a socket pair.
+// Copies bytes between connections and gRPC, which sees only plain text on a socket pair.
 // docs/internals/decisions/tls.md says why gRPC does not speak TLS itself.
 // Thread rule: executor-confined. Lifetime: close() must have completed before destruction.
 #pragma once
@@ -10,10 +10,14 @@
 #include <optional>
 #include <string>
 
+#include "common/rpc/grpc/callers.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
 
 namespace millrace::rpc {
+
+// Spells "1.2.3.4:5" or "[::1]:5" as gRPC does for a connection of its own.
+std::string in_library_notation(std::string address);
 
 struct Relay {
     std::unique_ptr<ByteStream> remote;
@@ -33,7 +37,9 @@ public:
         int fd;  // give it to gRPC; the relay ends after gRPC closes it
     };
 
-    explicit Relays(Runtime runtime) : runtime_{std::move(runtime)} {}
+    // `callers`, if given, learns of each connection and may end it.
+    explicit Relays(Runtime runtime, std::shared_ptr<Callers> callers = {})
+        : runtime_{std::move(runtime)}, callers_{std::move(callers)} {}
 
     // REQUIRES: close() has not begun.
     Result<Started> start(std::unique_ptr<ByteStream> remote);
@@ -47,6 +53,7 @@ private:
     Task<void> to_remote(std::shared_ptr<Relay> relay);
 
     const Runtime runtime_;
+    const std::shared_ptr<Callers> callers_;
     std::map<std::string, std::shared_ptr<Relay>> relays_;  // by the name of the socket pair
     Signal fewer_;
     Gate gate_;
