@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A short fuzz run of the entries for credentials, part of every test run. PyJWT signed the tokens in the corpus
-// bearer_token, so they also check each algorithm against another implementation.
+// A short fuzz run of the entries for credentials and limits, part of every test run. PyJWT signed the tokens in the
+// corpus bearer_token, so they also check each algorithm against another implementation.
 #include <gtest/gtest.h>
 
 #include "common/auth/bearer.h"
@@ -18,7 +18,9 @@ namespace {
 const Entries kAuthEntries{{"authorization_header", authorization_header},
                            {"delegation_token", delegation_token},
                            {"bearer_token", bearer_token},
-                           {"users_file", users_file}};
+                           {"users_file", users_file},
+                           {"limits_file", limits_file},
+                           {"usage_report", usage_report}};
 
 void expect_only_the_original_verifies(std::string_view token, int mutations,
                                        const std::function<bool(std::string_view)>& verifies) {

@@ -42,6 +42,13 @@ void bearer_token(ByteView input);
 // Parses a users file, and edits it.
 void users_file(ByteView input);
 
+// Limits for tenants:
+
+// Parses a limits file.
+void limits_file(ByteView input);
+// Decodes a node's report of stored bytes, encodes it again, and shares it.
+void usage_report(ByteView input);
+
 // Input from a disk. Mutations almost never produce a valid checksum, so each entry runs its input twice: unchanged,
 // and with checksums and lengths repaired. Accepted input is encoded and decoded again.
 
