@@ -59,6 +59,11 @@ Result<void> ReceiveBuffer::cut_frames(FrameRun& run) {
 
 std::size_t ReceiveBuffer::make_room() {
     const bool usual = memory_ && !memory_->large;
+    if (keeps_small_) buffer_bytes_ = base_bytes_;
+    if (here() == 0 && keeps_small_ && usual && memory_->grant) {
+        move_to_usual();  // returns the grant of a buffer that grew earlier
+        return 0;
+    }
     if (here() == 0) {
         // Do not reuse a large frame's buffer for small frames.
         if (usual && memory_->capacity >= buffer_bytes_ && !shared()) {

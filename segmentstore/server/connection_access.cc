@@ -12,6 +12,17 @@
 
 namespace millrace::segmentstore {
 
+namespace {
+
+// A segment that a user creates could be one that the controller later gives to another user's stream. The Rust client
+// creates the tables of its reader groups itself, with a number that the controller never uses.
+bool needs_token_for_everything(wire::FrameType type, std::string_view segment) {
+    return type == wire::FrameType::kCreateSegment ||
+           (type == wire::FrameType::kCreateTableSegment && !segment.ends_with("_kvtable/0.#epoch.0"));
+}
+
+}  // namespace
+
 bool SharedAccess::evict_one(MonotonicTime now) {
     for (const auto& [until, connection] : connections) {
         if (until > now) break;
@@ -22,35 +33,56 @@ bool SharedAccess::evict_one(MonotonicTime now) {
     return false;
 }
 
-ConnectionAccess::ConnectionAccess(SessionShared& shared, transport::Connection& connection,
-                                   UniqueFunction<void()> expel)
-    : shared_{shared}, connection_{connection}, expel_{std::move(expel)} {
+ConnectionAccess::ConnectionAccess(SessionShared& shared, transport::Connection& connection, AccessOwner& owner)
+    : shared_{shared}, connection_{connection}, owner_{owner} {
     if (shared_.tokens == nullptr) return;
     place_ = shared_.access.connections.emplace(MonotonicTime::min(), &connection_);
-    connection_.distrust([this](const transport::FrameView& head) { return may_receive_large(head); });
-    Clock& clock = shared_.runtime.clock;
-    stranger_timer_ = clock.schedule(clock.now() + kStrangerLife, shared_.runtime.executor,
-                                     [this] { this->expel("showed no valid token in time"); });
+    distrust(Standing::kStranger, shared_.runtime.clock.now() + kStrangerLife);
+    look_later();
 }
 
 ConnectionAccess::~ConnectionAccess() {
-    end_stranger();
+    if (timer_) shared_.runtime.clock.cancel(*timer_);
+    end_large_merge();
     if (place_) shared_.access.connections.erase(*place_);
 }
 
-void ConnectionAccess::end_stranger() {
-    if (stranger_timer_) shared_.runtime.clock.cancel(*stranger_timer_);
-    stranger_timer_.reset();
+void ConnectionAccess::distrust(Standing standing, MonotonicTime ends_at) {
+    standing_ = standing;
+    ends_at_ = ends_at;
+    untrusted_frames_ = 0;
+    connection_.distrust([this](const transport::FrameView& head) { return may_receive_large(head); });
+}
+
+void ConnectionAccess::look_later() {
+    Clock& clock = shared_.runtime.clock;
+    MonotonicTime next = clock.now() + kLookEvery;
+    if (standing_ != Standing::kTrusted) next = std::min(next, ends_at_);
+    timer_ = clock.schedule(next, shared_.runtime.executor, [this] { look(); });
+}
+
+void ConnectionAccess::look() {
+    timer_.reset();
+    if (connection_.over()) return;
+    const MonotonicTime now = shared_.runtime.clock.now();
+    owner_.drop_expired(now);
+    const MonotonicTime until = (*place_)->first;
+    if (standing_ == Standing::kTrusted && now >= until + kGrace) distrust(Standing::kDormant, until + kDormantLife);
+    if (standing_ != Standing::kTrusted && now >= ends_at_) return expel("showed no valid token in time");
+    look_later();
+}
+
+void ConnectionAccess::end_large_merge() {
     if (std::exchange(sends_large_merge_, false)) --shared_.access.large_merges;
 }
 
-Result<ConnectionAccess::Granted> ConnectionAccess::check(Permission needed, std::string_view segment,
+Result<ConnectionAccess::Granted> ConnectionAccess::check(wire::FrameType type, std::string_view segment,
                                                           std::string_view token) {
     MR_TRY(const std::shared_ptr<const Principal> principal, authenticate(token));
     const Clock& clock = shared_.runtime.clock;
     const WallTime now = clock.wall_now();
     if (principal->expires() <= now) return expired();
-    // A denied request leaves the connection a stranger, for it counts against no scope's connections.
+    const Permission needed = access_of(type).permission;
     if (!principal->may(needed, segment)) {
         const std::string verb = needed == Permission::kRead ? "reading " : "changing ";
         return refuse(
@@ -58,8 +90,14 @@ Result<ConnectionAccess::Granted> ConnectionAccess::check(Permission needed, std
             {ErrorCode::kPermissionDenied, "the delegation token does not allow " + verb + wire::quoted(segment)},
             principal->user());
     }
+    // Only a token for everything covers the empty name.
+    if (needs_token_for_everything(type, segment) && !principal->may(needed, "")) {
+        return refuse(
+            Refusal::kDenied,
+            {ErrorCode::kPermissionDenied, "only a controller or an administrator may create " + wire::quoted(segment)},
+            principal->user());
+    }
     const MonotonicTime until = clock.now() + (std::min(principal->expires(), now + kPermitLifeMax) - now);
-    welcome(until);
     return Granted{until, principal->is_node()};
 }
 
@@ -83,8 +121,8 @@ bool ConnectionAccess::peer_is_node() {
 }
 
 void ConnectionAccess::welcome(MonotonicTime until) {
-    if (stranger_timer_) {
-        end_stranger();
+    if (std::exchange(standing_, Standing::kTrusted) != Standing::kTrusted) {
+        end_large_merge();
         connection_.trust();
     }
     // The same token gives slightly different times, because wall time is coarser.
@@ -94,6 +132,7 @@ void ConnectionAccess::welcome(MonotonicTime until) {
 }
 
 // An honest client's first request can be large only if it changes or reads a table, or commits many transactions.
+// A writer on a dormant connection may send a large append too. It connects again, and sends the append once more.
 bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
     using enum wire::FrameType;
     if (shared_.is_node && peer_is_node()) return true;
@@ -101,22 +140,20 @@ bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
         head.type == kReadTableKeys || head.type == kReadTableEntries) {
         BigEndianReader in{head.payload};
         const wire::RequestId request = in.i64();
-        const std::string_view segment = as_text(in.bytes(in.u16()));
-        const std::string_view token = as_text(in.bytes(in.u16()));
-        const Result<Granted> granted = check(access_of(head.type).permission, segment, token);
-        if (!granted) {
-            count_frames(1);
-            connection_.send_encoded([&](ByteBuffer& out) { wire::encode(refusal(request, granted.error()), out); });
-        }
-        return granted.ok();
+        const std::string segment{as_text(in.bytes(in.u16()))};
+        const std::string token{as_text(in.bytes(in.u16()))};
+        if (owner_.permit_early(head.type, request, segment, token)) return true;
+        count_frames(1);
+        return false;
     }
     // The token is this frame's last field. Without nodes' certificates, nothing else shows that a controller sends it.
     if (head.type == kMergeSegmentsBatch && !shared_.is_node &&
         (sends_large_merge_ || shared_.access.large_merges < kLargeMergesMax)) {
         if (!std::exchange(sends_large_merge_, true)) ++shared_.access.large_merges;
+        ends_at_ = std::min(ends_at_, shared_.runtime.clock.now() + kStrangerLife);
         return true;
     }
-    expel("sent a large frame before any valid token");
+    expel("sent a large frame without a valid token");
     return false;
 }
 
@@ -141,8 +178,12 @@ Error ConnectionAccess::refuse(Refusal reason, Error error, std::string_view use
 
 void ConnectionAccess::expel(const char* why) {
     if (connection_.over() || std::exchange(expelled_, true)) return;
-    (void)refuse(Refusal::kExpelled, {ErrorCode::kUnauthenticated, std::string{"the connection "} + why});
-    expel_();
+    // Connections of honest clients become dormant too, so the end of one is not worth a log line.
+    if (standing_ == Standing::kDormant && bad_tokens_ == 0)
+        (void)expired();
+    else
+        (void)refuse(Refusal::kExpelled, {ErrorCode::kUnauthenticated, std::string{"the connection "} + why});
+    owner_.end_after_drain();
 }
 
 }  // namespace millrace::segmentstore

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Checks the tokens on one connection (docs/internals/decisions/data-port-access.md). A connection is a stranger until
-// it shows a valid token. A stranger gets little time and memory, and loses its place when the store is full.
+// a request has passed all checks. A stranger gets little time and memory, and loses its place when the store is full.
+// A connection whose tokens have all expired is dormant: it is trusted no more than a stranger, but lives longer.
 // Thread rule: the shard's executor. Lifetime: the connection outlives it.
 #pragma once
 
@@ -33,10 +34,31 @@ struct SharedAccess {
     std::size_t large_merges = 0;  // that strangers are sending
 };
 
+// What ConnectionAccess needs from its session.
+class AccessOwner {
+public:
+    // Closes the connection once the queued replies have left.
+    virtual void end_after_drain() = 0;
+    // Checks a request of which only the beginning has arrived. Returns false if it has refused the request.
+    virtual bool permit_early(wire::FrameType type, wire::RequestId request, const std::string& segment,
+                              const std::string& token) = 0;
+    // Releases what expired tokens still hold.
+    virtual void drop_expired(MonotonicTime now) = 0;
+
+protected:
+    ~AccessOwner() = default;
+};
+
 class ConnectionAccess {
 public:
     static constexpr std::chrono::seconds kStrangerLife{20};
     static constexpr std::size_t kStrangerFrames = 256;
+    // A busy client shows a new token this soon after the old one has expired.
+    static constexpr std::chrono::seconds kGrace{10};
+    static constexpr std::chrono::seconds kLookEvery{5};
+    static constexpr std::chrono::hours kDormantLife{1};
+    // Leaves room for the keep-alives of that time.
+    static constexpr std::size_t kDormantFrames = 4096;
     static constexpr std::size_t kBadTokensInARow = 32;
     static constexpr std::size_t kLargeMergesMax = 2;
     // Writers and waiting reads show a token at least this often, so a removed key ends even a token for years.
@@ -47,29 +69,35 @@ public:
         bool is_node = false;
     };
 
-    // `expel` must close the connection once the queued replies have left.
-    ConnectionAccess(SessionShared& shared, transport::Connection& connection, UniqueFunction<void()> expel);
+    ConnectionAccess(SessionShared& shared, transport::Connection& connection, AccessOwner& owner);
     ConnectionAccess(const ConnectionAccess&) = delete;
     ConnectionAccess& operator=(const ConnectionAccess&) = delete;
     ~ConnectionAccess();
 
     // Errors: kTimedOut if the token has expired, otherwise kUnauthenticated or kPermissionDenied. The detail is for
     // the client. REQUIRES: security is on.
-    Result<Granted> check(Permission needed, std::string_view segment, std::string_view token);
+    Result<Granted> check(wire::FrameType type, std::string_view segment, std::string_view token);
+    // Trusts the connection. Call this once a request has passed check() and its scope has room for the connection.
+    void welcome(MonotonicTime until);
     // Returns check()'s error for a request whose token has expired since it was checked.
     Error expired();
     static wire::AuthTokenCheckFailed refusal(wire::RequestId request, const Error& error);
 
     // Call this after handling a run of frames.
     void count_frames(std::size_t frames) {
-        if (stranger_timer_ && (stranger_frames_ += frames) > kStrangerFrames)
+        if (standing_ == Standing::kTrusted) return;
+        if ((untrusted_frames_ += frames) > (standing_ == Standing::kStranger ? kStrangerFrames : kDormantFrames))
             expel("sent too many frames without a valid token");
     }
 
 private:
+    enum class Standing { kStranger, kTrusted, kDormant };
+
     Result<std::shared_ptr<const Principal>> authenticate(std::string_view token);
-    void welcome(MonotonicTime until);
-    void end_stranger();
+    void distrust(Standing standing, MonotonicTime ends_at);
+    void look_later();
+    void look();
+    void end_large_merge();
     bool peer_is_node();
     bool may_receive_large(const transport::FrameView& head);
     Error refuse(Refusal reason, Error error, std::string_view user = {});
@@ -77,10 +105,12 @@ private:
 
     SessionShared& shared_;
     transport::Connection& connection_;
-    UniqueFunction<void()> expel_;
+    AccessOwner& owner_;
     std::optional<decltype(SharedAccess::connections)::iterator> place_;
-    std::optional<Clock::TimerId> stranger_timer_;  // set while the connection is a stranger
-    std::size_t stranger_frames_ = 0;
+    std::optional<Clock::TimerId> timer_;
+    Standing standing_ = Standing::kTrusted;  // never changes with security off
+    MonotonicTime ends_at_;                   // unless the connection is trusted by then
+    std::size_t untrusted_frames_ = 0;
     std::size_t bad_tokens_ = 0;
     std::optional<bool> peer_is_node_;
     bool sends_large_merge_ = false;

@@ -17,19 +17,29 @@ std::chrono::nanoseconds head_start_of_others(std::chrono::duration<double> wait
 }  // namespace
 
 ConnectionLimits::~ConnectionLimits() {
-    for (const auto& [scope, tenant] : joined_) --tenant->connections;
+    for (const auto& [scope, joined] : joined_) --joined.tenant->connections;
 }
 
-Result<std::shared_ptr<limits::Tenant>> ConnectionLimits::join(std::string_view segment) {
+Result<std::shared_ptr<limits::Tenant>> ConnectionLimits::join(std::string_view segment, MonotonicTime until) {
     const std::string_view scope = limits::scope_of(segment);
-    if (const auto found = joined_.find(scope); found != joined_.end()) return found->second;
+    if (const auto found = joined_.find(scope); found != joined_.end()) {
+        found->second.until = std::max(found->second.until, until);
+        return found->second.tenant;
+    }
     std::shared_ptr<limits::Tenant> tenant = shared_.tenants->of(scope);
     if (tenant->connections >= tenant->limits[limits::Limit::kConnections])
         return Error{ErrorCode::kNoSpace, shared_.tenants->note_refusal(*tenant, limits::Limit::kConnections)};
-    if (joined_.size() == kScopesMax) --joined_.extract(joined_.begin()).mapped()->connections;
+    if (joined_.size() == kScopesMax) --joined_.extract(joined_.begin()).mapped().tenant->connections;
     ++tenant->connections;
-    joined_.emplace(tenant->scope, tenant);
+    joined_.emplace(tenant->scope, Joined{tenant, until});
     return tenant;
+}
+
+void ConnectionLimits::leave_expired(MonotonicTime time) {
+    for (auto next = joined_.begin(); next != joined_.end();) {
+        const auto one = next++;
+        if (one->second.until <= time) --joined_.extract(one).mapped().tenant->connections;
+    }
 }
 
 void ConnectionLimits::delay(wire::FrameType type, const Permit& permit, const limits::Cost& cost, std::size_t bytes,
@@ -41,7 +51,7 @@ void ConnectionLimits::delay(wire::FrameType type, const Permit& permit, const l
     shared_.delayed_bytes += bytes;
     const Key key = key_of(type, permit);
     const auto [queue, is_first] = queues_.try_emplace(key);
-    queue->second.push_back({cost, bytes, std::move(run)});
+    queue->second.push_back({cost, bytes, permit.until, std::move(run)});
     if (is_first) gate_.spawn(shared_.runtime.executor, [this, key, permit] { return serve(key, permit); });
 }
 
@@ -54,7 +64,7 @@ void ConnectionLimits::forget(const Request& request) {
 Task<void> ConnectionLimits::serve(Key key, Permit permit) {
     std::deque<Request>& queue = queues_.at(key);
     while (!queue.empty()) {
-        co_await take_turn(permit, queue.front().cost);
+        co_await take_turn(permit, queue.front().cost, queue.front().until);
         if (!replies_.replies_have_room() && !co_await replies_.room_for_replies()) break;
         if (stopped_) break;
         Request request = std::move(queue.front());
@@ -68,13 +78,13 @@ Task<void> ConnectionLimits::serve(Key key, Permit permit) {
     fewer_.notify_all();
 }
 
-Task<void> ConnectionLimits::take_turn(const Permit& permit, limits::Cost cost) {
+Task<void> ConnectionLimits::take_turn(const Permit& permit, limits::Cost cost, MonotonicTime until) {
     Clock& clock = shared_.runtime.clock;
     limits::Budget& budget = permit.budget();
     const MonotonicTime since = clock.now();
     for (bool first = true; !stopped_; first = false) {
         const MonotonicTime now = clock.now();
-        if (budget.try_take(cost, now)) co_return;
+        if (now >= until || budget.try_take(cost, now)) co_return;
         const auto [ready, limit] = budget.ready_at(cost);
         if (first) shared_.tenants->note_delay(*permit.tenant, limit);
         if (first && cost.written > 0 && shared_.delayed_bytes > kAllBytesMax) {

@@ -39,9 +39,11 @@ public:
     ConnectionLimits& operator=(const ConnectionLimits&) = delete;
     ~ConnectionLimits();
 
-    // Returns the segment's tenant, and counts this connection for it.
+    // Returns the segment's tenant, and counts this connection for it. `until` is when the request's token expires.
     // Errors: kNoSpace, if the scope has too many connections. REQUIRES: the store has limits.
-    Result<std::shared_ptr<limits::Tenant>> join(std::string_view segment);
+    Result<std::shared_ptr<limits::Tenant>> join(std::string_view segment, MonotonicTime until);
+    // Stops counting this connection for each scope whose last token had expired by `time`.
+    void leave_expired(MonotonicTime time);
     bool has_joined_any() const { return !joined_.empty(); }
 
     // Charges for the request if it may run now. Otherwise the caller must pass it to delay().
@@ -50,6 +52,7 @@ public:
                (!queues_.contains(key_of(type, permit)) && permit.budget().try_take(cost, shared_.runtime.clock.now()));
     }
     // Charges for the request and calls `run` when its turn has come, unless the connection ends first.
+    // If the permit expires before that, calls `run` without a charge, and `run` must refuse the request.
     void delay(wire::FrameType type, const Permit& permit, const limits::Cost& cost, std::size_t bytes,
                UniqueFunction<void()> run);
 
@@ -65,21 +68,26 @@ private:
     struct Request {
         limits::Cost cost;
         std::size_t bytes = 0;
+        MonotonicTime until;
         UniqueFunction<void()> run;
+    };
+    struct Joined {
+        std::shared_ptr<limits::Tenant> tenant;
+        MonotonicTime until;
     };
     // Changes keep their order. Reads have a queue of their own, so that they do not wait for the rate of writes.
     using Key = std::pair<const limits::Budget*, bool>;
 
     static Key key_of(wire::FrameType type, const Permit& permit) { return {&permit.budget(), keeps_order(type)}; }
     Task<void> serve(Key key, Permit permit);
-    Task<void> take_turn(const Permit& permit, limits::Cost cost);
+    Task<void> take_turn(const Permit& permit, limits::Cost cost, MonotonicTime until);
     void forget(const Request& request);
 
     SessionShared& shared_;
     transport::Connection& connection_;
     ReplyRoom& replies_;
     Gate& gate_;
-    std::map<std::string_view, std::shared_ptr<limits::Tenant>> joined_;  // each key points into its tenant
+    std::map<std::string_view, Joined> joined_;  // each key points into its tenant
     std::map<Key, std::deque<Request>> queues_;  // a queue stays, even if empty, while it is being served
     std::size_t requests_ = 0;
     std::size_t bytes_ = 0;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/server/deleted_names.h"
 
+#include "segmentstore/server/signed_tokens.h"
 #include "segmentstore/server/testing/session_fixture.h"
 
 namespace millrace::segmentstore {
@@ -26,6 +27,25 @@ TEST_F(SessionTest, InAClusterACreationThatADeletionOvertookIsRefused) {
     take_one<wire::NoSuchSegment>(slow);
     send(slow, wire::CreateSegment{5, "s/named-by-a-client", 0, 0, "", 0});
     take_one<wire::SegmentCreated>(slow);
+}
+
+TEST_F(SessionTest, AUsersDeletionBlocksNoCreation) {
+    auth::TokenAuthority authority{node_.runtime().clock};
+    ASSERT_TRUE(authority.load_keys(std::string(64, 'k')).ok());
+    const auto verifier = signed_tokens(authority, node_.runtime().clock);
+    shared_->tokens = verifier.get();
+    shared_->deleted.emplace();
+    Connected& c = connect();
+    const std::string users = authority.issue("ann", {{"s", "t", Permission::kReadUpdate}}).value();
+    send(c, wire::DeleteSegment{1, "s/t/7.#epoch.3", users});
+    take_one<wire::NoSuchSegment>(c);
+    send(c, wire::CreateSegment{2, "s/t/7.#epoch.3", 0, 0, authority.node_token(), 0});
+    take_one<wire::SegmentCreated>(c);
+
+    send(c, wire::DeleteSegment{3, "s/t/8.#epoch.3", authority.node_token()});
+    take_one<wire::NoSuchSegment>(c);
+    send(c, wire::CreateSegment{4, "s/t/8.#epoch.3", 0, 0, authority.node_token(), 0});
+    take_one<wire::NoSuchSegment>(c);
 }
 
 TEST(DeletedNames, ForgetsTheOldestName) {

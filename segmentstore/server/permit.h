@@ -16,6 +16,7 @@ struct Permit {
     MonotonicTime until = MonotonicTime::max();
     std::shared_ptr<limits::Tenant> tenant;  // null if no limits apply
     bool is_state = false;                   // see limits::holds_state()
+    bool is_users = false;                   // the token was a user's, not a node's
 
     bool expires() const { return until != MonotonicTime::max(); }
     bool has_expired(const Clock& clock) const { return expires() && clock.now() >= until; }

@@ -53,6 +53,15 @@ void SegmentReads::Read::on_readable() {
     reads.answer_soon();
 }
 
+void SegmentReads::answer_expired(MonotonicTime now) {
+    for (auto next = waiting_.begin(); next != waiting_.end();) {
+        Read& read = *next++;
+        if (!read.terms || now < read.terms->permit.until) continue;
+        read.unlink();
+        read.on_readable();
+    }
+}
+
 bool SegmentReads::answer(const Read& read, container::ReadOutcome& outcome) {
     if (read.terms && read.terms->permit.has_expired(shared_.runtime.clock)) {
         // After an empty reply, clients ask again at once, with a fresh token.

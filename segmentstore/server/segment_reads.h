@@ -50,6 +50,9 @@ public:
     // Answers at once if it can. REQUIRES: the permit's tenant, if any, was charged for `limit` bytes.
     void read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit);
 
+    // Gives an empty answer to each waiting read whose token has expired.
+    void answer_expired(MonotonicTime now);
+
     bool empty() const { return waiting_.empty() && readable_.empty() && uncached_.empty(); }
     bool have_room() const {
         return waiting_.size() < kWaitingAlways || shared_.waiting_reads < shared_.waiting_reads_max;

@@ -222,7 +222,7 @@ Session::Next Session::serve(M message, const Permit& permit) {
     }
     if constexpr (std::is_constructible_v<tables::Request, M>)
         return on_table(std::move(message), permit);
-    else if constexpr (std::is_same_v<M, wire::ReadSegment>)
+    else if constexpr (std::is_same_v<M, wire::ReadSegment> || std::is_same_v<M, wire::DeleteSegment>)
         return on(std::move(message), permit);
     else
         return on(std::move(message));

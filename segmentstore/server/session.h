@@ -38,7 +38,7 @@
 
 namespace millrace::segmentstore {
 
-class Session final : container::CommitListener, ReplyRoom, ReadAnswers {
+class Session final : container::CommitListener, ReplyRoom, ReadAnswers, AccessOwner {
 public:
     // The session stops reading frames when the replies that wait for the log exceed this count or send_queue_bytes.
     static constexpr std::size_t kMaxWaitingReplies = 65'536;
@@ -60,7 +60,7 @@ public:
     // Stops reading frames. Admitted requests still get their replies.
     void stop_intake();
     // Sends the queued replies for at most kDrainLimit, then closes the connection.
-    void end_after_drain();
+    void end_after_drain() override;
     // Drops the handles of a container that has closed.
     void forget(const container::Container& closed);
     // Sends WrongHost to the writers of a container that has moved, including idle ones.
@@ -124,7 +124,7 @@ private:
     Next on(wire::GetStreamSegmentInfo message);
     Next on(wire::CreateSegment message);
     Next on(wire::SealSegment message);
-    Next on(wire::DeleteSegment message);
+    Next on(wire::DeleteSegment message, const Permit& permit);
     Next on(wire::TruncateSegment message);
     Next on(wire::UpdateSegmentPolicy message);
     Next on(wire::GetSegmentAttribute message);
@@ -188,6 +188,9 @@ private:
     // Errors: those of ConnectionAccess::check() and ConnectionLimits::join().
     Result<Permit> permit_for(wire::FrameType type, const std::string& segment, const std::string& token,
                               std::span<const std::string> sources = {});
+    bool permit_early(wire::FrameType type, wire::RequestId request, const std::string& segment,
+                      const std::string& token) override;
+    void drop_expired(MonotonicTime now) override;
     // Returns false if it has refused the set-up.
     bool permit_writer(SessionWriter& writer, const wire::SetupAppend& message);
     // Sends an error of permit_for() or full_error().
@@ -272,7 +275,7 @@ private:
     SegmentReads reads_{shared_, connection_, *this, gate_};
     LateAnswers late_{shared_, gate_};
     ConnectionLimits limits_{shared_, connection_, *this, gate_};
-    ConnectionAccess access_{shared_, connection_, [this] { end_after_drain(); }};
+    ConnectionAccess access_{shared_, connection_, *this};
 };
 
 }  // namespace millrace::segmentstore

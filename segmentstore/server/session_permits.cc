@@ -44,23 +44,36 @@ Result<Permit> Session::permit_for(wire::FrameType type, const std::string& segm
                                    std::span<const std::string> sources) {
     Permit permit;
     bool is_limited = shared_.tenants != nullptr;
-    const Permission needed = access_of(type).permission;
     if (shared_.tokens != nullptr) {
-        MR_TRY(const ConnectionAccess::Granted granted, access_.check(needed, segment, token));
+        MR_TRY(const ConnectionAccess::Granted granted, access_.check(type, segment, token));
         permit.until = granted.until;
-        is_limited = is_limited && !granted.is_node;
+        permit.is_users = !granted.is_node;
+        is_limited = is_limited && permit.is_users;
     } else {
         is_limited = is_limited && only_clients_send(type, segment);
     }
     if (is_limited) {
-        MR_TRY(permit.tenant, limits_.join(segment));
+        MR_TRY(permit.tenant, limits_.join(segment, permit.until));
         permit.is_state = limits::holds_state(segment);
     }
     if (shared_.tokens == nullptr) return permit;
+    access_.welcome(permit.until);
     for (const std::string& source : sources) {
-        if (auto checked = access_.check(needed, source, token); !checked) return std::move(checked).error();
+        if (auto checked = access_.check(type, source, token); !checked) return std::move(checked).error();
     }
     return permit;
+}
+
+bool Session::permit_early(wire::FrameType type, wire::RequestId request, const std::string& segment,
+                           const std::string& token) {
+    const Result<Permit> permit = permit_for(type, segment, token);
+    if (!permit) refuse_request({request, segment}, permit.error());
+    return permit.ok();
+}
+
+void Session::drop_expired(MonotonicTime now) {
+    reads_.answer_expired(now);
+    limits_.leave_expired(now - ConnectionAccess::kGrace);
 }
 
 void Session::refuse_request(const Asked& asked, const Error& error) {

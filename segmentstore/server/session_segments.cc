@@ -65,12 +65,13 @@ Session::Next Session::on(wire::SealSegment message) {
     return answer(container, outcome, reply_to<wire::SegmentSealed>(message), {message.request_id, message.segment});
 }
 
-Session::Next Session::on(wire::DeleteSegment message) {
+Session::Next Session::on(wire::DeleteSegment message, const Permit& permit) {
     if (refuse_non_stream(message.segment, message.request_id)) return ok();
     const ContainerHandle& container = container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) outcome = container->remove(message.segment);
-    if (shared_.deleted) shared_.deleted->add(message.segment);
+    // A user could otherwise block a segment of a later stream, or of any scope through a name with the same hash.
+    if (shared_.deleted && !permit.is_users) shared_.deleted->add(message.segment);
     return answer(container, outcome, reply_to<wire::SegmentDeleted>(message), {message.request_id, message.segment});
 }
 

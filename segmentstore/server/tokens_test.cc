@@ -17,6 +17,9 @@ protected:
     const std::string transaction_ = stream_ + "#transaction." + std::string(32, 'a');
     const std::string table_ = "s/t/1.#epoch.0";
 
+    std::string token_for_everything() {
+        return authority_.issue("admin", {auth::Grant::everything(Permission::kReadUpdate)}).value();
+    }
     std::uint64_t operations() {
         std::uint64_t sum = 0;
         store_->directory().for_each([&sum](const container::Container& one) { sum += one.admitted().number(); });
@@ -112,7 +115,9 @@ TEST_F(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
         const Access access = access_of(row.type);
         if (access.permission == Permission::kNone || access.resource == Resource::kStore) continue;
         Peer& peer = connect();
-        peer.client->connection->send(row.make("s/t/8.#epoch.0", transaction_, token("s", "t", access.permission)));
+        const bool creates = row.type == wire::CreateSegment::kType || row.type == wire::CreateTableSegment::kType;
+        const std::string good = creates ? token_for_everything() : token("s", "t", access.permission);
+        peer.client->connection->send(row.make("s/t/8.#epoch.0", transaction_, good));
         peer.send(wire::DeleteSegment{1, "s/t/8.#epoch.0", token("s", "t")});
         world_.run_for(1s);
         ASSERT_EQ(peer.inbox.size(), 2u) << wire::to_string(row.type);
@@ -245,6 +250,131 @@ TEST_F(TokensTest, StrangersAndRevokedUsersCannotFillTheStore) {
     world_.run_for(kLife);
     EXPECT_FALSE(enter().ended);
     EXPECT_TRUE(ends_within(first, 1s));
+}
+
+TEST_F(TokensTest, AUserCannotCreateTheSegmentsOfALaterStream) {
+    start_secure();
+    Peer& peer = connect();
+    const std::uint64_t before = operations();
+    call<wire::AuthTokenCheckFailed>(peer, wire::CreateSegment{1, stream_, 0, 0, token("s", "t"), 0});
+    call<wire::AuthTokenCheckFailed>(peer, wire::CreateTableSegment{1, stream_, token("s", "t")});
+    const std::string group = token("s", "g_kvtable");
+    call<wire::AuthTokenCheckFailed>(peer, wire::CreateTableSegment{1, "s/g_kvtable/1.#epoch.0", group});
+    call<wire::AuthTokenCheckFailed>(peer, wire::CreateTableSegment{1, "s/h_kvtable/0.#epoch.0", group});
+    call<wire::AuthTokenCheckFailed>(peer, wire::CreateSegment{1, "s/g_kvtable/0.#epoch.0", 0, 0, group, 0});
+    EXPECT_EQ(operations(), before);
+    // The Rust client creates the table of a reader group itself.
+    call<wire::SegmentCreated>(peer, wire::CreateTableSegment{1, "s/g_kvtable/0.#epoch.0", group});
+}
+
+TEST_F(TokensTest, AConnectionOverItsScopesLimitStaysAStranger) {
+    open_limits("s connections=1");
+    options_.connections_max = 3;
+    start_secure();
+    const wire::GetStreamSegmentInfo request{1, stream_, token("s", "t")};
+    call<wire::NoSuchSegment>(connect(), request);
+
+    // The refusal comes before the rest of a large frame, so the frame gets no memory.
+    Peer& large = connect();
+    ByteBuffer frame;
+    wire::encode(put(table_, token("s", "t"), "k", 900'000), frame);
+    frame.resize(100'000);
+    large.client->connection->send(std::move(frame));
+    EXPECT_THAT(next<wire::ErrorMessage>(large).message, HasSubstr("may have 1 connections"));
+    EXPECT_TRUE(ends_within(large, 2s));
+    hang_up(large);
+
+    // Connections that wait for their refusal give way to another scope.
+    for (int i = 0; i < 2; ++i) connect().send(request);
+    world_.run_for(10ms);
+    Peer& other = connect();
+    ASSERT_FALSE(other.ended);
+    call<wire::NoSuchSegment>(other, wire::GetStreamSegmentInfo{1, "other/t/0.#epoch.0", token("other", "t")});
+}
+
+TEST_F(TokensTest, AnExpiredTokenKeepsNoWaitingReadAndNoPlaceInItsScope) {
+    open_limits("s connections=1");
+    start_secure();
+    create(stream_);
+    Peer& removed = connect();
+    removed.send(wire::ReadSegment{stream_, 1000, 100, token("s", "t"), 5});
+    // Valid tokens for another scope prolong nothing.
+    for (int i = 0; i < 4; ++i) {
+        world_.run_for(kLife / 2);
+        if (i == 0) EXPECT_TRUE(removed.inbox.empty());
+        removed.send(wire::GetStreamSegmentInfo{1, "other/t/0.#epoch.0", token("other", "t")});
+    }
+    world_.run_for(1s);
+    std::erase_if(removed.inbox, [](const auto& reply) { return std::holds_alternative<wire::NoSuchSegment>(reply); });
+    const auto empty = next<wire::SegmentRead>(removed);
+    EXPECT_TRUE(empty.offset == 1000 && empty.data.empty() && !empty.end_of_segment && !empty.at_tail);
+    call<wire::StreamSegmentInfo>(connect(), wire::GetStreamSegmentInfo{1, stream_, token("s", "t")});
+}
+
+TEST_F(TokensTest, ADelayedRequestWaitsNoLongerThanItsTokenLives) {
+    open_limits("s write=100/s");
+    start_secure();
+    create(table_, true);
+    create(stream_);
+    Peer& peer = connect();
+    call<wire::AppendSetup>(peer, wire::SetupAppend{1, test_writer(1), stream_, token("s", "t")});
+    call<wire::TableEntriesUpdated>(peer, put(table_, token("s", "t"), "k", 900'000));
+    peer.send(put(table_, token("s", "t"), "k", 900'000), block(test_writer(1), 1, 1, "a"));
+    world_.run_for(kLife);
+    EXPECT_EQ(next<wire::AuthTokenCheckFailed>(peer).error_code, 1);
+    EXPECT_EQ(next<wire::AuthTokenCheckFailed>(peer).error_code, 1);
+    EXPECT_EQ(length_of(stream_), 0);
+}
+
+TEST_F(TokensTest, AConnectionLosesItsTrustWithItsTokens) {
+    start_secure();
+    create(table_, true);
+    create(stream_);
+    const std::string old = token("s", "t");
+    const auto enter = [&]() -> Peer& {
+        Peer& peer = connect();
+        call<wire::TableEntriesUpdated>(peer, put(table_, old, "k", 900'000));
+        return peer;
+    };
+    Peer& idle = enter();
+    Peer& large = enter();
+    Peer& chatty = enter();
+    Peer& merging = enter();
+    Peer& honest = enter();
+    world_.run_for(2 * kLife);
+
+    large.send(wire::AppendBlock{test_writer(1), Bytes::copy_of(std::string(900'000, 'x'))});
+    EXPECT_TRUE(ends_within(large, 2s));
+    for (int i = 0; i < 5000; ++i) chatty.send(wire::KeepAlive{});
+    EXPECT_TRUE(ends_within(chatty, 2s));
+    // The few places for large merges without a token are only lent.
+    call<wire::AuthTokenCheckFailed>(merging, wire::MergeSegmentsBatch{1, stream_, std::vector(9000, stream_), old});
+    EXPECT_TRUE(ends_within(merging, ConnectionAccess::kStrangerLife + 1s));
+
+    EXPECT_EQ(call<wire::AuthTokenCheckFailed>(honest, put(table_, old, "k", 900'000)).error_code, 1);
+    call<wire::AppendSetup>(honest, wire::SetupAppend{1, test_writer(1), stream_, token("s", "t")});
+    call<wire::DataAppended>(honest, block(test_writer(1), 1, 1, std::string(900'000, 'x')));
+
+    // The Java client sends a keep-alive every 10 seconds.
+    for (int i = 0; i < 300; ++i) {
+        call<wire::KeepAlive>(idle, wire::KeepAlive{});
+        world_.run_for(10s);
+    }
+    call<wire::TableEntriesUpdated>(honest, put(table_, token("s", "t"), "k", 900'000));
+    EXPECT_TRUE(ends_within(idle, 15min));
+    EXPECT_FALSE(honest.ended);
+}
+
+TEST_F(TokensTest, AReaderOfAnIdleStreamKeepsItsConnection) {
+    start_secure();
+    create(stream_);
+    Peer& reader = connect();
+    for (int i = 0; i < 70; ++i) {
+        reader.send(wire::ReadSegment{stream_, 0, 100, token("s", "t", Permission::kRead), i});
+        world_.run_for(kLife);
+        ASSERT_EQ(next<wire::SegmentRead>(reader).request_id, i);
+    }
+    EXPECT_FALSE(reader.ended);
 }
 
 }  // namespace
