@@ -22,8 +22,6 @@ SEGMENT = f"{SCOPE}/orders/0.#epoch.0"
 TABLE_SEGMENT = f"{SCOPE}/prices_kvtable/0.#epoch.0"
 # The codes of AuthTokenCheckFailed.
 FAILED, EXPIRED = 0, 1
-# Only controllers need these frames, so a stream's token is not enough.
-OF_CONTROLLERS = ("CreateSegment", "DeleteSegment")
 PERMISSIONS = {"read": "READ", "update": "READ_UPDATE"}
 
 
@@ -224,6 +222,8 @@ class FramesTest(AccessCase):
             wrong = dict(wrong_tokens[stream])
             if row.permission == "ReadUpdate":
                 wrong["for reading"] = (signed(stream, "READ"), FAILED)
+            if row.name == "CreateSegment":
+                wrong["for one stream only"] = (signed(stream, "READ_UPDATE"), FAILED)
             connection = self.connect()
             for name, (token, code) in wrong.items():
                 with self.subTest(frame=row.name, token=name):
@@ -243,7 +243,7 @@ class FramesTest(AccessCase):
         for row in sorted(rows, key=lambda row: row.name.startswith(("Seal", "Delete"))):
             with self.subTest(frame=row.name, token="the rightful one"):
                 token = signed(stream_of(row), "READ" if row.permission == "Read" else "READ_UPDATE")
-                if row.name in OF_CONTROLLERS:
+                if row.name == "CreateSegment":
                     token = self.secrets.delegation("prn::*")
                 self.assertIsNone(self.answer(self.connect(), sample_frame(row, segments[stream_of(row)], token)))
         self.assertIsNone(self.connect(signed("orders", "READ")).info(SEGMENT))
