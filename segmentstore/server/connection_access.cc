@@ -17,8 +17,9 @@ namespace {
 // A segment that a user creates could be one that the controller later gives to another user's stream. The Rust client
 // creates the tables of its reader groups itself, with a number that the controller never uses.
 bool needs_token_for_everything(wire::FrameType type, std::string_view segment) {
-    return type == wire::FrameType::kCreateSegment ||
-           (type == wire::FrameType::kCreateTableSegment && !segment.ends_with("_kvtable/0.#epoch.0"));
+    if (type != wire::FrameType::kCreateTableSegment) return type == wire::FrameType::kCreateSegment;
+    // With a further slash the table would lie under a stream, where no call lists or deletes it.
+    return !segment.ends_with("_kvtable/0.#epoch.0") || std::ranges::count(segment, '/') != 2;
 }
 
 }  // namespace

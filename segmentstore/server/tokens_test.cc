@@ -258,6 +258,7 @@ TEST_F(TokensTest, AUserCannotCreateTheSegmentsOfALaterStream) {
     const std::uint64_t before = operations();
     call<wire::AuthTokenCheckFailed>(peer, wire::CreateSegment{1, stream_, 0, 0, token("s", "t"), 0});
     call<wire::AuthTokenCheckFailed>(peer, wire::CreateTableSegment{1, stream_, token("s", "t")});
+    call<wire::AuthTokenCheckFailed>(peer, wire::CreateTableSegment{1, "s/t/x_kvtable/0.#epoch.0", token("s", "t")});
     const std::string group = token("s", "g_kvtable");
     call<wire::AuthTokenCheckFailed>(peer, wire::CreateTableSegment{1, "s/g_kvtable/1.#epoch.0", group});
     call<wire::AuthTokenCheckFailed>(peer, wire::CreateTableSegment{1, "s/h_kvtable/0.#epoch.0", group});
