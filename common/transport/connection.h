@@ -81,7 +81,7 @@ public:
 
     // Until trust(), the peer gets no memory from the receive budget, except for a frame that `may_receive` accepts.
     // That function sees the first kBaseReceiveBytes of each larger frame. If it returns false, the connection skips
-    // the frame. Call this before the first receive.
+    // the frame. A call after trust() withdraws the trust, but a frame that has its memory already keeps it.
     void distrust(UniqueFunction<bool(const FrameView& head)> may_receive) {
         may_receive_ = std::move(may_receive);
         in_.keep_small(true);
