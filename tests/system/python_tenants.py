@@ -67,7 +67,8 @@ async def main(controller, seconds):
             byte_stream.flush()
         count += 1
         await asyncio.sleep(0.1)
-    await pass_idle("after the silence")
+    # In a long run, this event is too large for the writer's dormant connection.
+    await pass_idle("after the silence" * 6000)
     check.assertEqual(byte_stream.current_tail_offset(), count)
     long_transaction.commit()
     committed = await read(

@@ -164,7 +164,8 @@ final class Tenants implements Case {
                 return busyReader.getCurrentTimeWindow(Stream.of(cluster.scope, "events")).getLowerTimeBound() != null;
             });
             Check.equal(count, readInBatch("events").size(), "events in a batch read");
-            for (String event : List.of("last", "large".repeat(2 << 20))) {
+            // In a long run, the first event is too large for the writer's dormant connection.
+            for (String event : List.of("last".repeat(25_000), "large".repeat(2 << 20))) {
                 idleWriter.writeEvent("key", event).join();
                 Check.that(event.equals(next(idleReader)), "an event of %d bytes arrives after the silence", event.length());
             }
