@@ -43,7 +43,7 @@ public:
     std::map<std::string, bool> sealed;
     std::map<std::string, std::int64_t> starts;
     static constexpr std::int64_t kLength = 1000;  // the length of every segment
-    std::string last_token;  // of the newest request
+    std::string last_token;                        // of the newest request
     std::uint64_t requests = 0;
     std::uint64_t connections = 0;
     // This many further requests take effect, but break the connection instead of getting a reply.

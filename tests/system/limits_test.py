@@ -54,9 +54,7 @@ class StandaloneLimitsTest(SystemTest):
         self.assertEqual(self.done(cli("read", "s/t")).out, EVENTS + EVENTS[:1000])
 
         self.done(cli("stream", "truncate", "s/t", "--at", "tail"))
-        wait_for(
-            lambda: cli("write", "s/t", stdin=b"more\n").code == 0, "room in the scope"
-        )
+        wait_for(lambda: cli("write", "s/t", stdin=b"more\n").code == 0, "room in the scope")
 
         write_limits(limits, "s stored=much\n")
         wait_for(
@@ -76,9 +74,7 @@ class ClusterLimitsTest(ClusterCase):
         stored = 300 * (8 + 999)
 
         def all_agree():
-            return all(
-                nodes.metric(number, STORED) == stored for number in nodes.running()
-            )
+            return all(nodes.metric(number, STORED) == stored for number in nodes.running())
 
         wait_for(all_agree, "the sum on every node", pause_s=0.2)
         write_limits(limits, "s stored=200KB\n")
@@ -86,9 +82,7 @@ class ClusterLimitsTest(ClusterCase):
         self.assertEqual(nodes[first].terminate(), 0)
         nodes.wait_until_shared_by(*nodes.running())
         wait_for(all_agree, "the same sum after the containers have moved", pause_s=0.2)
-        wait_for(
-            lambda: FULL in nodes.run("write", "s/t", stdin=b"more\n").err, "a refusal"
-        )
+        wait_for(lambda: FULL in nodes.run("write", "s/t", stdin=b"more\n").err, "a refusal")
 
 
 if __name__ == "__main__":

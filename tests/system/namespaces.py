@@ -55,7 +55,8 @@ def in_own_network(test):
     def isolated(self):
         if is_isolated():
             subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-            return test(self)
+            test(self)
+            return
         if reason := obstacle():
             self.skipTest(reason)
         command = [*UNSHARE, sys.executable, "-B", sys.argv[0], f"{type(self).__name__}.{test.__name__}"]
