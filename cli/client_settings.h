@@ -93,7 +93,7 @@ struct ClientSettings : config::SettingsSet {
     config::Setting<std::string> tls_cert{
         *this, "tls-cert", {}, "Client certificate; turns TLS on", {.placeholder = "FILE"}};
     config::Setting<std::string> tls_key{
-        *this, "tls-key", {}, "Key of the client certificate, unless that file holds it", {.placeholder = "FILE"}};
+        *this, "tls-key", {}, "Private key for tls-cert, if it is in a separate file", {.placeholder = "FILE"}};
     config::Setting<std::string> tls_server_name{
         *this,
         "tls-server-name",

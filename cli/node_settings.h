@@ -41,7 +41,7 @@ struct NodeSettings : ServerSettings {
     Number replace_node{*this,
                         "replace-node",
                         0,
-                        "Take this node's number with an empty data directory, because its disk is lost; 0: none",
+                        "Number of a node whose disk is lost, to replace from an empty data directory; 0: none",
                         {.max = 1'000'000, .placeholder = "ID"}};
     Number trust_disk{*this, "trust-disk", 0,
                       "Accept the loss of recent events after the data directory was restored from an older copy; give "
@@ -49,7 +49,7 @@ struct NodeSettings : ServerSettings {
     Text advertise_inside{*this,
                           "advertise-inside",
                           "",
-                          "The name or address at which other nodes reach this one; by default that of advertise",
+                          "The name or address at which other nodes reach this one; defaults to advertise",
                           {.placeholder = "HOST"}};
     config::Setting<config::Choice> log{
         *this,
@@ -87,10 +87,10 @@ struct NodeSettings : ServerSettings {
                        "How often the cluster saves its metadata in long-term storage, if it has changed",
                        {.min = kSecond, .max = 86'400 * kSecond}};
     Number copies = number_setting("copies", ClusterRequest::kCopies,
-                                   "Bookies that get each event, if there are as many; fixed when the cluster is new");
+                                   "Bookies that get each event, if enough are available; fixed at cluster creation");
     Number acks =
         number_setting("acks", ClusterRequest::kAcks,
-                       "Bookies that must have an event before it is acknowledged; fixed when the cluster is new");
+                       "Bookies that must have an event before it is acknowledged; fixed at cluster creation");
 
     // Reads the password file, and returns its errors. REQUIRES: loaded.
     Result<metadata::ZooKeeperOptions> zookeeper_options() const;

@@ -9,7 +9,7 @@ from . import ClusterError
 
 HOST = "127.0.0.1"
 BLOCK = 16
-# The default ports of Millrace and of most other servers lie below.
+# The default ports of Millrace and of most other servers are lower than this.
 LOWEST = 13000
 HIGHEST = 65535
 
@@ -29,9 +29,9 @@ def free_block() -> int:
     """Returns the first of BLOCK free ports in a row."""
     low, high = map(int, Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
     blocks = list(range(LOWEST, HIGHEST - BLOCK, BLOCK))
-    # The ports of a stopped cluster look free. A random choice rarely hits them.
+    # The ports of a stopped cluster look free. A random order makes it unlikely that we take them.
     random.shuffle(blocks)
-    # The kernel gives ephemeral ports to outgoing connections, so those come last.
+    # The kernel gives ephemeral ports to outgoing connections, so try that range last.
     blocks.sort(key=lambda first: low - BLOCK < first <= high)
     for first in blocks:
         if all(is_free(port) for port in range(first, first + BLOCK)):

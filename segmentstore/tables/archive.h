@@ -36,8 +36,8 @@ public:
 
     // Copies the checkpoint, if there is one, into a directory without a store.
     Task<Result<void>> restore(std::string directory);
-    // Makes `pin` the checkpoint and truncates the changelog at `progress`, which the files include. Returns how many
-    // bytes it had to copy. `pin` outlives the call.
+    // Saves the files in `pin` as the checkpoint. They hold all changes up to `progress`, so the changelog is truncated
+    // there. Returns the number of bytes copied. `pin` must outlive the call.
     Task<Result<std::uint64_t>> checkpoint(keyvalue::PinnedFiles& pin, Progress progress);
     // Deletes the changes and files that the checkpoint does not need.
     void remove_garbage();

@@ -106,7 +106,7 @@ class Table:
         return fields.list(fields.entry if values else fields.key), fields.blob()
 
     def entries(self, count=1000, token=b""):
-        """The rest of a hash table."""
+        """Returns the remaining items of a hash table, starting at the continuation token."""
         found = []
         while True:
             items, token = self.page(count, token)

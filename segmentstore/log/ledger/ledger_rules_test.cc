@@ -92,8 +92,8 @@ public:
     bool opening_ = false;
 };
 
-// The index that the successor gives to its first entry, when b2 comes back only after a while: 11, unless entries are
-// lost.
+// Returns the index of the successor's first entry, which is 11 unless entries are lost. The successor reaches b2 only
+// if the takeover stalls without it.
 std::uint64_t next_after(const std::function<void(Coincidence&, LogProcess&)>& meanwhile) {
     Coincidence play;
     play.die_with_a_lagging_member();
@@ -135,7 +135,7 @@ TEST(LedgerRules, AWitnessIsOneAsLongAsItsConnectionLasts) {
     EXPECT_LT(next_after(disk_replaced), 11u);
 }
 
-// The successor has fenced b1 and b2. Then b1 gets a new disk, which knows no fence, and the old owner finds it and b3.
+// Whether the old owner can append to b1 and b3 after a successor fences b1 and b2, and b1 loses its disk and fence.
 bool old_owner_writes() {
     Coincidence play;
     EXPECT_TRUE(play.append(*play.owner_));

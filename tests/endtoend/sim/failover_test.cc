@@ -106,7 +106,7 @@ TEST_F(Failover, AnOutageOfZooKeeperStopsNoWriterAndMovesNothing) {
     EXPECT_TRUE(nodes_->at_rest());
 }
 
-// As after a move that the leader has undone: another node has claimed the log, but the map names the old owner.
+// Another node has claimed the log, but the map names the old owner. This happens when the leader undoes a move.
 TEST_F(Failover, AnIdleContainerReopensALogThatItHasLost) {
     start();
     const ContainerId container{0};
@@ -116,7 +116,7 @@ TEST_F(Failover, AnIdleContainerReopensALogThatItHasLost) {
     claimed.record.epoch = next(claimed.record.epoch);
     const std::string value = ledger::encode_record(container, claimed);
     ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, value, node.stat.version); }).ok());
-    // The log notices when it next needs its record.
+    // Stop a bookie, so that the old owner has to use its log record and discovers the claim.
     nodes_->bookie(1).stop();
     EXPECT_TRUE(within(1min, [&] { return nodes_->log_record(container)->epoch > claimed.record.epoch; }));
     EXPECT_TRUE(writes_within(kFailoverTime));
