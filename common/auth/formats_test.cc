@@ -105,6 +105,19 @@ TEST(Roles, AGrantKeepsEarlierGrantsInsideADenial) {
     EXPECT_EQ(permission_on(rules, stream_resource("t", "y")), kNone);
 }
 
+TEST(Roles, OpenNoStreamThatTheyDoNotName) {
+    for (const char* target : {"a/x", "a/x*", "a*/x", "*a/x", "*/x"}) {
+        for (const Permission permission : {kRead, kReadUpdate}) {
+            const Result<Role> role = Role::on_streams(target, permission);
+            Rules rules;
+            if (role) grant(rules, *role);
+            EXPECT_EQ(permission_on(rules, stream_resource("a", "x")), role ? permission : kNone) << target;
+            EXPECT_EQ(permission_on(rules, stream_resource("a", "data")), kNone) << target;
+            EXPECT_EQ(permission_on(rules, table_resource("a", "data")), kNone) << target;
+        }
+    }
+}
+
 TEST(Roles, RevokeKeepsWhatAnotherReaderNeeds) {
     Rules rules;
     grant(rules, *Role::on_streams("s/x", kRead));

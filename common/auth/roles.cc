@@ -73,8 +73,11 @@ Result<Role> Role::on_streams(std::string_view target, Permission permission) {
     MR_TRY_VOID(check_name_pattern("stream", target));
     Role role{{stream_resource(scope, target), permission}, {}};
     // A reader creates or joins a reader group. The stream's own rule also covers its watermarks.
-    if (permission == Permission::kRead)
-        role.supporting = {{scope_resource(scope), permission}, {reader_group_resource(scope, "*"), permission}};
+    if (permission != Permission::kRead) return role;
+    // A star also matches slashes, so the rule for the scope would open the streams inside it.
+    if (scope.find('*') != std::string_view::npos)
+        return malformed("to read single streams, name their scope without '*'; repeat the option for each scope");
+    role.supporting = {{scope_resource(scope), permission}, {reader_group_resource(scope, "*"), permission}};
     return role;
 }
 
