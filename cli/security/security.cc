@@ -16,6 +16,7 @@
 #include "cli/security/secret_names.h"
 #include "cli/security/security_metrics.h"
 #include "cli/security/server_certificate.h"
+#include "common/auth/attempts.h"
 #include "common/auth/auth_service.h"
 #include "common/limits/limits.h"
 #include "common/rpc/grpc/callers.h"
@@ -244,7 +245,8 @@ std::unique_ptr<rpc::Rpc> Security::make_rpc() const {
     rpc::GrpcOptions options{.connections = *server_.connections_max};
     if (certificate_) options.tls = tls_options("controller");
     const auto callers =
-        auth_ ? std::make_shared<rpc::Callers>(rpc::CallerLimits::within(share_of_descriptors(kControllerDivisor)))
+        auth_ ? std::make_shared<rpc::Callers>(rpc::CallerLimits::within(share_of_descriptors(kControllerDivisor)),
+                                               auth::network_of)
               : nullptr;
     options.callers = callers;
     std::unique_ptr<rpc::Rpc> rpc = count_calls(rpc::make_grpc_rpc(runtime_, std::move(options)), runtime_.clock);
@@ -256,7 +258,7 @@ std::unique_ptr<rpc::Rpc> Security::make_rpc() const {
         std::move(rpc), auth_->authenticator(), auth_->tokens(),
         {.to_use_groups = groups_need_update ? Permission::kReadUpdate : Permission::kRead,
          .admit = std::move(admit),
-         .on_login = [callers](const std::string& peer) { callers->logged_in(peer); }});
+         .on_login = [callers](const std::string& peer, std::string_view user) { callers->logged_in(peer, user); }});
 }
 
 segmentstore::SegmentStoreOptions Security::protect(segmentstore::SegmentStoreOptions options) const {

@@ -71,7 +71,7 @@ public:
         Result<auth::Identity> identity = co_await self->authenticator_.authenticate(std::move(credentials));
         // The authenticator has logged the failure.
         if (!identity) co_return self->counted(std::move(identity).error());
-        if (self->options_.on_login) self->options_.on_login(request.peer);
+        if (self->options_.on_login) self->options_.on_login(request.peer, identity->node ? "" : identity->name());
         if (row == nullptr) {
             co_return self->counted(
                 {ErrorCode::kUnsupported,

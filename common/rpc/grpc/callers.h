@@ -11,13 +11,15 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <string_view>
+#include <utility>
 
 #include "common/runtime/clock.h"
 
 namespace millrace::rpc {
 
 struct CallerLimits {
-    std::size_t connections = 100'000;  // one more ends a stranger, or else the user that has been quiet longest
+    std::size_t connections = 100'000;  // one more ends a stranger, or else a connection of the user with the most
     // These three count all strangers together. Calls and bytes count from the start of each connection.
     std::size_t strangers = 1024;
     std::size_t stranger_calls = 2048;
@@ -33,10 +35,15 @@ struct CallerLimits {
 
 class Callers {
 public:
-    explicit Callers(CallerLimits limits) : limits_{limits} {}
+    // Maps a Request::peer to the addresses that one machine may own. By default, each address stands alone.
+    using NetworkOf = std::function<std::string(std::string_view peer)>;
 
-    // Reports that a call has proved who its caller is. `peer` is that call's Request::peer.
-    void logged_in(const std::string& peer);
+    explicit Callers(CallerLimits limits, NetworkOf network_of = {})
+        : limits_{limits}, network_of_{std::move(network_of)} {}
+
+    // Reports that a call has proved who its caller is. `peer` is that call's Request::peer. `user` is empty for a
+    // node.
+    void logged_in(const std::string& peer, std::string_view user);
 
     // The rest is for the server. `name` identifies a connection, and unknown names are ignored. `end` closes the
     // connection, and must not call this object.
@@ -51,18 +58,22 @@ public:
 private:
     struct Connection {
         std::string peer;
+        std::string network;
         MonotonicTime opened;
         std::function<void()> end;
         std::uint64_t turn = 0;  // orders strangers by their arrival, and users by their last call
         std::size_t calls = 0;
         std::size_t bytes = 0;
+        std::string user{};
     };
     using Connections = std::map<std::string, Connection>;
 
     Connections::node_type take_stranger(Connections::iterator stranger);
     void evict_stranger(const std::function<std::size_t(const Connection&)>& weight);
+    void evict_user();
 
     const CallerLimits limits_;
+    const NetworkOf network_of_;
     Connections strangers_;
     Connections users_;
     std::size_t stranger_calls_ = 0;

@@ -56,7 +56,7 @@ protected:
             if (server_) co_await server_->close(after(30s));
             Handler handler = [this](Request request) -> Task<Result<std::string>> {
                 if (request.method == "/t/login") {
-                    callers_->logged_in(request.peer);
+                    callers_->logged_in(request.peer, "ann");
                     co_return request.peer;
                 }
                 if (request.method == "/t/name") co_return request.certificate_name;
