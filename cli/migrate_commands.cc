@@ -13,6 +13,8 @@
 #include "cli/migrate/recover.h"
 #include "cli/node_settings.h"
 #include "cli/recovery_report.h"
+#include "cli/security/secret_files.h"
+#include "cli/security/secret_names.h"
 #include "cli/settings_options.h"
 #include "cli/storage_lock.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
@@ -114,6 +116,13 @@ Task<Result<void>> import_action(Runtime runtime, metadata::MetadataStore* sessi
     report_done(line, "'" + tool.data_directory + (imported ? "' is" : "' was already") +
                           " imported into the cluster at " + *tool.settings.zookeeper +
                           ". Start the nodes, each with a new data directory");
+    const std::string its_secrets = secrets::directory_of("", tool.data_directory);
+    if (co_await run_blocking(runtime.blocking, [&its_secrets] { return secrets::exists(its_secrets); })) {
+        remark(
+            line,
+            "the import does not copy users and keys. To keep them, give each node 'security = on', and a copy of '" +
+                its_secrets + "' as its 'secrets-dir'");
+    }
     co_return ok();
 }
 

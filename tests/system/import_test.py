@@ -13,6 +13,7 @@ from backup_test import commands_of, run_commands
 from harness import MILLRACE, PATIENCE_S, Server, run, spawn, wait_for
 from nodes import PORTS, ClusterCase
 from released_test import RELEASES, is_part_of, split_events
+from secure import Secrets, SecureNodes, owner_of, secure_server
 
 
 def lines(first, end):
@@ -94,6 +95,23 @@ class ImportTest(ClusterCase):
         self.check_released(nodes.start(), expected)
         copy = ("--data-dir", self.path("copy"), "--storage-dir", f"{data}/storage", "--http-port", "0")
         self.refused(run("standalone", *copy), 1, "another store")
+
+    def test_a_secure_server_keeps_its_users(self):
+        data = self.path("data")
+        secrets = Secrets(self.path("data/secrets"))
+        secrets.add_user("ann", owner_of("s"))
+        server = secure_server(data, secrets)
+        self.addCleanup(server.close)
+        at = server.start().controller
+        self.done(secrets.run(at, "scope", "create", "s"))
+        self.done(secrets.run(at, "stream", "create", "s/t", user="ann"))
+        self.done(secrets.run(at, "write", "s/t", stdin=b"private\n", user="ann"))
+        self.assertEqual(server.terminate(), 0)
+
+        nodes = SecureNodes(self.path("cluster"), secrets, count=2)
+        self.addCleanup(nodes.close)
+        self.assertIn("security = on", self.done(run(*self.import_command(data, nodes))).err)
+        self.assertEqual(self.done(nodes.start().run("read", "s/t", user="ann")).out, b"private\n")
 
     def writer(self, controller, *options):
         command = ("write", "s/t", "--key-field", "1", *options)
