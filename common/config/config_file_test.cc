@@ -64,7 +64,8 @@ TEST(ConfigFile, NamesTheLineThatIsWrong) {
     EXPECT_NE(parse_error_of("a = \"x\" y\n").find("a quoted value"), std::string::npos);
     EXPECT_NE(parse_error_of("a = \"x\"# y\n").find("a quoted value"), std::string::npos);
     EXPECT_NE(parse_error_of("a = \"\\n\"\n").find("a quoted value"), std::string::npos);
-    EXPECT_NE(parse_error_of(std::string_view{"a = \0\n", 6}).find("f.conf:1: a control character"), std::string::npos);
+    EXPECT_NE(parse_error_of(std::string_view{"a = \0\n", 6}).find("f.conf:1: found a control character"),
+              std::string::npos);
     EXPECT_EQ(parse_error_of("a = 1\n\na = 2\n"), "f.conf:3: a was set in line 1 already; keep one of the two");
 }
 
