@@ -371,7 +371,7 @@ TEST_P(TlsDamage, NeverAdmitsAStrangerNorStopsTheListener) {
     EXPECT_EQ(verdict(site.connect(site.showing(site.server_pair()))), "ok");
     site.world.run_for(11s);
     EXPECT_EQ(site.accepted.size(), 1U);
-    EXPECT_EQ(telemetry::gauge("millrace_tls_handshakes_pending", "", {{"port", ""}}).value(), 0);
+    EXPECT_EQ(telemetry::gauge("millrace_tls_pending_handshakes_count", "", {{"port", ""}}).value(), 0);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, TlsDamage, sim::seeds(10), sim::seed_name);

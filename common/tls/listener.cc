@@ -34,7 +34,7 @@ telemetry::Counter& failed_handshakes(const std::string& port, const char* why) 
 }
 
 telemetry::Gauge& pending_handshakes(const std::string& port) {
-    return telemetry::gauge("millrace_tls_handshakes_pending", "Connections that are in their TLS handshake now.",
+    return telemetry::gauge("millrace_tls_pending_handshakes_count", "Connections that are in their TLS handshake now.",
                             {{"port", port}});
 }
 
