@@ -207,12 +207,11 @@ class CertificatesTest(SecureTest):
         # Like a public authority: it signs neither users nor nodes, and its certificates name no address.
         public = Authority(self.path("public"))
         pem, key = public.issue("stream", "DNS:localhost", days=90)
-        server = self.secure_server("--tls-cert", pem, "--tls-key", key)
-        at = server.controller.replace("127.0.0.1", "localhost")
+        server = self.secure_server("--tls-cert", pem, "--tls-key", key, "--advertise", "localhost")
         client = ("--tls-ca", public.pem, "--profile", self.secrets.profile())
-        self.done(run("scope", "create", "s", *client, controller=at))
-        self.done(run("stream", "create", "s/t", *client, controller=at))
-        writer = spawn("write", "s/t", *client, controller=at, stdin=subprocess.PIPE)
+        self.done(run("scope", "create", "s", *client, controller=server.controller))
+        self.done(run("stream", "create", "s/t", *client, controller=server.controller))
+        writer = spawn("write", "s/t", *client, controller=server.controller, stdin=subprocess.PIPE)
         self.addCleanup(writer.kill)
         ports = (server.controller, server.segmentstore, server.http)
         (old,) = {certificate_at(port, public.pem)["serialNumber"] for port in ports}
@@ -231,7 +230,7 @@ class CertificatesTest(SecureTest):
         write_and_look()
         writer.communicate(timeout=PATIENCE_S)
         self.assertEqual(writer.returncode, 0)
-        self.assertEqual(self.done(run("read", "s/t", *client, controller=at)).out, b"".join(lines))
+        self.assertEqual(self.done(run("read", "s/t", *client, controller=server.controller)).out, b"".join(lines))
 
     @unittest.skipUnless("SHIFTED_CLOCK" in os.environ, "needs the library that shifts the clock")
     def test_an_issued_certificate_follows_the_clock(self):
