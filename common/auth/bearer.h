@@ -15,7 +15,7 @@
 
 namespace millrace::auth {
 
-// What a token must say. An empty field accepts any value.
+// The claims that a token must have. An empty field accepts any value.
 struct BearerPolicy {
     std::string issuer;
     std::string audience;

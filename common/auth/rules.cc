@@ -16,7 +16,7 @@ enum class Dots : std::uint8_t { kLiteral, kAnyCharacter };
 bool character_matches(std::string_view pattern, std::size_t at, char c, Dots dots) {
     if (pattern[at] != '.') return pattern[at] == c;
     if (c == '.' || dots == Dots::kAnyCharacter) return true;
-    // Whoever writes ".*" in place of a whole name means every name.
+    // The pattern ".*" in place of a whole name matches every name.
     return at > 0 && (pattern[at - 1] == ':' || pattern[at - 1] == '/') && pattern.substr(at).starts_with(".*");
 }
 

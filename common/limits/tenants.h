@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What each scope uses now, beside its limits.
+// Tracks the current usage and the limits of each scope.
 // Thread rule: one executor.
 #pragma once
 

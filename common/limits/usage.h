@@ -31,7 +31,7 @@ struct Stored {
     bool operator==(const Stored&) const = default;
 };
 
-// What each scope stores in some containers.
+// The bytes that each scope stores in a set of containers.
 struct Usage {
     std::set<std::uint32_t> containers;
     std::map<std::string, Stored, std::less<>> scopes;

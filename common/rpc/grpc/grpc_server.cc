@@ -67,7 +67,7 @@ private:
     std::atomic<std::size_t> taken_{0};
 };
 
-// What running calls may hold.
+// Limits on the number and size of running calls.
 struct Budget {
     Allowance calls;
     Allowance bytes;
