@@ -109,7 +109,7 @@ std::string other_purpose(const ProfileEntries& profile, const ClientSettings& g
         if (given.tls_ca.given() && !have_same_contents(*authority, *given.tls_ca)) {
             return "the servers of '" + *authority + "', not for those of '" + *given.tls_ca + "'";
         }
-        // Whoever names a profile with a CA means the servers that this CA vouches for, at any address.
+        // A named profile with a CA applies to every server that this CA has certified, at any address.
         if (given.profile.given()) return {};
     }
     return listed == nullptr ? "" : config::shown(*listed) + ", not for " + given.controller.text();

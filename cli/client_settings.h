@@ -103,7 +103,7 @@ struct ClientSettings : config::SettingsSet {
     config::Setting<bool> allow_plaintext{*this, "allow-plaintext-credentials", false,
                                           "Send passwords and tokens to other machines without TLS"};
 
-    // What load_client_settings() has decided about the profile.
+    // The decisions of load_client_settings() about the profile.
     bool profile_needs_tls = false;
     std::string profile_passed_over;  // a sentence that says why the profile's credentials are not in use
     // Made by prepare_connection(), once, because a pipe or a person gives a password only once.

@@ -18,7 +18,7 @@ namespace {
 constexpr std::string_view kRecordsPath = "/cluster/security";
 // A record is this line, a line with the token, and the certificate. Either of the two may be empty.
 constexpr std::string_view kRecordVersion = "1\n";
-// What a node without a record would publish.
+// The default for a node that has published no record.
 constexpr std::string_view kUnprotectedRecord = "1\n\n";
 constexpr std::chrono::seconds kAgreementTick{1};
 constexpr std::chrono::seconds kCompareEvery{10};

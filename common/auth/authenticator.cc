@@ -14,7 +14,7 @@
 namespace millrace::auth {
 namespace {
 
-// Nobody can guess a signature. This limit only protects the processor, so it is generous.
+// Signatures are too long to guess. This limit only protects the processor, so it is generous.
 constexpr std::size_t kBadBearersBurst = 100;
 constexpr std::chrono::milliseconds kBadBearerInterval{100};
 

@@ -16,7 +16,7 @@ namespace millrace::controller::access {
 // Whether this part of a segment's name is that of a table, and not that of a stream.
 bool is_of_table(const std::string& stream);
 
-// What a rule can name.
+// An object that a rule can name.
 struct Object {
     std::string scope;
     std::string resource;

@@ -358,7 +358,7 @@ TEST_F(Guarded, AReaderGetsNoTokenForAGroupThatDoesNotExist) {
     for (const auto operation : {Operation::READ, Operation::UNSPECIFIED, Operation::READ_WRITE, Operation::WRITE}) {
         EXPECT_EQ(token("reader", "_RGg", operation), kMissing);
     }
-    // Somebody could create the group between the guard's check and the handler.
+    // Another user could create the group between the guard's check and the handler.
     EXPECT_EQ(outcome(call("reader", "getCurrentSegments", service::to_info({"s", "_RGg"}))), kMissing);
     EXPECT_FALSE(reached_.contains(proto::controller_method("getCurrentSegments")));
 }
