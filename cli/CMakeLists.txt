@@ -3,6 +3,7 @@
 # cli: the one executable: the command line over the client, and standalone, which wires a server.
 configure_file(version.h.in ${CMAKE_CURRENT_BINARY_DIR}/include/cli/version.h @ONLY)
 
+add_subdirectory(console)
 add_subdirectory(node)
 add_subdirectory(migrate)
 

@@ -25,6 +25,7 @@ if ! cmake --preset "$preset" >"$log" 2>&1; then
     die "build.sh: configuring $preset failed (log: $log). Usually a package is missing: run scripts/install-build.sh. \
 After a change of compiler remove build/$preset first."
 fi
+sed -n 's/^-- \(The web console is left out.*\)/build.sh: \1/p' "$log"
 
 # Ninja's own lines go to the log; of its progress every twentieth part is shown. (Not with awk:
 # Debian's reads a pipe in large blocks.)
