@@ -15,6 +15,8 @@ constexpr int kBatchTransactionsMax = 512;
 constexpr int kBatchSegmentsMax = 4096;
 constexpr std::chrono::seconds kRetireAfter{5};
 constexpr std::chrono::seconds kSlowCreation{1};
+// Long enough for a container to move to another node.
+constexpr std::chrono::seconds kRemoveWithin{20};
 constexpr int kFailuresBeforeWarning = 10;
 
 // The backoff grows from 2 ms to 1 s.
@@ -69,22 +71,31 @@ Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease) {
     Result<std::vector<stream::Segment>> parents = co_await context_.work.create(name_, stream, *id);
     // The client never gets this id, so let it expire soon. An immediate abort could overtake a delayed creation.
     if (!parents) (void)co_await apply([&](Book& book) { book.ping(*id, kLeaseMin); });
-    if (clock_.now() - began > kSlowCreation || !context_.holds(name_)) co_await remove_if_aborted(stream, *id);
+    // Another controller may have aborted the transaction before this controller created its segments.
+    if (clock_.now() - began > kSlowCreation || !context_.holds(name_)) {
+        const Result<State> state = co_await state_after(*id, {});
+        // If the state is unknown, the call fails. Then no client writes to the segments, so deleting them is safe.
+        if (!state) parents = state.error();
+        if (!state || (*state != State::kOpen && *state != State::kCommitting)) co_await remove_segments(stream, *id);
+    }
     creating_.erase(*id);
     if (!parents) co_return Error{ErrorCode::kUnavailable, parents.error().detail()};
     co_return Created{*id, std::move(*parents)};
 }
 
-// Another controller may have aborted the transaction before this controller created its segments.
-Task<void> Coordinator::remove_if_aborted(store::SharedStream stream, Id id) {
-    const Result<State> state = co_await state_after(id, {});
-    if (!state || *state == State::kOpen || *state == State::kCommitting) co_return;
+// The record may no longer name these segments, so nobody else would try again after a failure.
+Task<void> Coordinator::remove_segments(store::SharedStream stream, Id id) {
     Batch batch{name_, std::move(stream), {}};
     records::TransactionRecord& one = batch.transactions.emplace_back();
     one.set_number(id.number());
     one.set_epoch(id.epoch());
-    if (const Result<void> removed = co_await context_.work.remove(std::move(batch)); !removed)
-        note_failure(removed.error());
+    const MonotonicTime latest = clock_.now() + kRemoveWithin;
+    for (int attempts = 0;; ++attempts) {
+        const Result<void> removed = co_await context_.work.remove(batch);
+        if (removed) co_return;
+        if (is_stopped() || clock_.now() >= latest) co_return note_failure(removed.error());
+        co_await stopping_.wait_until(clock_, clock_.now() + back_off(attempts));
+    }
 }
 
 // ---- Rounds ----

@@ -71,7 +71,7 @@ private:
     void start_workers();
     Task<void> finish(Worker& worker, Batch batch);
     Task<void> roll();
-    Task<void> remove_if_aborted(store::SharedStream stream, Id id);
+    Task<void> remove_segments(store::SharedStream stream, Id id);
     void note_failure(const Error& error);
     void show(int open, int committing);
     void wake();
