@@ -17,7 +17,7 @@
 #   upgrade     a rolling upgrade of a cluster from the last commit of feature level 1, which it builds from git
 #   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
-# Without PART, all of them, after scripts/test.sh. A failed part does not stop the others; the last line names it.
+# Without PART, all of them, after scripts/test.sh and the test that embeds the client library. A failed part does not stop the others; the last line names it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
@@ -31,7 +31,10 @@ cd "$root"
 system=$root/tests/system
 export MILLRACE=$root/build/release/bin/millrace
 
-night_tests() { scripts/test.sh; }
+night_tests() {
+    scripts/test.sh
+    ctest --test-dir build/release --output-on-failure --no-tests=error -R '^system\.embedding$'
+}
 night_sanitizers() {
     # The undefined-behaviour sanitizer opens a pipe to learn whether memory is readable. One test leaves no descriptors for it.
     export GTEST_FILTER='-*TooManyOpenFilesConcernsOneConnectionOnly'

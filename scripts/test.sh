@@ -8,8 +8,10 @@
 #   tidy     clang-tidy on changed files, for at most two minutes (scripts/tidy.py)
 #   asan     most unit, simulation and conformance tests, with the address and undefined-behaviour sanitizers
 #   tsan     tests of code that meets threads, with the thread sanitizer
-#   release  what needs speed or the whole executable: simulated crashes, and system tests with real processes
+#   release  unit tests and simulations that need an optimised build
+#   system   real servers, the command line, the console and the packages
 #   java     the unmodified Java client against a server
+#   cluster  the long tests of real clusters: kills, moves and partitions
 # Without PART, all of them. Each test is compiled and run once; scripts/nightly.sh runs all tests in all builds.
 # After --begin-within MINUTES no further part begins; the last lines name the parts that were left out.
 # Exits with 0 only when every part that ran has passed.
@@ -22,13 +24,11 @@ if [[ ${1:-} == --begin-within ]]; then
     [[ $begin_within =~ ^[0-9]+$ ]] || die "test.sh: --begin-within takes a whole number of minutes, such as 70."
     shift 2
 fi
+all=(install lint quick tidy asan tsan release system java cluster)
 parts=("$@")
-((${#parts[@]} > 0)) || parts=(install lint quick tidy asan tsan release java)
+((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
-    case $part in
-    install | lint | quick | tidy | asan | tsan | release | java) ;;
-    *) die "test.sh: '$part' is not a part; the parts are install, lint, quick, tidy, asan, tsan, release and java." ;;
-    esac
+    [[ " ${all[*]} " == *" $part "* ]] || die "test.sh: '$part' is not a part; the parts are ${all[*]}."
 done
 jobs=$(nproc)
 failed=()
@@ -38,7 +38,7 @@ mkdir -p "$logs"
 : >"$ctest_log"
 
 # The minutes that a part takes on two cores with an empty compiler cache. The script only reports them.
-declare -A budget=([install]=2 [lint]=1 [quick]=15 [tidy]=3 [asan]=25 [tsan]=4 [release]=18 [java]=4)
+declare -A budget=([install]=2 [lint]=1 [quick]=15 [tidy]=3 [asan]=25 [tsan]=4 [release]=8 [system]=9 [java]=5 [cluster]=9)
 # part NAME: runs the function test_NAME if the part is wanted, says how long it took, remembers a failure and goes on.
 part() {
     local name=$1 begin=$SECONDS
@@ -72,6 +72,9 @@ repeat_failures() {
 
 quick='^system\.(usage|no_server|standalone|stream|data)$'
 java='^system\.java$'
+cluster='^system\.(cluster.*|moves)$'
+# This test compiles the whole client library again, so only scripts/nightly.sh runs it.
+nightly='^system\.embedding$'
 
 test_install() { "$root/scripts/install-tests.sh"; }
 test_lint() { "$root/scripts/lint.sh"; }
@@ -94,14 +97,22 @@ test_tsan() {
 test_release() {
     "$root/scripts/build.sh" release millrace_tests
     # By label, because cases of programs that this build does not make have none.
-    run_ctest release -L '^(unit|sim|conformance|system)$' -E "$quick|$java"
+    run_ctest release -L '^(unit|sim|conformance)$' -LE '^system$'
+}
+test_system() {
+    "$root/scripts/build.sh" release millrace_tests
+    run_ctest release -L '^system$' -E "$quick|$java|$cluster|$nightly"
 }
 test_java() {
     "$root/scripts/build.sh" release millrace millrace_check_history
     run_ctest release -R "$java"
 }
+test_cluster() {
+    "$root/scripts/build.sh" release millrace_tests
+    run_ctest release -R "$cluster"
+}
 
-for name in install lint quick tidy asan tsan release java; do part "$name"; done
+for name in "${all[@]}"; do part "$name"; done
 ((${#left_out[@]} == 0)) || say "== left out, because $begin_within minutes had passed: ${left_out[*]}. scripts/nightly.sh runs everything."
 repeat_failures
 ((${#failed[@]} == 0)) || die "== failed: ${failed[*]}"
