@@ -12,6 +12,18 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 install_packages "test packages" install-tests.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven zookeeper \
     procps rsync zsh fish git clang-format-19 clang-tidy-19 mypy shellcheck python3-venv python3-swift openssl \
     iproute2 nftables curl python3-yaml
+install_packages "browser packages" install-browser.log chromium chromium-driver python3-selenium fonts-liberation
+
+# The console's type checker, linter and accessibility rules. Debian lacks two of them. They depend on no other package,
+# so exact versions replace a lock file. NodeSource's Node.js has its own npm, and conflicts with Debian's.
+node_tools=(typescript@5.9.3 @biomejs/biome@2.2.4 axe-core@4.10.3)
+command -v npm >/dev/null || install_packages "npm" install-npm.log npm
+if [[ $(cat "$root/build/node/installed" 2>/dev/null) != "${node_tools[*]}" ]]; then
+    say "${node_tools[*]}: installing into build/node"
+    mkdir -p "$root/build/node"
+    npm install --prefix "$root/build/node" --loglevel=error --no-audit --no-fund --ignore-scripts "${node_tools[@]}"
+    say "${node_tools[*]}" >"$root/build/node/installed"
+fi
 
 # Debian has no ruff. The version is fixed, because a new one brings new rules.
 ruff_version=0.12.12

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Checks format, types and common mistakes in the C++, shell and Python code of the tree.
+# Checks format, types and common mistakes in the C++, shell, Python and TypeScript code of the tree.
 # scripts/install-tests.sh installs the tools. clang-tidy needs a build, so scripts/tidy.py runs it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
@@ -17,7 +17,7 @@ shell=({scripts,docker,tests}/**/*.sh)
 mapfile -t cpp < <(find cli client cmake common controller proto segmentstore tests \
     -path tests/released -prune -o \( -name '*.h' -o -name '*.cc' \) -print)
 
-PATH=$root/build/lint/bin:$PATH
+PATH=$root/build/lint/bin:$root/build/node/node_modules/.bin:$PATH
 failed=()
 check() {
     command -v "$1" >/dev/null || die "lint.sh: $1 is not installed; run scripts/install-tests.sh first."
@@ -32,4 +32,9 @@ check ruff format "${ruff_options[@]}" --diff "${typed[@]}" "${untyped[@]}"
 check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir build/lint/mypy "${typed[@]}"
 check shellcheck --external-sources --source-path=SCRIPTDIR "${shell[@]}"
 check clang-format-19 --dry-run -Werror "${cpp[@]}"
+# Biome looks for its settings in the current directory. There, `biome check --write` corrects the format.
+cd cli/console
+check tsc
+check biome check --error-on-warnings
+cd "$root"
 ((${#failed[@]} == 0)) || die "lint.sh: these tools found mistakes: ${failed[*]}"

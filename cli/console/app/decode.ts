@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Shows the bytes of an event as text, JSON or hex. Pure.
+
+export type Format = "auto" | "text" | "json" | "hex";
+
+export const fromBase64 = (text: string) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+
+// Control characters are invisible, and those for the direction of writing could disguise an event's content.
+const HIDDEN = /[^\P{Cc}\t\n]|[\p{Bidi_Control}\ufeff]/gu;
+const visible = (text: string) =>
+  text.replace(HIDDEN, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+function asHex(data: Uint8Array): string {
+  const lines = [];
+  for (let at = 0; at < data.length; at += 16) {
+    const row = [...data.subarray(at, at + 16)];
+    const digits = row.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
+    const letters = row.map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : ".")).join("");
+    lines.push(`${at.toString(16).padStart(4, "0")}  ${digits.padEnd(47)}  ${letters}`);
+  }
+  return lines.join("\n");
+}
+
+/** Indents the tokens as they are. JSON.stringify() would round long numbers and drop repeated keys. */
+function asJson(text: string): string | undefined {
+  try {
+    JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  let depth = 0;
+  const newLine = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
+  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") depth++;
+    if (token === "}" || token === "]") depth--;
+    if (token === "{" || token === "[" || token === ",") return token + newLine();
+    if (token === "}" || token === "]") return newLine() + token;
+    return token === ":" ? ": " : token.trim();
+  });
+}
+
+/** Returns the text and the format that it has: an event that is not JSON appears as text. */
+export function decode(data: Uint8Array, format: Format, isCut: boolean): { format: Format; text: string } {
+  // The cut may have split the last character, which is no sign of binary data.
+  const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(data, { stream: isCut });
+  const isBinary = /[^\P{Cc}\t\n\r]|\ufffd/u.test(text);
+  if (format === "hex" || (format === "auto" && isBinary)) return { format: "hex", text: asHex(data) };
+  const json = format === "text" || isCut ? undefined : asJson(text);
+  return { format: json === undefined ? "text" : "json", text: visible(json ?? text) };
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Calls the REST API of the server that served the page. The credentials exist only in this module's memory.
+
+export class ApiError extends Error {
+  /** `status` is 0 if no answer arrived. */
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+export const statusOf = (error: unknown) => (error instanceof ApiError ? error.status : undefined);
+export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
+
+const READ_TIMEOUT_MS = 15_000;
+const CHANGE_TIMEOUT_MS = 120_000;
+
+let authorization: string | undefined;
+
+export function usePassword(user: string, password: string): void {
+  authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
+}
+
+export function useToken(token: string): void {
+  authorization = `Bearer ${token}`;
+}
+
+export function forgetCredentials(): void {
+  authorization = undefined;
+}
+
+function reasonIn(body: string, response: Response): string {
+  if (response.headers.get("Content-Type")?.includes("html")) return `HTTP status ${response.status}.`;
+  try {
+    return String(JSON.parse(body).message ?? body);
+  } catch {
+    return body.trim().slice(0, 500) || `HTTP status ${response.status}.`;
+  }
+}
+
+/** `path` has no leading slash: it is relative, so that the console also works below a proxy's prefix. */
+export async function call<Reply>(method: string, path: string, request?: unknown): Promise<Reply> {
+  // X-Requested-With asks the server not to trigger the browser's own login dialog.
+  const headers = new Headers({ "X-Requested-With": "millrace-console" });
+  if (authorization) headers.set("Authorization", authorization);
+  if (method !== "GET") headers.set("Content-Type", "application/json");
+  let response: Response;
+  let body: string;
+  try {
+    response = await fetch(`../${path}`, {
+      method,
+      headers,
+      body: request === undefined ? null : JSON.stringify(request),
+      cache: "no-store",
+      signal: AbortSignal.timeout(method === "GET" ? READ_TIMEOUT_MS : CHANGE_TIMEOUT_MS),
+    });
+    body = await response.text();
+  } catch {
+    const doubt = method === "GET" ? "" : " The change may or may not have happened.";
+    throw new ApiError(0, `The server does not answer.${doubt}`);
+  }
+  if (!response.ok) throw new ApiError(response.status, reasonIn(body, response));
+  return body ? JSON.parse(body) : (undefined as Reply);
+}

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One stream: its segment map, throughput, latency and lag, and tabs with its segments, groups and events.
+
+import { deleteStream, scaleStream, sealStream, truncateStream } from "./actions";
+import {
+  api,
+  fullName,
+  type GroupList,
+  type Rates,
+  type Segment,
+  type Stream,
+  type StreamName,
+  segmentName,
+} from "./api";
+import { Chart } from "./chart";
+import { h, render } from "./dom";
+import { eventsPanel } from "./events_panel";
+import { byteAxisLimit, byteRate, bytes, count, counted, duration, keyRange, short } from "./format";
+import { heatLoader, totalOf } from "./heat";
+import { statusOf } from "./http";
+import { groupsPanel, lagOf, latencyCard, stateBadge, throughputChart } from "./panels";
+import { poll } from "./poll";
+import { type Page, remember, remembered, scopeLink } from "./route";
+import { SegmentMap } from "./segment_map";
+import { button, type Column, card, empty, pagedTable, problem, tile } from "./widgets";
+
+const SEGMENT_COLUMNS: Column<Segment>[] = [
+  { title: "Segment", cell: (one) => segmentName(one.id) },
+  { title: "Keys", cell: (one) => keyRange(one.min_key, one.max_key) },
+  { title: "Start offset", cell: (one) => count(one.start_offset), class: "number minor" },
+  { title: "End offset", cell: (one) => count(one.length), class: "number minor" },
+  { title: "Size", cell: (one) => bytes(one.length - one.start_offset), class: "number" },
+];
+
+function scalingTile({ scaling }: Stream): HTMLElement {
+  if (scaling.type === "fixed") return tile("Scaling", "Manual");
+  const rate = scaling.target_rate ?? 0;
+  const target = scaling.type === "kib" ? byteRate(rate * 1024) : `${short(rate)} events/s`;
+  return tile("Scaling", "Automatic", `${target} per segment`);
+}
+
+function retentionTile({ retention }: Stream): HTMLElement {
+  if (retention.type === "none") return tile("Retention", "Unlimited");
+  const spell = retention.type === "time" ? duration : bytes;
+  const least = retention.keep_at_least_ms ?? retention.keep_at_least_bytes;
+  const most = retention.keep_at_most_ms ?? retention.keep_at_most_bytes;
+  if (!least) return tile("Retention", most ? spell(most) : "Unlimited", most ? "at most" : "");
+  return tile("Retention", spell(least), most ? `at least, and ${spell(most)} at most` : "at least");
+}
+
+/** Tabs as WAI-ARIA describes them. A panel's signal aborts when the user leaves it. */
+function tabs(signal: AbortSignal, panels: [name: string, label: string, open: (signal: AbortSignal) => Node][]) {
+  const panel = h("div", { id: "tab-panel", role: "tabpanel" });
+  let shown: AbortController | undefined;
+  signal.addEventListener("abort", () => shown?.abort());
+  const buttons = panels.map(([name, label], index) => {
+    const tab = h("button", { type: "button", role: "tab", id: `tab-${name}`, "aria-controls": panel.id }, label);
+    tab.onclick = () => {
+      remember("tab", index > 0 ? name : "");
+      select(index);
+    };
+    tab.onkeydown = (event) => {
+      const to = { ArrowLeft: index - 1, ArrowRight: index + 1, Home: 0, End: -1 }[event.key];
+      if (to === undefined || event.altKey) return;
+      event.preventDefault();
+      buttons.at(to % buttons.length)?.focus();
+      buttons.at(to % buttons.length)?.click();
+    };
+    return tab;
+  });
+  function select(chosen: number): void {
+    buttons.forEach((tab, index) => {
+      tab.setAttribute("aria-selected", String(index === chosen));
+      tab.tabIndex = index === chosen ? 0 : -1;
+      if (index === chosen) panel.setAttribute("aria-labelledby", tab.id);
+    });
+    shown?.abort();
+    shown = new AbortController();
+    panel.replaceChildren(panels[chosen]?.[2](shown.signal) ?? "");
+  }
+  const linked = panels.findIndex(([name]) => name === remembered("tab"));
+  select(Math.max(0, linked));
+  return h("section", { class: "card" }, h("div", { role: "tablist", "aria-label": "Details" }, buttons), panel);
+}
+
+export function streamPage(signal: AbortSignal, name: StreamName): Page {
+  const title = fullName(name);
+  const [state, actions] = [h("span"), h("div", { class: "tools" })];
+  const tiles = h("dl", { class: "tiles" });
+  const [trouble, mapTrouble, segments] = [h("div"), h("div"), h("div")];
+  const showSegments = pagedTable(segments, "Current segments", SEGMENT_COLUMNS, (one) => String(one.id));
+  let stream: Stream | undefined;
+  let rates: Rates | undefined;
+  let groups: GroupList | undefined;
+
+  const worstLag = () =>
+    groups?.groups.length ? Math.max(...groups.groups.map((one) => lagOf(one, title))) : undefined;
+  function showTiles(): void {
+    if (!stream) return;
+    const worst = worstLag();
+    const detail = `epoch ${count(stream.epoch)}, minimum ${count(stream.min_segments)}`;
+    const readers =
+      groups && (worst === undefined ? "no reader groups" : `worst of ${counted(groups.groups.length, "group")}`);
+    render(
+      tiles,
+      tile("Segments", stream.state === "sealed" ? "–" : count(stream.segments.length), detail),
+      tile("Events per second", short(rates?.events_per_second ?? 0), byteRate(rates?.bytes_per_second ?? 0)),
+      tile("Reader lag", worst === undefined ? "–" : bytes(worst), readers),
+      scalingTile(stream),
+      retentionTile(stream),
+    );
+  }
+
+  const throughput = throughputChart(signal);
+  const map = new SegmentMap(signal, (columns) => {
+    const last = columns.at(-1);
+    rates = last && totalOf(last);
+    showTiles();
+    // An idle time is one wide column, so each column needs a sample at both ends.
+    const samples = columns.flatMap((column) => {
+      const values = [totalOf(column).bytes_per_second];
+      const inset = Math.min(500, (column.end_ms - column.begin_ms) / 2);
+      return [column.begin_ms + inset, column.end_ms - inset].map((ms) => ({ ms, values }));
+    });
+    throughput.show(samples);
+  });
+  const lag = new Chart(signal, {
+    name: "Reader lag",
+    series: ["Slowest group"],
+    format: bytes,
+    limit: byteAxisLimit,
+    emptyText: "No reader groups",
+  });
+  const groupList = groupsPanel(signal, title, (list) => {
+    groups = list;
+    lag.add([worstLag()]);
+    showTiles();
+  });
+  const charts = [card("Throughput", "", throughput.element), latencyCard(signal), card("Reader lag", "", lag.element)];
+  const body = h(
+    "div",
+    { class: "page", hidden: true },
+    tiles,
+    map.element,
+    h("div", { class: "columns" }, charts),
+    tabs(signal, [
+      ["segments", "Segments", () => segments],
+      ["groups", "Reader groups", () => groupList],
+      ["events", "Newest events", (shown) => eventsPanel(shown, name)],
+    ]),
+  );
+  map.element.append(mapTrouble);
+
+  poll(signal, {
+    // The server asks each segment for its length.
+    get everyMs() {
+      return 1000 + 2 * (stream?.segments.length ?? 0);
+    },
+    async load() {
+      const reply = await api.stream(name);
+      // Only a scale changes the history. A wide stream gets fewer epochs of it.
+      if (reply.epoch !== stream?.epoch || reply.segments.length !== stream.segments.length) {
+        map.showHistory(await api.history(name, Math.ceil(2000 / Math.max(20, reply.segments.length))));
+      }
+      return reply;
+    },
+    show(reply) {
+      stream = reply;
+      body.hidden = false;
+      const isActive = reply.state === "active";
+      render(trouble);
+      render(state, stateBadge(reply.state));
+      render(
+        actions,
+        isActive && button("Scale", () => scaleStream(reply)),
+        button("Truncate", () => truncateStream(name)),
+        isActive && button("Seal", () => sealStream(name)),
+        button("Delete", () => deleteStream(reply)),
+      );
+      showTiles();
+      if (isActive) showSegments(reply.segments);
+      else render(segments, empty("A sealed stream has no current segments", "Its events stay readable."));
+    },
+    fail(error) {
+      const isMissing = statusOf(error) === 404;
+      const back = h("a", { href: "#/streams" }, "Show all streams");
+      render(trouble, isMissing ? empty(`The stream ${title} does not exist`, back) : problem(error));
+      // After a passing failure, the other panels may still work.
+      if (!isMissing && statusOf(error) !== 403) return;
+      stream = undefined;
+      body.hidden = true;
+      render(state);
+      render(actions);
+    },
+  });
+  poll(signal, {
+    everyMs: 1000,
+    load: heatLoader(name),
+    show(heat) {
+      render(mapTrouble);
+      map.showHeat(heat);
+    },
+    fail: (error) => render(mapTrouble, problem(error)),
+  });
+
+  const heading = h("h1", {}, h("a", { href: scopeLink(name.scope) }, name.scope), "/", name.stream);
+  const top = h("div", { class: "bar" }, h("div", { class: "tools" }, heading, state), actions);
+  return { title, element: h("div", { class: "page" }, top, trouble, body) };
+}
