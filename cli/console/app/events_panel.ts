@@ -57,8 +57,9 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
   const holds = () => !follow.checked || content.contains(document.activeElement);
   follow.onchange = poll(signal, {
     everyMs: 2000,
-    load: async () => (reply && holds() ? reply : api.events(name)),
+    load: () => api.events(name),
     show(newest) {
+      if (reply && holds()) return;
       reply = newest;
       show();
     },

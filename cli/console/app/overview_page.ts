@@ -67,14 +67,15 @@ export function overviewPage(signal: AbortSignal): Page {
       tiles,
       cluster && clusterTiles(cluster, troubles.hasChildNodes()),
       tile("Streams", list ? count(list.total) : "–"),
-      tile("Events per second", list ? short(list.events_per_second) : "–", list && byteRate(list.bytes_per_second)),
+      tile("Events/s", list ? short(list.events_per_second) : "–", list && byteRate(list.bytes_per_second)),
     );
   showTiles();
 
   poll(signal, {
     everyMs: 2000,
-    load: () => Promise.all([api.cluster(), api.troubles()]),
-    show([reply, reasons]) {
+    // In this order, because a refusal of the second route would open the browser's own login dialog.
+    load: async () => ({ reply: await api.cluster(), reasons: await api.troubles() }),
+    show({ reply, reasons }) {
       cluster = reply;
       const lines = Object.entries(reasons).map(([part, reason]) => `This node: ${part}: ${reason}`);
       render(

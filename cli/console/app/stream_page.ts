@@ -23,7 +23,7 @@ import { groupsPanel, lagOf, latencyCard, stateBadge, throughputChart } from "./
 import { poll } from "./poll";
 import { type Page, remember, remembered, scopeLink } from "./route";
 import { SegmentMap } from "./segment_map";
-import { button, type Column, card, empty, pagedTable, problem, tile } from "./widgets";
+import { button, type Column, card, empty, loading, pagedTable, problem, tile } from "./widgets";
 
 const SEGMENT_COLUMNS: Column<Segment>[] = [
   { title: "Segment", cell: (one) => segmentName(one.id) },
@@ -88,7 +88,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
   const title = fullName(name);
   const [state, actions] = [h("span"), h("div", { class: "tools" })];
   const tiles = h("dl", { class: "tiles" });
-  const [trouble, mapTrouble, segments] = [h("div"), h("div"), h("div")];
+  const [trouble, mapTrouble, segments] = [loading(), h("div"), h("div")];
   const showSegments = pagedTable(segments, "Current segments", SEGMENT_COLUMNS, (one) => String(one.id));
   let stream: Stream | undefined;
   let rates: Rates | undefined;
@@ -105,7 +105,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     render(
       tiles,
       tile("Segments", stream.state === "sealed" ? "–" : count(stream.segments.length), detail),
-      tile("Events per second", short(rates?.events_per_second ?? 0), byteRate(rates?.bytes_per_second ?? 0)),
+      tile("Events/s", short(rates?.events_per_second ?? 0), byteRate(rates?.bytes_per_second ?? 0)),
       tile("Reader lag", worst === undefined ? "–" : bytes(worst), readers),
       scalingTile(stream),
       retentionTile(stream),

@@ -120,6 +120,7 @@ export function pagedTable<Row>(
 export const toasts = h("div", { class: "toasts", role: "status" });
 
 export function toast(text: string): void {
-  const element = toasts.appendChild(h("p", {}, text));
+  const element = h("p", {}, text);
+  toasts.replaceChildren(element);
   setTimeout(() => element.remove(), 6000);
 }
