@@ -15,7 +15,7 @@ import unittest
 from pathlib import Path
 
 from bookies import Ensemble
-from harness import MILLRACE, PATIENCE_S, Server, SystemTest, connect, run, spawn, wait_for
+from harness import MILLRACE, PATIENCE_S, Server, SystemTest, connect, reserve_port, run, spawn, wait_for
 from namespaces import in_own_network
 from nodes import ClusterCase, needs_apache_bookies
 from raw_calls import OK
@@ -374,6 +374,15 @@ class NodesTest(ClusterCase):
             self.assertEqual(process.returncode, 1)
         serving = (200, '{"status":"serving"}\n')
         wait_for(lambda: secrets.get(nodes[1].http, "/health") == serving, "both copies", pause_s=0.2)
+
+    def test_the_zookeeper_password_survives_a_refused_connection(self):
+        nodes = self.cluster(count=0)
+        down = ",".join(f"127.0.0.1:{reserve_port()}" for _ in range(4))
+        password = write_private(self.path("zookeeper.password"), "a password")
+        place = ("--zookeeper", f"{down},{nodes.zookeeper}", "--zookeeper-password-file", password)
+        # The login races with the first refusal. The command opens the storage only after it has read ZooKeeper.
+        for _ in range(20):
+            self.refused(run("cluster", "save-metadata", *place, "--storage", nodes.storage), 1, "long-term storage")
 
     @needs_apache_bookies
     def test_apache_bookies_that_insist_on_tls(self):

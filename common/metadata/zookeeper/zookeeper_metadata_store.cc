@@ -51,6 +51,8 @@ class ZooKeeperSession;
 struct Home {
     std::weak_ptr<ZooKeeperSession> session;
     Executor executor;
+    // "user:password" until the client has accepted it. Only on_event() uses it.
+    std::string pending_login;
 };
 
 // One request, from send() until its reply is posted. The client's threads write only the fields marked "output".
@@ -209,8 +211,15 @@ void on_multi(int code, const void* data) { deliver(data, code, {}); }
 
 // Receives connection events and all watch events. They share one context, so the client calls once per event.
 void on_event(zhandle_t* handle, int type, int state, const char* path, void* context) {
-    const auto& home = *static_cast<const Home*>(context);
+    auto& home = *static_cast<Home*>(context);
     if (type == ZOO_SESSION_EVENT) {
+        // The client refuses a login between two attempts to connect, so it gets the login once it is connected. From
+        // then on it sends the login first on every connection. If this connection is lost already, wait for the next.
+        if (std::string& login = home.pending_login; state == ZOO_CONNECTED_STATE && !login.empty()) {
+            const int bytes = static_cast<int>(login.size());
+            if (zoo_add_auth(handle, "digest", login.data(), bytes, nullptr, nullptr) != ZOK) return;
+            login.clear();
+        }
         const SessionId id{static_cast<std::uint64_t>(zoo_client_id(handle)->client_id)};
         post(home.executor, [session = home.session, state, id] {
             if (const auto self = session.lock()) self->state_reported(state, id);
@@ -241,20 +250,16 @@ Task<void> ZooKeeperSession::connect(Deadline deadline) {
         // The client splits at the last colon and does not accept brackets.
         hosts += server.host + ":" + std::to_string(server.port);
     }
-    home_ = std::make_unique<Home>(Home{weak_from_this(), runtime_.executor});
-    const int timeout = static_cast<int>(options_.session_timeout.count());
     const std::string login = options_.password.empty() ? "" : "millrace:" + options_.password;
+    home_ = std::make_unique<Home>(Home{weak_from_this(), runtime_.executor, login});
+    const int timeout = static_cast<int>(options_.session_timeout.count());
     handle_ = co_await run_blocking(
-        runtime_.blocking, [hosts, timeout, login, home = home_.get(), log = log_.callback()]() -> zhandle_t* {
+        runtime_.blocking, [hosts, timeout, home = home_.get(), log = log_.callback()]() -> zhandle_t* {
             zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
             zhandle_t* const handle =
                 zookeeper_init2(hosts.c_str(), on_event, timeout, nullptr, home, ZOO_NO_LOG_CLIENTENV, log);
             if (handle == nullptr) return nullptr;
             zoo_set_servers_resolution_delay(handle, kResolveNever);
-            // The client sends this first on every connection. Without it, ZooKeeper refuses our requests.
-            if (!login.empty()) {
-                zoo_add_auth(handle, "digest", login.data(), static_cast<int>(login.size()), nullptr, nullptr);
-            }
             return handle;
         });
     if (handle_ == nullptr) {
