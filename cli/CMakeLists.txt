@@ -21,6 +21,7 @@ millrace_library(cli
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
 target_sources(millrace_cli PRIVATE client_login.cc client_profile.cc secret_file.cc)
 target_sources(millrace_cli PRIVATE user_command.cc user_command_io.cc)
+target_sources(millrace_cli PRIVATE cgroups.cc)
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
 # A new commit recompiles only one small file.
 set(commit_header ${CMAKE_CURRENT_BINARY_DIR}/include/cli/commit.h)

@@ -13,6 +13,7 @@
 
 #include <gtest/gtest.h>
 
+#include "cli/cgroups.h"
 #include "cli/command.h"
 #include "cli/machine.h"
 #include "cli/memory_limit.h"
@@ -203,6 +204,26 @@ TEST_F(MemoryLimits, OfVersionOneAndOfContainersThatSeeTheirOwnGroupOnly) {
     file("/sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712");
     file("/sys/fs/cgroup/memory/docker/0a\\x2d1/memory.limit_in_bytes", "134217728");
     EXPECT_EQ(found(), "128 /sys/fs/cgroup/memory/docker/0a\\x2d1/memory.limit_in_bytes");
+}
+
+using CoreQuotas = MemoryLimits;
+
+TEST_F(CoreQuotas, AreRoundedUpAndTheLeastCounts) {
+    EXPECT_EQ(cgroups::core_quota(root_), std::nullopt);
+    file("/proc/self/cgroup", "5:cpu,cpuacct:/old\n0::/apps/one");
+    file("/proc/self/mountinfo",
+         "33 32 0:30 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu,cpuacct\n"
+         "42 32 0:39 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw");
+    file("/sys/fs/cgroup/unified/apps/one/cpu.max", "max 100000");
+    file("/sys/fs/cgroup/cpu/old/cpu.cfs_quota_us", "-1");
+    file("/sys/fs/cgroup/cpu/old/cpu.cfs_period_us", "50000");
+    EXPECT_EQ(cgroups::core_quota(root_), std::nullopt);
+    file("/sys/fs/cgroup/unified/apps/cpu.max", "350000 100000");
+    EXPECT_EQ(cgroups::core_quota(root_), 4u);
+    file("/sys/fs/cgroup/cpu/old/cpu.cfs_quota_us", "100000");
+    EXPECT_EQ(cgroups::core_quota(root_), 2u);
+    file("/sys/fs/cgroup/unified/apps/one/cpu.max", "1000 100000");
+    EXPECT_EQ(cgroups::core_quota(root_), 1u);
 }
 
 TEST_F(MemoryLimits, AreComparedWithTheSettings) {
