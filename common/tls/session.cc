@@ -38,6 +38,7 @@ public:
     std::string peer() const override { return session_->inner().peer(); }
 
     const std::string& name() const { return name_; }
+    Session& session() { return *session_; }
 
 private:
     const std::shared_ptr<Session> session_;
@@ -343,11 +344,22 @@ void Session::close() {
     inner_->close();
 }
 
+bool Session::move_to(const Executor& loop, MoveStream move_inner) {
+    if (flushing_ || flush_spawned_ || !move_inner(*inner_, loop)) return false;
+    executor_ = loop;
+    return true;
+}
+
 Error Session::closed_here() const { return Error{ErrorCode::kClosed, "the connection with " + peer_ + " is closed"}; }
 
 std::unique_ptr<ByteStream> make_stream(std::shared_ptr<Session> session, std::string peer_name) {
     session->limit_control_messages();
     return std::make_unique<Stream>(std::move(session), std::move(peer_name));
+}
+
+bool move_stream(ByteStream& stream, const Executor& loop, MoveStream move_plain) {
+    auto* const ours = dynamic_cast<Stream*>(&stream);
+    return ours != nullptr ? ours->session().move_to(loop, move_plain) : move_plain(stream, loop);
 }
 
 std::string peer_name(const ByteStream& stream) {

@@ -13,6 +13,7 @@
 #include "common/runtime/executor.h"
 #include "common/runtime/network.h"
 #include "common/runtime/signal.h"
+#include "common/tls/move.h"
 #include "common/tls/x509.h"
 
 namespace millrace::tls {
@@ -46,6 +47,8 @@ public:
     std::size_t try_write(std::span<const ByteView> pieces);
     void end_writing();
     void close();
+    // See move_stream().
+    bool move_to(const Executor& loop, MoveStream move_inner);
 
 private:
     class Pieces;
@@ -59,7 +62,7 @@ private:
     Error closed_here() const;
     bool flooded() const;
 
-    const Executor executor_;
+    Executor executor_;
     const std::unique_ptr<ByteStream> inner_;
     const std::string peer_;
     SslPtr ssl_;

@@ -6,6 +6,7 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -199,6 +200,22 @@ public:
     }
 
     std::string peer() const override { return peer_; }
+
+    bool move_to(boost::asio::io_context& io) {
+        error_code error;
+        const tcp protocol = socket_.local_endpoint(error).protocol();
+        const std::optional<int> fd = error ? std::nullopt : release();
+        if (!fd) return false;
+        tcp::socket moved{io};
+        moved.assign(protocol, *fd, error);
+        if (error) {
+            ::close(*fd);
+            return false;
+        }
+        socket_ = std::move(moved);
+        closed_ = false;
+        return true;
+    }
 
 private:
     Error closed_here() const { return Error{ErrorCode::kClosed, "the connection with " + peer_ + " is closed"}; }
@@ -402,6 +419,12 @@ private:
 
 std::unique_ptr<Network> make_asio_network(boost::asio::io_context& io, Clock& clock, BlockingPool& resolver) {
     return std::make_unique<AsioNetwork>(io, clock, resolver);
+}
+
+bool move_socket(ByteStream& stream, const Executor& loop) {
+    auto* const ours = dynamic_cast<TcpStream*>(&stream);
+    const auto* const target = loop.target<boost::asio::io_context::executor_type>();
+    return ours != nullptr && target != nullptr && ours->move_to(target->context());
 }
 
 }  // namespace millrace

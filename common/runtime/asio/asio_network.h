@@ -19,4 +19,8 @@ class BlockingPool;
 // `resolver` runs the host name lookups. All arguments must outlive the network.
 std::unique_ptr<Network> make_asio_network(boost::asio::io_context& io, Clock& clock, BlockingPool& resolver);
 
+// Makes a stream of such a network belong to `loop`, the executor of another AsioRuntime. Returns false if it cannot;
+// the stream may then be closed. REQUIRES: no call is outstanding.
+bool move_socket(ByteStream& stream, const Executor& loop);
+
 }  // namespace millrace
