@@ -15,6 +15,7 @@
 #include "cli/security/security_metrics.h"
 #include "common/auth/authenticator.h"
 #include "common/limits/limits_metrics.h"
+#include "common/loops/spreader.h"
 #include "common/telemetry/http_metrics.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/metrics.h"
@@ -62,6 +63,7 @@ std::vector<telemetry::MetricAbout> every_metric() {
     guard.refusals.count(ErrorCode::kInternal);
     auth::Authenticator::describe_metrics();
     tls::describe_metrics();
+    loops::describe_metrics();
     log_line::describe_metrics();
     return telemetry::all_metrics();
 }

@@ -154,7 +154,9 @@ Task<Result<Cluster>> NodeServer::join(std::optional<NodeIdentity> identity) {
 }
 
 Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
-    node_.emplace(security_.data_runtime(), sessions_, *rpc_,
+    MR_CO_TRY(const Runtime data_runtime, settings_.is_store ? loops_.start(security_.data_runtime(), settings_)
+                                                             : Result<Runtime>{security_.data_runtime()});
+    node_.emplace(data_runtime, sessions_, *rpc_,
                   ClusterNodeOptions{
                       .id = id,
                       .place = place_,
@@ -220,6 +222,7 @@ void NodeServer::end() {
 Task<void> NodeServer::stop() {
     health_.stopping();
     if (node_) co_await node_->close();
+    co_await loops_.close();
     co_await sessions_.close();
     co_await agreement_.close();
     if (disk_) co_await disk_->close();

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "cli/event_loops.h"
 #include "cli/migrate/copy_keeper.h"
 #include "cli/node/cluster_node.h"
 #include "cli/node/disk_guard.h"
@@ -57,6 +58,7 @@ private:
     const Runtime runtime_;
     const NodeSettings& settings_;
     Security security_;
+    EventLoops loops_;
     std::unique_ptr<rpc::Rpc> rpc_;
     telemetry::Health health_;
     telemetry::ProcessMetrics process_metrics_;

@@ -35,6 +35,7 @@ struct ServerSettings : config::SettingsSet {
     static constexpr Duration kSecond = std::chrono::seconds{1};
     static constexpr ByteSize kMiB{1 << 20};
     static constexpr std::uint64_t kPortMax = 65'535;
+    static constexpr std::uint64_t kLoopsMax = 256;
 
     config::Section place{*this, "Place"};
     config::Setting<config::Path> config_file{
@@ -86,6 +87,18 @@ struct ServerSettings : config::SettingsSet {
                                    "How long a client may leave a frame or a block of events incomplete");
     Time stall = time_setting("write-stall-timeout-seconds", Store::kStallLimit,
                               "How long a client may go without reading any of its pending replies");
+    Number event_loops{*this,
+                       "event-loops",
+                       0,
+                       "Number of threads that serve the connections of the data port; 0 means one less than the "
+                       "cores that the server may use, and at least 1",
+                       {.max = kLoopsMax}};
+    Number main_loop_connections{*this,
+                                 "main-loop-connections",
+                                 8,
+                                 "Number of connections that the main event loop takes before the other loops get any; "
+                                 "its connections have the lowest latency",
+                                 {.max = 1'000'000}};
 
     SecuritySettings security{*this};
 

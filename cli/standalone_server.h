@@ -9,6 +9,7 @@
 #include <string>
 
 #include "cli/engine_metrics.h"
+#include "cli/event_loops.h"
 #include "cli/security/security.h"
 #include "cli/server_settings.h"
 #include "common/base/result.h"
@@ -60,6 +61,7 @@ private:
     const ServerSettings& settings_;
     const ServerParts parts_;
     Security security_;
+    EventLoops loops_;
     std::unique_ptr<rpc::Rpc> rpc_;
     const std::shared_ptr<keyvalue::Engine> engine_;
     telemetry::Health health_;

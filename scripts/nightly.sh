@@ -57,6 +57,7 @@ night_kills() {
     scripts/build.sh release millrace_tests
     python3 -B "$system/kill_loop.py" 30
     python3 -B "$system/raw_kill_loop.py" 200
+    MILLRACE_EVENT_LOOPS=3 MILLRACE_MAIN_LOOP_CONNECTIONS=0 python3 -B "$system/raw_kill_loop.py" 50
     REPAIR_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so python3 -B "$system/repair_test.py"
     TABLE_KILLS=200 python3 -B "$system/table_recovery_test.py" -k kills
     CONTROLLER_KILLS=200 build/release/tests/system/millrace_controller_kills_test

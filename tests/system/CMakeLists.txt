@@ -79,6 +79,7 @@ if(TARGET millrace_client_shared)
 endif()
 millrace_system_test(kill_loop kill_loop.py 3)
 millrace_system_test(raw_kill_loop raw_kill_loop.py 5)
+millrace_system_test(loops loops_test.py)
 millrace_test(controller_kills SOURCES controller_kills_test.cc
   USES server_process proto rpc_grpc rpc runtime_asio runtime LABELS system RUNS release)
 target_compile_definitions(millrace_controller_kills_test PRIVATE MR_MILLRACE="$<TARGET_FILE:millrace>")

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/event_loops.h"
+
+#include <sched.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <exception>
+#include <string>
+#include <utility>
+
+#include "cli/cgroups.h"
+#include "cli/node/with_network.h"
+#include "cli/server_settings.h"
+#include "common/loops/spreader.h"
+#include "common/runtime/asio/asio_network.h"
+#include "common/runtime/asio/asio_runtime.h"
+#include "common/telemetry/log.h"
+#include "common/tls/move.h"
+
+namespace millrace::cli {
+namespace {
+
+std::size_t usable_cores() {
+    cpu_set_t allowed;
+    // The call fails on a machine that has more cores than the set can hold.
+    const long cores =
+        ::sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : ::sysconf(_SC_NPROCESSORS_ONLN);
+    return std::min(static_cast<std::size_t>(std::max(cores, 1L)), cgroups::core_quota().value_or(SIZE_MAX));
+}
+
+std::size_t default_loops() {
+    // Leave one core for the threads that serve disks and RocksDB.
+    std::size_t count = usable_cores() - 1;
+    // Each loop takes three file descriptors, which must remain a small part of a low limit.
+    constexpr std::size_t kDescriptorsPerLoop = 128;
+    if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0)
+        count = std::min<std::size_t>(count, files.rlim_cur / kDescriptorsPerLoop);
+    return std::clamp<std::size_t>(count, 1, ServerSettings::kLoopsMax);
+}
+
+}  // namespace
+
+EventLoops::EventLoops() = default;
+EventLoops::~EventLoops() = default;
+
+Result<Runtime> EventLoops::start(const Runtime& runtime, const ServerSettings& settings) {
+    const std::size_t count = *settings.event_loops != 0 ? *settings.event_loops : default_loops();
+    if (count == 1) return runtime;
+    loops::SpreaderOptions options{
+        .others = {},
+        .main_connections = *settings.main_loop_connections,
+        .move = [](ByteStream& stream, const Executor& loop) { return tls::move_stream(stream, loop, move_socket); }};
+    try {
+        while (others_.size() + 1 < count) {
+            AsioRuntime& other = *others_.emplace_back(std::make_unique<AsioRuntime>());
+            other.start_thread("mr-loop-" + std::to_string(others_.size()));
+            options.others.push_back(other.executor());
+        }
+    } catch (const std::exception& error) {  // no more threads or file descriptors
+        others_.clear();
+        return Error{ErrorCode::kUnavailable, "cannot start " + std::to_string(count) + " event loops: " +
+                                                  error.what() + "; choose fewer with " + settings.event_loops.flag()};
+    }
+    spreader_ = std::make_unique<loops::Spreader>(runtime, std::move(options));
+    MR_LOG_INFO("the data port uses several event loops", {"loops", count});
+    return with_network(runtime, spreader_.get());
+}
+
+Task<void> EventLoops::close() {
+    if (spreader_) co_await spreader_->close();
+    others_.clear();
+}
+
+}  // namespace millrace::cli
