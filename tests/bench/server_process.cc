@@ -17,8 +17,8 @@ namespace millrace::bench {
 namespace {
 
 // Returns the fields of /proc/PID/stat from the third on. The command name before them may contain any character.
-std::vector<std::string> stat_fields(pid_t pid) {
-    std::ifstream file{"/proc/" + std::to_string(pid) + "/stat"};
+std::vector<std::string> stat_fields(pid_t pid, const std::string& thread = "") {
+    std::ifstream file{"/proc/" + std::to_string(pid) + thread + "/stat"};
     std::string text;
     std::getline(file, text);
     std::istringstream rest{text.substr(std::min(text.size(), text.rfind(')') + 1))};
@@ -30,6 +30,10 @@ std::vector<std::string> stat_fields(pid_t pid) {
 double number_of(const std::vector<std::string>& fields, std::size_t number_in_manual) {
     const std::size_t at = number_in_manual - 3;
     return at < fields.size() ? std::stod(fields[at]) : 0;
+}
+
+double cpu_seconds_in(const std::vector<std::string>& fields) {
+    return (number_of(fields, 14) + number_of(fields, 15)) / static_cast<double>(::sysconf(_SC_CLK_TCK));
 }
 
 }  // namespace
@@ -91,9 +95,10 @@ void ServerProcess::end(int signal) {
     checked(::waitpid(std::exchange(pid_, -1), nullptr, 0));
 }
 
-double ServerProcess::cpu_seconds() const {
-    const auto fields = stat_fields(pid_);
-    return (number_of(fields, 14) + number_of(fields, 15)) / static_cast<double>(::sysconf(_SC_CLK_TCK));
+double ServerProcess::cpu_seconds() const { return cpu_seconds_in(stat_fields(pid_)); }
+
+double ServerProcess::main_thread_cpu_seconds() const {
+    return cpu_seconds_in(stat_fields(pid_, "/task/" + std::to_string(pid_)));
 }
 
 std::uint64_t ServerProcess::resident_bytes() const {

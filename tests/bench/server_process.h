@@ -30,6 +30,8 @@ public:
     // The user and system time of all the server's threads so far. The resolution is the kernel's clock tick, usually
     // 10 ms.
     double cpu_seconds() const;
+    // The same for the first thread, which runs the main event loop.
+    double main_thread_cpu_seconds() const;
     std::uint64_t resident_bytes() const;
     // The bytes that the process has written to disk, as counted by the kernel.
     std::uint64_t written_bytes() const;

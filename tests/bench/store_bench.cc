@@ -14,11 +14,12 @@
 //     cost         at half the rate of blocks: CPU per event of 100 B and per MB of 1 KB, bytes written per byte sent
 //     idle         memory of a new store with 16 containers
 //     ready        from the start of the process to its ready line: new, and after kill -9 with a log to replay
+//     loops        --loops event loops against one: fan-out, 500 writers, cold reads beside writes, a lone event
 //
 //     millrace_store_bench MILLRACE DIRECTORY [--rounds N] [--seconds N] [--bulk-seconds N] [--log-mib N]
-//                          [--journal-mib N] [--shape PART_OF_A_NAME] [--json FILE] [SCENARIO...]
+//                          [--journal-mib N] [--loops N] [--shape PART_OF_A_NAME] [--json FILE] [SCENARIO...]
 //
-// --shape selects the variants of `rate` to run. --json appends one line per figure and round to FILE. `bulk` and
+// --shape selects the variants of `rate` and `loops`. --json appends one line per figure and round to FILE. `bulk` and
 // `cost` keep 8 GiB, and need 12 GiB plus the journal in DIRECTORY.
 #include <algorithm>
 #include <iterator>
@@ -50,6 +51,7 @@ std::optional<BenchOptions> parse(int argc, char** argv) {
                             : word == "--bulk-seconds" ? &options.bulk_seconds
                             : word == "--log-mib"      ? &options.log_mib
                             : word == "--journal-mib"  ? &options.journal_mib
+                            : word == "--loops"        ? &options.loops
                                                        : nullptr;
         if (number == nullptr || ++i == argc) return std::nullopt;
         *number = std::atoi(argv[i]);
@@ -67,7 +69,7 @@ int main(int argc, char** argv) {
     if (!options) {
         std::fprintf(stderr,
                      "usage: %s MILLRACE DIRECTORY [--rounds N] [--seconds N] [--bulk-seconds N] [--log-mib N] "
-                     "[--journal-mib N] [--shape PART_OF_A_NAME] [--json FILE] [SCENARIO...]\n",
+                     "[--journal-mib N] [--loops N] [--shape PART_OF_A_NAME] [--json FILE] [SCENARIO...]\n",
                      argv[0]);
         return 2;
     }
@@ -83,7 +85,8 @@ int main(int argc, char** argv) {
                                        {"fan_out", measure_fan_out},
                                        {"cost", measure_cost},
                                        {"idle", measure_idle},
-                                       {"ready", measure_ready}};
+                                       {"ready", measure_ready},
+                                       {"loops", measure_loops}};
     for (const std::string& name : options->scenarios) {
         if (std::none_of(std::begin(kScenarios), std::end(kScenarios),
                          [&](const Scenario& s) { return name == s.name; })) {

@@ -30,7 +30,8 @@ struct BenchOptions {
     // The journal's size limit. Beyond it the store throttles writers, so long-term storage must keep up with a bulk
     // load.
     int journal_mib = 2048;
-    std::string shape;  // selects the shapes of `rate` whose name contains this
+    int loops = 2;      // the number of event loops that the scenario `loops` compares with one
+    std::string shape;  // selects the shapes of `rate` and `loops` whose name contains this
     std::string json;   // the file to which figures are logged
     std::vector<std::string> scenarios;
 };
@@ -50,6 +51,7 @@ void measure_fan_out(StoreBench& bench);
 void measure_cost(StoreBench& bench);
 void measure_idle(StoreBench& bench);
 void measure_ready(StoreBench& bench);
+void measure_loops(StoreBench& bench);
 
 std::string bench_segment(std::size_t number);
 using Appenders = std::vector<std::unique_ptr<Appender>>;

@@ -26,8 +26,8 @@ std::size_t payload_bytes_without_data(const std::string& segment) {
 
 }  // namespace
 
-TailReader::TailReader(std::uint16_t port, std::string segment)
-    : socket_{connect_loopback(port)}, segment_{std::move(segment)} {
+TailReader::TailReader(std::uint16_t port, std::string segment, Data data)
+    : socket_{connect_loopback(port)}, segment_{std::move(segment)}, data_{data} {
     say_hello(socket_);
     ask();
 }
@@ -46,7 +46,12 @@ void TailReader::ask() {
 }
 
 void TailReader::receive(MutableByteView scratch) {
-    const ssize_t result = ::recv(socket_, scratch.data(), scratch.size(), MSG_DONTWAIT);
+    int flags = MSG_DONTWAIT;
+    if (data_ == Data::kDropped && header_.size() < wire::kFrameHeaderBytes)
+        scratch = scratch.first(wire::kFrameHeaderBytes - header_.size());
+    else if (data_ == Data::kDropped)
+        flags |= MSG_TRUNC;
+    const ssize_t result = ::recv(socket_, scratch.data(), scratch.size(), flags);
     if (result < 0 && errno == EAGAIN) return;
     auto got = static_cast<std::size_t>(checked(result));
     if (got == 0) {

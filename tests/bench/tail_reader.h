@@ -13,8 +13,12 @@ namespace millrace::bench {
 
 class TailReader {
 public:
+    // kDropped lets the kernel discard the data without a copy. The reader then leaves more of the machine to the
+    // server, as a reader on another machine does.
+    enum class Data { kCopied, kDropped };
+
     // Starts reading at the segment's head.
-    TailReader(std::uint16_t port, std::string segment);
+    TailReader(std::uint16_t port, std::string segment, Data data = Data::kCopied);
     TailReader(const TailReader&) = delete;
     TailReader& operator=(const TailReader&) = delete;
     ~TailReader();
@@ -30,6 +34,7 @@ private:
 
     const int socket_;
     const std::string segment_;
+    const Data data_;
     ByteBuffer out_;
     ByteBuffer header_;            // the reply's header so far
     std::size_t payload_due_ = 0;  // payload bytes of the current reply that have not arrived yet
