@@ -3,6 +3,7 @@
 
 import json
 import os
+import platform
 import subprocess
 import sys
 
@@ -10,11 +11,15 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from harness import MILLRACE, Server, run
 
 COMMAND_S = 1800
+STORE_BENCH = os.environ.get(
+    "STORE_BENCH",
+    os.path.join(os.path.dirname(os.path.abspath(MILLRACE)), "..", "tests", "bench", "millrace_store_bench"),
+)
 
 
-def measured(*arguments, controller=None):
+def measured(*arguments, controller=None, executable=MILLRACE):
     """Runs `millrace ... --output json` and returns its last JSON object."""
-    result = run(*arguments, "--output", "json", controller=controller, timeout=COMMAND_S)
+    result = run(*arguments, "--output", "json", controller=controller, timeout=COMMAND_S, executable=executable)
     if result.code != 0:
         raise SystemExit(f"millrace {' '.join(arguments)}: {result}")
     return json.loads(result.out.splitlines()[-1])
@@ -45,9 +50,9 @@ class BenchServer(Server):
 class NullServer:
     """A server that acknowledges writes and stores nothing. Every stream exists, with one segment."""
 
-    def __init__(self):
+    def __init__(self, *options):
         self.process = subprocess.Popen(
-            [MILLRACE, "bench", "null-server", "--controller-port", "0"], stdout=subprocess.PIPE, text=True
+            [MILLRACE, "bench", "null-server", "--controller-port", "0", *options], stdout=subprocess.PIPE, text=True
         )
         self.controller = self.process.stdout.readline().split("controller=")[1].split()[0]
 
@@ -62,3 +67,21 @@ class NullServer:
 
 def limits(directory):
     return measured("bench", "limits", "--dir", directory)
+
+
+def version(executable=MILLRACE):
+    return subprocess.run([executable, "version"], capture_output=True, text=True, check=True).stdout.splitlines()[0]
+
+
+def machine(directory):
+    with open("/proc/cpuinfo", encoding="utf-8") as file:
+        models = [line.split(":", 1)[1].strip() for line in file if line.startswith("model name")]
+    with open("/proc/meminfo", encoding="utf-8") as file:
+        memory_kib = int(file.readline().split()[1])
+    return {
+        "processors": os.cpu_count(),
+        "model": models[0] if models else platform.machine(),
+        "memory_gib": round(memory_kib / 1024**2, 1),
+        "kernel": platform.release(),
+        "limits": limits(directory),
+    }

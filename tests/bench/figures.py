@@ -22,6 +22,32 @@ def verdict(met):
     return {None: "", True: "met", False: "missed"}[met]
 
 
+def number(value):
+    if value and abs(value) < 1000:
+        return f"{value:.3g}"
+    return f"{value:,.0f}"
+
+
+def spread(values):
+    """The median, followed by the lowest and the highest value if there are several."""
+    if not values:
+        return ""
+    median = number(statistics.median(values))
+    return f"{median} ({number(min(values))} to {number(max(values))})" if len(values) > 1 else median
+
+
+def table(heads, rows):
+    """A Markdown table."""
+    return "\n".join(f"| {' | '.join(cells)} |" for cells in (heads, ["---"] * len(heads), *rows))
+
+
+def machine_text(machine):
+    return (
+        f"{machine['processors']} processors ({machine['model']}), {machine['memory_gib']} GiB, "
+        f"Linux {machine['kernel']}"
+    )
+
+
 class Figures:
     """Samples by scenario and name, printed as they come. With a `path`, each is also appended there as JSON."""
 

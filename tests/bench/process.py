@@ -14,6 +14,19 @@ def cpu_seconds(pid):
     return (int(fields[11]) + int(fields[12])) / TICKS_PER_SECOND
 
 
+def machine_cpu_seconds():
+    """The time that all processors have worked, for processes and for the kernel."""
+    with open("/proc/stat", encoding="utf-8") as file:
+        user, nice, system, _idle, _disk_wait, interrupts, soft_interrupts = map(int, file.readline().split()[1:8])
+    return (user + nice + system + interrupts + soft_interrupts) / TICKS_PER_SECOND
+
+
+def machine_written_bytes():
+    """The bytes that the kernel has sent to all disks. Data that only lies in the page cache does not count."""
+    with open("/proc/vmstat", encoding="utf-8") as file:
+        return int(dict(line.split() for line in file)["pgpgout"]) * 1024
+
+
 def status(pid):
     """Resident bytes, threads and open descriptors."""
     with open(f"/proc/{pid}/status", encoding="utf-8") as file:

@@ -220,7 +220,9 @@ def with_shell(redirections, *command):
     return ["sh", "-c", f'exec "$0" "$@" {redirections}', *command]
 
 
-def run(*arguments, controller=None, stdin=b"", timeout=PATIENCE_S, environment=None, redirections=""):
+def run(
+    *arguments, controller=None, stdin=b"", timeout=PATIENCE_S, environment=None, redirections="", executable=MILLRACE
+):
     """Runs millrace to its end. stdout is bytes, stderr is text."""
     env = dict(os.environ)
     env.pop("MILLRACE_CONTROLLER", None)
@@ -228,7 +230,7 @@ def run(*arguments, controller=None, stdin=b"", timeout=PATIENCE_S, environment=
         env["MILLRACE_CONTROLLER"] = controller
     env.update(environment or {})
     done = subprocess.run(
-        with_shell(redirections, MILLRACE, *arguments), input=stdin, capture_output=True, timeout=timeout, env=env
+        with_shell(redirections, executable, *arguments), input=stdin, capture_output=True, timeout=timeout, env=env
     )
     return Result(done.returncode, done.stdout, done.stderr.decode(errors="replace"))
 
