@@ -1,0 +1,232 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Compares two builds of millrace, or two sets of options, as standalone servers that take turns.
+
+Each load runs against a fresh server of one side and then of the other; the order changes with every round. The result
+is a Markdown table with the ratio new / old of each figure. Five rounds take three to four minutes.
+
+    compare_bench.py DIRECTORY older/millrace build/release/bin/millrace
+    compare_bench.py DIRECTORY millrace millrace --new-options='--containers 4' closed fan_out
+
+Both sides get the same clients: MILLRACE names the C++ client (default: this tree's build), and STORE_BENCH the raw
+client (default: millrace_store_bench of the same build).
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import shlex
+import statistics
+import subprocess
+import sys
+import tempfile
+
+from bench_server import MILLRACE, STORE_BENCH, Server, limits, measured, version
+from figures import Figures, number, read_samples, spread, table
+from process import cpu_seconds
+
+# Smaller differences do not count as a change.
+TOLERANCE = 0.03
+ROUNDS_MIN = 3
+HIGHER, LOWER = 1, -1
+
+# Each load has figures, and each figure is better in one direction.
+FIGURES = {
+    "rate": {"MB/s": HIGHER, "server CPU, ms per MB": LOWER},
+    "lone": {"p50, us": LOWER, "p99, us": LOWER, "server CPU, us per event": LOWER},
+    "closed": {"thousand events/s": HIGHER, "p99, us": LOWER, "server CPU, us per event": LOWER},
+    "bulk": {
+        "MB/s written": HIGHER,
+        "server CPU, ms per MB written": LOWER,
+        "MB/s read": HIGHER,
+        "server CPU, ms per MB read": LOWER,
+    },
+    "fan_out": {
+        "MB/s to 1 reader": HIGHER,
+        "server CPU with 1 reader, ms per MB": LOWER,
+        "MB/s to 100 readers": HIGHER,
+        "server CPU with 100 readers, ms per MB": LOWER,
+    },
+}
+# The names that millrace_store_bench gives these figures, in the same order.
+RAW_FIGURES = {
+    "closed": ("thousand e/s", "append p99, us", "us of server CPU per event"),
+    "fan_out": (
+        "fan-out MB/s, 1 reader",
+        "ms of server CPU per MB sent, 1 reader",
+        "fan-out MB/s, 100 readers",
+        "ms of server CPU per MB sent, 100 readers",
+    ),
+}
+CLIENT_LOADS = ("rate", "lone", "bulk")
+
+
+class ClientLoads:
+    """The loads of the C++ client, against a fresh server. Each returns its values in the order of FIGURES."""
+
+    def __init__(self, server, scale=1, client=MILLRACE, login=()):
+        self.server, self.scale, self.client, self.login = server, scale, client, login
+        self.ask("scope", "create", "bench")
+
+    def ask(self, *arguments):
+        return measured(*arguments, *self.login, controller=self.server.controller, executable=self.client)
+
+    def bench(self, *arguments):
+        """Returns the report of `millrace bench`, and the server's CPU seconds."""
+        before = cpu_seconds(self.server.process.pid)
+        report = self.ask("bench", *arguments)
+        return report, cpu_seconds(self.server.process.pid) - before
+
+    def throughput(self, *arguments):
+        report, cpu = self.bench(*arguments)
+        rate = report["bytes_per_second"] / 1e6
+        return rate, cpu * 1e3 / (rate * report["seconds"])
+
+    def events(self, count):
+        return "--events", str(max(1, int(count * self.scale)))
+
+    def rate(self):
+        self.ask("stream", "create", "bench/rate")
+        return self.throughput("write", "bench/rate", *self.events(2_000_000))
+
+    def lone(self):
+        self.ask("stream", "create", "bench/lone")
+        report, cpu = self.bench("latency", "bench/lone", *self.events(3_000))
+        return report["latency_us"]["p50"], report["latency_us"]["p99"], cpu * 1e6 / report["events"]
+
+    def bulk(self):
+        self.ask("stream", "create", "bench/bulk", "--segments", "16")
+        written = self.throughput("write", "bench/bulk", "--size", "10000", *self.events(30_000))
+        return *written, *self.throughput("read", "bench/bulk")
+
+
+class Side:
+    def __init__(self, executable, options, arguments):
+        self.executable = os.path.abspath(executable)
+        self.options = shlex.split(options)
+        self.scale = arguments.scale
+        self.client = self.executable if arguments.own_clients else MILLRACE
+
+    def __str__(self):
+        return shlex.join([self.executable, *self.options]) + f" ({version(self.executable)})"
+
+    def measure(self, load, parent, machine_limits):
+        # The previous turn may have left data to write or to delete.
+        os.sync()
+        with tempfile.TemporaryDirectory(dir=parent, prefix="compare-") as directory:
+            if load not in CLIENT_LOADS:
+                return self.raw(load, directory, machine_limits)
+            server = Server(os.path.join(directory, "data"), *self.options)
+            server.executable = self.executable
+            with contextlib.closing(server.start()):
+                return getattr(ClientLoads(server, self.scale, self.client), load)()
+
+    def raw(self, load, directory, machine_limits):
+        """Runs millrace_store_bench, which starts its own servers, with a script in the place of `millrace`.
+
+        The script starts this side's standalone server. It also saves measuring the machine again in every turn.
+        """
+        script, samples = os.path.join(directory, "millrace"), os.path.join(directory, "samples.jsonl")
+        executable, options = shlex.quote(self.executable), shlex.join(self.options)
+        with open(script, "w", encoding="utf-8") as file:
+            file.write(f"""#!/bin/sh
+case "$1 $2" in
+"segmentstore --standalone") shift 2; exec {executable} standalone --controller-port 0 "$@" {options} ;;
+"bench limits") echo {shlex.quote(json.dumps(machine_limits))} ;;
+*) exec {executable} "$@" ;;
+esac
+""")
+        os.chmod(script, 0o700)
+        seconds = str(max(1, round(self.scale)))
+        command = [STORE_BENCH, script, directory, "--rounds", "1", "--seconds", seconds, "--json", samples, load]
+        # With Redis on the path, the program would spend time on measuring it too.
+        done = subprocess.run(command, env={**os.environ, "PATH": directory}, capture_output=True, text=True)
+        if done.returncode != 0:
+            with open(os.path.join(directory, "store.log"), errors="replace") as log:
+                raise SystemExit(f"{load} failed with {self}:\n{done.stderr}{log.read()[-2000:]}")
+        values = {sample["figure"]: sample["value"] for sample in read_samples(samples)}
+        return [values[name] for name in RAW_FIGURES[load]]
+
+
+def change(ratios, direction):
+    """Says how the new side differs. A change is certain only if there are several rounds and all show it."""
+    if not ratios:
+        return "too short to measure"
+    gains = [(ratio - 1) * direction for ratio in ratios]
+    median = statistics.median(gains)
+    if abs(median) <= TOLERANCE:
+        return "same"
+    word = "better" if median > 0 else "WORSE"
+    certain = len(gains) >= ROUNDS_MIN and all(gain * median > 0 for gain in gains)
+    return word if certain else f"unclear, perhaps {word.lower()}"
+
+
+def rows_of(load, rounds):
+    """`rounds` holds a pair for each round: the values of the old and of the new side."""
+    for column, (figure, direction) in enumerate(FIGURES[load].items()):
+        old, new = ([pair[side][column] for pair in rounds] for side in (0, 1))
+        ratios = [after / before for before, after in zip(old, new, strict=True) if before and after]
+        medians = (number(statistics.median(values)) for values in (old, new))
+        yield [load, figure, *medians, spread(ratios), change(ratios, direction)]
+
+
+def parse():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("directory", metavar="DIRECTORY", help="on the disk to measure")
+    parser.add_argument("old", metavar="OLD", help="an executable")
+    parser.add_argument("new", metavar="NEW", help="an executable, which may be the same")
+    parser.add_argument(
+        "loads",
+        nargs="*",
+        metavar="LOAD",
+        help="rate: one writer, 100 B; lone: one event at a time; closed: 500 writers with one event each; "
+        "bulk: 10 KB to 16 segments, then read them; fan_out: readers at the tail; default: all",
+    )
+    for side in ("old", "new"):
+        parser.add_argument(f"--{side}-options", default="", metavar="OPTIONS", help=f"for the {side} server only")
+    parser.add_argument("--own-clients", action="store_true", help="use each side's own C++ client")
+    parser.add_argument("--rounds", type=int, default=5, help="default: 5")
+    parser.add_argument("--scale", type=float, default=1, help="multiplies the length of each load; default: 1")
+    parser.add_argument("--json", metavar="FILE", help="append each round's values to this file")
+    arguments = parser.parse_intermixed_args()
+    arguments.loads = arguments.loads or list(FIGURES)
+    if unknown := set(arguments.loads) - set(FIGURES):
+        parser.error(f"no load '{unknown.pop()}'; there are {', '.join(FIGURES)}")
+    if arguments.rounds < 1 or arguments.scale <= 0:
+        parser.error("--rounds and --scale must be above 0")
+    if not os.path.isdir(arguments.directory):
+        parser.error(f"'{arguments.directory}' is not a directory")
+    raw = [STORE_BENCH] if set(arguments.loads) & set(RAW_FIGURES) else []
+    for program in (arguments.old, arguments.new, MILLRACE, *raw):
+        if not os.path.isfile(program) or not os.access(program, os.X_OK):
+            parser.error(f"there is no program {os.path.normpath(program)}")
+    return arguments
+
+
+def main():
+    arguments = parse()
+    sides = {
+        "old": Side(arguments.old, arguments.old_options, arguments),
+        "new": Side(arguments.new, arguments.new_options, arguments),
+    }
+    machine_limits = limits(arguments.directory) if "fan_out" in arguments.loads else {}
+    figures = Figures(arguments.json)
+    rounds = {load: [] for load in arguments.loads}
+    for index in range(arguments.rounds):
+        print(f"round {index + 1}", flush=True)
+        for load, pairs in rounds.items():
+            values = {}
+            for name in ("new", "old") if index % 2 else ("old", "new"):
+                values[name] = sides[name].measure(load, arguments.directory, machine_limits)
+                for figure, value in zip(FIGURES[load], values[name], strict=True):
+                    figures.add(name, f"{load}: {figure}", value)
+            pairs.append((values["old"], values["new"]))
+    print(f"\nold: {sides['old']}\nnew: {sides['new']}\n")
+    rows = [row for load, pairs in rounds.items() for row in rows_of(load, pairs)]
+    print(table(["load", "figure", "old", "new", "new / old", "change"], rows))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
