@@ -7,12 +7,13 @@ Runs the benchmarks one after the other, and writes these files into OUT_DIRECTO
     figures.md      scenario, figure, median, spread, target, whether it is met
     figures.json    the same for programs, with the machine and the version
     samples.jsonl   every round's value, as it came
+    peers.md        Millrace beside Pravega and Kafka (B16); peers.json has the same for programs
     *.svg           plots, where gnuplot is installed
     NAME.log        what each program printed
 
 SCENARIO is a name such as B1; the default is all of them. --quick runs tiny versions that test the report itself, and
 their figures mean nothing. The benchmarks need 30 GB of disk (8 with --quick) below OUT_DIRECTORY or --work, and remove
-their data at the end. A whole run takes about forty minutes on a quiet machine. Run it through report.sh, which builds
+their data at the end. A whole run takes about fifty minutes on a quiet machine. Run it through report.sh, which builds
 first, or set MILLRACE to an executable in a build directory.
 """
 
@@ -20,19 +21,18 @@ import argparse
 import datetime
 import json
 import os
-import platform
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
 
-from bench_server import MILLRACE, limits
+from bench_server import MILLRACE, STORE_BENCH, machine, version
+import peers_bench
 import plots
-from figures import read_samples, summed_up, verdict
+from figures import machine_text, number, read_samples, summed_up, verdict
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-STORE_BENCH = os.path.join(os.path.dirname(os.path.abspath(MILLRACE)), "..", "tests", "bench", "millrace_store_bench")
 GIGABYTE = 10**9
 DISK_BYTES = 30 * GIGABYTE
 QUICK_DISK_BYTES = 8 * GIGABYTE
@@ -51,8 +51,10 @@ class Part:
         self.rounds = rounds
         self.needs = needs
 
-    def missing(self):
-        return [tool for tool in self.needs if not shutil.which(tool)]
+    def obstacle(self):
+        """Returns why the part cannot run on this machine, or None."""
+        missing = [tool for tool in self.needs if not shutil.which(tool)]
+        return f"{' and '.join(missing)} are not installed" if missing else None
 
     def command(self, directory, samples, rounds, quick):
         command = (
@@ -62,6 +64,16 @@ class Part:
         )
         command += [directory, "--json", samples, *(self.quick if quick else self.whole)]
         return command + (["--rounds", str(rounds)] if self.rounds else [])
+
+
+class Peers(Part):
+    """Also writes a page of its own, beside the samples."""
+
+    def obstacle(self):
+        return peers_bench.obstacle()
+
+    def command(self, directory, samples, rounds, quick):
+        return [*super().command(directory, samples, rounds, quick), "--out", os.path.dirname(samples)]
 
 
 def store(name, scenario, whole=(), quick=()):
@@ -105,6 +117,7 @@ PARTS = [
     store("ready", "B12", whole=("--log-mib", "1024"), quick=("--log-mib", "64")),
     store("cost", "B13", whole=("--bulk-seconds", "30")),
     client("cost", "B13", quick=("--events", "500000", "--cost-seconds", "1")),
+    Peers("peers", ["B16"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
 ]
 SCENARIOS = sorted({scenario for part in PARTS for scenario in part.scenarios}, key=lambda name: int(name[1:]))
 
@@ -152,8 +165,8 @@ def parse():
 
 def run_part(part, arguments, directory, samples):
     """Runs the part. Returns the reason why it produced no figures, or None."""
-    if missing := part.missing():
-        return f"{part.name}: left out, because {' and '.join(missing)} are not installed"
+    if reason := part.obstacle():
+        return f"{part.name}: left out, because {reason}"
     begin = time.monotonic()
     sampled = os.path.getsize(samples)
     print(f"{part.name} ...", end="", flush=True)
@@ -177,26 +190,6 @@ def run_part(part, arguments, directory, samples):
     return None
 
 
-def machine(directory):
-    with open("/proc/cpuinfo", encoding="utf-8") as file:
-        models = [line.split(":", 1)[1].strip() for line in file if line.startswith("model name")]
-    with open("/proc/meminfo", encoding="utf-8") as file:
-        memory_kib = int(file.readline().split()[1])
-    return {
-        "processors": os.cpu_count(),
-        "model": models[0] if models else platform.machine(),
-        "memory_gib": round(memory_kib / 1024**2, 1),
-        "kernel": platform.release(),
-        "limits": limits(directory),
-    }
-
-
-def number(value):
-    if value and abs(value) < 1000:
-        return f"{value:.3g}"
-    return f"{value:,.0f}"
-
-
 def target_text(target):
     return next((f"{bound.replace('_', ' ')} {value:g}" for bound, value in target.items()), "")
 
@@ -204,9 +197,7 @@ def target_text(target):
 def markdown(report):
     where = report["machine"]
     lines = [
-        f"{report['version']}, {report['date']}: {where['processors']} processors ({where['model']}), "
-        f"{where['memory_gib']} GiB, "
-        f"Linux {where['kernel']}; {report['rounds']} rounds."
+        f"{report['version']}, {report['date']}: {machine_text(where)}; {report['rounds']} rounds."
         + (" A quick run: its figures say nothing." if report["quick"] else ""),
         "",
         "| scenario | figure | median | spread | target | |",
@@ -238,11 +229,8 @@ def main():
         open(samples, "w", encoding="utf-8"),
         tempfile.TemporaryDirectory(dir=arguments.work, prefix="report-") as directory,
     ):
-        version = subprocess.run([MILLRACE, "version"], capture_output=True, text=True, check=True).stdout.splitlines()[
-            0
-        ]
         report = {
-            "version": version,
+            "version": version(),
             "date": datetime.date.today().isoformat(),
             "quick": arguments.quick,
             "rounds": arguments.rounds,

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests how the report and the soak test evaluate their measurements."""
+"""Tests how the report, the comparisons and the soak test evaluate their measurements."""
 
 import json
 import os
 import tempfile
 import unittest
 
+import compare_bench
+import peers_page
 import plots
 import report
 import soak
@@ -85,6 +87,87 @@ class ReportTest(unittest.TestCase):
             self.assertEqual(
                 sorted(os.listdir(directory)), ["connections.svg", "rates.svg", "targets.svg"] if drawn else []
             )
+
+
+class PeersTest(unittest.TestCase):
+    @staticmethod
+    def report(*rounds):
+        """Each round maps a load and a system to the figures that differ from 1."""
+        ones = dict.fromkeys([*peers_page.DETAILS, "events_per_second", "client_cores", "server_cores"], 1)
+        limits = {"direct_write_mb_s": 100, "fdatasync_4k_p50_us": 100}
+        return {
+            "version": "millrace 0",
+            "options": "",
+            "date": "today",
+            "seconds": 1,
+            "machine": {"processors": 2, "model": "m", "memory_gib": 1, "kernel": "k", "limits": limits},
+            "resident_bytes": {"after the start": {"Millrace": 30e6, "Pravega": 800e6}},
+            "rounds": [
+                [{**ones, "load": load, "system": system, **figures} for (load, system), figures in samples.items()]
+                for samples in rounds
+            ],
+        }
+
+    @staticmethod
+    def rates(load, ours, pravega, null, **our_figures):
+        return {
+            (load, "Millrace"): {"events_per_second": ours, **our_figures},
+            (load, "Pravega"): {"events_per_second": pravega},
+            (load, "null server"): {"events_per_second": null},
+        }
+
+    def bound(self, samples):
+        return peers_page.results_of(self.report(samples))[0].bound()
+
+    def test_ratios_come_from_within_each_round(self):
+        rounds = [self.rates("java-1", ours, pravega, 100) for ours, pravega in ((10, 5), (20, 20), (30, 10))]
+        page = peers_page.markdown(self.report(*rounds))
+        self.assertIn("| 1 segment, Java client | 2 (1 to 3) |  |  |\n", page)
+        self.assertIn("fewer than 5 rounds", page)
+        self.assertIn("Other work used 100% of the processors", page)
+
+    def test_the_bound_follows_from_the_null_server_and_the_disk(self):
+        self.assertEqual(self.bound(self.rates("java-1", 80, 40, 100)), "client")
+        self.assertEqual(self.bound(self.rates("java-1", 50, 40, 100, disk_mb_per_second=90)), "disk")
+        self.assertEqual(self.bound(self.rates("java-1", 50, 40, 100, disk_mb_per_second=40)), "server")
+
+    def test_a_lone_event_is_compared_by_its_latency(self):
+        latencies = {"Millrace": 0.25, "Pravega": 1.0, "null server": 0.1}
+        samples = {("cpp-lone", system): {"p50_ms": value} for system, value in latencies.items()}
+        self.assertEqual(peers_page.results_of(self.report(samples))[0].speedups("Millrace", "Pravega"), [4])
+        self.assertEqual(self.bound(samples), "client and disk")
+
+    def test_the_cpp_client_is_compared_with_kafkas_java_client(self):
+        kafka = {("java-100", "Kafka, default"): {"events_per_second": 20}}
+        samples = {**self.rates("java-100", 10, 5, 10), **self.rates("cpp-100", 40, 10, 100), **kafka}
+        page = peers_page.markdown(self.report(samples))
+        self.assertIn("| 100 segments, Java client | 2 |  | 0.5 |\n| 100 segments, C++ client | 4 |  | 2 |\n", page)
+
+    def test_the_target_applies_where_the_server_is_the_bound(self):
+        figures = Figures()
+        samples = {**self.rates("java-1", 80, 40, 100), **self.rates("cpp-1", 80, 40, 1000)}
+        peers_page.add_figures(self.report(samples), figures)
+        name = "speed relative to Pravega; 1 segment, {} client"
+        self.assertEqual(figures.targets["B16", name.format("Java")], {})
+        self.assertEqual(figures.targets["B16", name.format("C++")], {"at_least": 3})
+
+
+class CompareTest(unittest.TestCase):
+    def test_less_throughput_and_more_cpu_are_both_worse(self):
+        rounds = [((100, 2), (80, 3)), ((200, 2), (180, 4)), ((150, 2), (130, 3.5))]
+        self.assertEqual(
+            list(compare_bench.rows_of("rate", rounds)),
+            [
+                ["rate", "MB/s", "150", "130", "0.867 (0.8 to 0.9)", "WORSE"],
+                ["rate", "server CPU, ms per MB", "2", "3.5", "1.75 (1.5 to 2)", "WORSE"],
+            ],
+        )
+
+    def test_a_change_is_certain_only_if_every_round_shows_it(self):
+        self.assertEqual(compare_bench.change([1.2, 1.1, 1.3], compare_bench.HIGHER), "better")
+        self.assertEqual(compare_bench.change([1.2, 0.9, 1.3], compare_bench.LOWER), "unclear, perhaps worse")
+        self.assertEqual(compare_bench.change([0.9, 0.98, 1.1], compare_bench.HIGHER), "same")
+        self.assertEqual(compare_bench.change([1.2], compare_bench.HIGHER), "unclear, perhaps better")
 
 
 class SoakTest(unittest.TestCase):
