@@ -120,6 +120,8 @@ void Container::give_back() {
     table_.forget_cached();
     cache_.forget_reads(options_.id);
     mover_.leave_pace();
+    // The gauges outlive the container, and another node may serve it next.
+    for (telemetry::Gauge* gauge : {&metrics_.segments, &metrics_.full, &metrics_.untiered_bytes}) gauge->set(0);
     if (std::exchange(troubled_, false)) credits_.change_troubled(false);
 }
 
