@@ -378,6 +378,7 @@ void SegmentStoreImpl::housekeeping() {
         short_since_.reset();
     else if (!short_since_)
         short_since_ = runtime_.clock.now();
+    metrics_.log_full.set(short_since_ ? 1 : 0);
     metrics_.count(connections_);
     metrics_.cache_bytes.set(static_cast<double>(cache_.bytes()));
     metrics_.admitted_bytes.set(static_cast<double>(credits_.taken()));

@@ -29,6 +29,8 @@ struct ServerMetrics {
     telemetry::Gauge& containers_halted;
     telemetry::Gauge& admitted_bytes;
     telemetry::Gauge& admitted_bytes_max;
+    telemetry::Gauge& log_full =
+        telemetry::gauge("millrace_segmentstore_log_full_state", "1 while appends wait because the log has no room");
     telemetry::ErrorCounters errors{"millrace_segmentstore_errors_total",
                                     "Errors that closed a connection or stopped the store, by error code"};
 

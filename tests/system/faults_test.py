@@ -382,6 +382,8 @@ class FileSystemTest(FaultTest):
             ),
             "health says that the disk is full",
         )
+        full = re.compile(r"^millrace_segmentstore_(log|container)_full_state\S* 1$", re.MULTILINE)
+        wait_for(lambda: full.search(store.get("/metrics")[1]), "a metric to say so too", pause_s=0.2)
         # The store still serves existing data.
         acknowledged = 1
         while connection.readable():
