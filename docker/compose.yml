@@ -20,7 +20,7 @@ x-server: &server
   # Docker would ask outside name servers for the name of a stopped service. They may be slow, or know another "node1".
   dns: 127.0.0.1
   dns_search: .
-  logging:
+  logging: &logging
     driver: json-file
     options: {max-size: 10m, max-file: "3"}
 
@@ -53,6 +53,17 @@ x-node-settings: &node-settings
   MILLRACE_SECURITY: ${CLUSTER_SECURITY:-on}
   # The first node to start makes the secrets for all.
   MILLRACE_SECRETS_DIR: /secrets
+
+x-monitoring: &monitoring
+  profiles: [monitoring]
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  restart: unless-stopped
+  dns: 127.0.0.1
+  dns_search: .
+  logging: *logging
+  depends_on:
+    monitoring-setup: {condition: service_completed_successfully}
 
 services:
   zookeeper:
@@ -141,6 +152,56 @@ services:
       MILLRACE_SECRETS_DIR: /secrets
     volumes: ["secrets:/secrets"]
 
+  # Prometheus and Grafana: docker compose -f docker/compose.yml --profile monitoring up -d
+  monitoring-setup:
+    <<: *image
+    profiles: [monitoring]
+    # The files of a clone may be readable for their owner only, and the users file must keep its owner.
+    user: "0:0"
+    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
+    network_mode: none
+    command:
+      - bash
+      - /monitoring/setup.sh
+      - /prometheus-config
+      - /grafana-config
+      - node1:${NODE1_HTTP_PORT:-10080}
+      - node2:${NODE2_HTTP_PORT:-10081}
+      - node3:${NODE3_HTTP_PORT:-10082}
+    environment:
+      MILLRACE_SECURITY: ${CLUSTER_SECURITY:-on}
+      MILLRACE_SECRETS_DIR: /secrets
+    volumes:
+      - ./monitoring:/monitoring:ro
+      - secrets:/secrets
+      - prometheus-config:/prometheus-config
+      - grafana-config:/grafana-config
+    depends_on:
+      node1: {condition: service_healthy}
+
+  prometheus:
+    <<: *monitoring
+    image: prom/prometheus:v3.5.0
+    command: [--config.file=/prometheus-config/prometheus.yml, --storage.tsdb.path=/prometheus]
+    # Prometheus asks for no password, and Grafana's login has no TLS here. So both ignore CLUSTER_BIND.
+    ports: ["127.0.0.1:${PROMETHEUS_PORT:-9099}:9090"]
+    volumes: ["prometheus-config:/prometheus-config:ro", "prometheus:/prometheus"]
+
+  grafana:
+    <<: *monitoring
+    image: grafana/grafana:12.3.1
+    environment:
+      GF_SECURITY_ADMIN_PASSWORD__FILE: /grafana-config/admin.password
+      GF_PATHS_PROVISIONING: /grafana-config/provisioning
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /grafana-config/dashboards/millrace.json
+      # Grafana needs nothing from the internet.
+      GF_ANALYTICS_REPORTING_ENABLED: "false"
+      GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
+      GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"
+      GF_PLUGINS_PREINSTALL_DISABLED: "true"
+    ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
+    volumes: ["grafana-config:/grafana-config:ro", "grafana:/var/lib/grafana"]
+
 volumes:
   zookeeper:
   node1:
@@ -148,3 +209,7 @@ volumes:
   node3:
   storage:
   secrets:
+  prometheus:
+  prometheus-config:
+  grafana:
+  grafana-config:

@@ -12,6 +12,7 @@ import unittest
 from pathlib import Path
 
 from harness import MILLRACE, PATIENCE_S, Result, SystemTest, reserve_port, wait_for
+from monitoring import HAS_PROMETHEUS, Prometheus
 from nodes import ensemble_for, needs_apache_bookies, needs_zookeeper
 from secure import only_long, write_private
 from storage_servers import KEYS, S3Server, isolate_from_aws
@@ -37,14 +38,18 @@ class LocalComposeTest(SystemTest):
     def process(self, name, command):
         """Popen's arguments for a command inside a service. It sees only the volumes that the service mounts."""
         service = self.services[name]
-        mounts = {inside: self.path(volume) for volume, inside in (each.split(":") for each in service["volumes"])}
+        volumes = (each.split(":")[:2] for each in service["volumes"])
+        mounts = {inside: str(DOCKER / name) if "/" in name else self.path(name) for name, inside in volumes}
         for directory in mounts.values():
             os.makedirs(directory, mode=0o700, exist_ok=True)
 
         def local(text):
             # YAML 1.1 reads on and off as truth values. Compose substitutes after parsing, so it keeps the words.
             text = {"True": "on", "False": "off"}.get(str(text), str(text))
-            text = re.sub(r"(?<![\w/])/(data|storage|secrets)\b", lambda m: mounts[m[0]], text)
+            text = re.sub(
+                r"(?<![\w/])/(data|storage|secrets|monitoring|prometheus|grafana)[\w-]*", lambda m: mounts[m[0]], text
+            )
+            text = re.sub(r"^node\d:", "127.0.0.1:", text)
             return text.replace("zookeeper:2181", self.ensemble.zookeeper_at)
 
         environment = {key: local(value) for key, value in service["environment"].items()}
@@ -57,7 +62,8 @@ class LocalComposeTest(SystemTest):
         for kind in ("CONTROLLER", "SEGMENTSTORE", "HTTP"):
             variables |= {f"{node.upper()}_{kind}_PORT": str(reserve_port()) for node in NODES}
         self.services = self.load(("compose.yml", *files), {"CLUSTER_SESSION_SECONDS": "4", **variables})
-        self.assertEqual({name for name, service in self.services.items() if "ports" in service}, set(NODES))
+        published = {name for name, service in self.services.items() if "ports" in service}
+        self.assertEqual(published, {*NODES, "prometheus", "grafana"})
         self.ensemble = ensemble_for(log, self.directory)
         self.addCleanup(self.ensemble.close)
         self.ensemble.start()
@@ -94,21 +100,52 @@ class LocalComposeTest(SystemTest):
     def without_credentials(self):
         return self.execute("cli", "millrace", "scope", "list", "--timeout", "2")
 
+    def start_monitoring(self):
+        """Runs the setup twice, as two `up` commands do. Returns Prometheus, or None if it is not installed."""
+        grafana = self.process("grafana", ())["env"]
+        passwords = set()
+        for _ in range(2):
+            self.done(self.execute("monitoring-setup", *self.services["monitoring-setup"]["command"]))
+            passwords.add(Path(grafana["GF_SECURITY_ADMIN_PASSWORD__FILE"]).read_text().strip())
+        self.assertEqual([len(password) for password in passwords], [24])
+        provider = Path(grafana["GF_PATHS_PROVISIONING"], "dashboards/millrace.yml").read_text()
+        (dashboards,) = self.process("grafana", re.findall(r"path: (.*)", provider))["args"]
+        self.assertEqual(list(Path(dashboards).iterdir()), [Path(grafana["GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH"])])
+        if not HAS_PROMETHEUS:
+            return None
+        settings = Path(self.path("prometheus-config/prometheus.yml"))
+        settings.write_text(settings.read_text().replace("scrape_interval: 15s", "scrape_interval: 2s"))
+        return Prometheus(self, *self.process("prometheus", self.services["prometheus"]["command"])["args"])
+
     def survive_a_kill(self):
+        prometheus = self.start_monitoring()
         patient = ("--timeout", "100")
         self.done(self.cli("scope", "create", "a", *patient))
         self.done(self.cli("stream", "create", "a/b", "--segments", "16", *patient))
         lines = [b"%d\n" % number for number in range(1000)]
         self.done(self.cli("write", "a/b", "--key-field", "1", *patient, stdin=b"".join(lines)))
+        if prometheus:
+            prometheus.wait_for_targets(3)
+            self.assertTrue(prometheus.get("rules")["groups"])
         self.processes["node1"].kill()
         self.processes["node1"].wait()
         self.assertFalse(self.is_healthy("node1"))
         self.assertCountEqual(self.done(self.cli("read", "a/b", *patient)).out.splitlines(keepends=True), lines)
+        if prometheus:
+            wait_for(lambda: prometheus.query("up == 0"), "Prometheus to miss the node", pause_s=0.3)
+
+    def test_monitoring_stays_on_loopback(self):
+        services = self.load(["compose.yml"], {"CLUSTER_BIND": "0.0.0.0"})
+        for name in ("prometheus", "grafana"):
+            self.assertEqual([port.split(":")[0] for port in services[name]["ports"]], ["127.0.0.1"])
 
     def test_tls_and_users_are_on(self):
         self.up()
         self.survive_a_kill()
         self.refused(self.without_credentials(), 1)
+        scraper = write_private(self.path("scraper"), Path(self.path("prometheus-config/password")).read_text())
+        as_scraper = ("--tls-ca", "/secrets/ca.pem", "--user", "compose-prometheus", "--password-file", scraper)
+        self.refused(self.execute("cli", "millrace", "read", "a/b", *as_scraper), 1, "READ")
         password = self.done(self.cli("user", "add", "shop", "--write", "a", "--generate")).out.decode()
         login = ("--user", "shop", "--password-file", write_private(self.path("shop.password"), password))
         as_shop = ("millrace", "stream", "describe", "a/b", "--tls-ca", "/secrets/ca.pem", *login)
