@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Runs and checks ZooKeeper and the bookies in the containers of the Compose files. The image calls this file apache-service.
+# Runs and checks ZooKeeper and the bookies in the containers of Compose and Kubernetes. The image calls this file
+# apache-service.
 set -euo pipefail
 
 home=/opt/bookkeeper
@@ -25,6 +26,17 @@ zookeeper)
     write_settings zookeeper.cfg "clientPort=$zookeeper_port" 4lw.commands.whitelist=srvr,dump
     exec "${java[@]}" org.apache.zookeeper.server.ZooKeeperServerMain /tmp/zookeeper.cfg
     ;;
+zookeeper-member)
+    # One server of an ensemble. The arguments are its number, from 1, and the hosts of all servers.
+    mkdir -p zookeeper
+    echo "${2:?the number of this server is missing}" >zookeeper/myid
+    servers=()
+    for host in "${@:3}"; do servers+=("server.$((${#servers[@]} + 1))=$host:2888:3888"); done
+    # A restarted pod has a new address, which its name may not show yet. So listen on all addresses, and cache names briefly.
+    write_settings zookeeper.cfg "clientPort=$zookeeper_port" 4lw.commands.whitelist=srvr initLimit=30 syncLimit=5 \
+        quorumListenOnAllIPs=true "${servers[@]}"
+    exec "${java[@]}" -Dsun.net.inetaddr.ttl=2 org.apache.zookeeper.server.quorum.QuorumPeerMain /tmp/zookeeper.cfg
+    ;;
 bookie)
     # The host name is the bookie's identity, because a container's address changes.
     write_settings bookie.conf "metadataServiceUri=zk+hierarchical://$zookeeper_host:$zookeeper_port/ledgers" \
@@ -37,6 +49,8 @@ bookie)
     exec "${java[@]}" org.apache.bookkeeper.server.Main --conf /tmp/bookie.conf
     ;;
 check-zookeeper)
+    # In an ensemble, the shared name may lead to another server.
+    zookeeper_host=127.0.0.1
     [[ $(ask_zookeeper srvr) == *"Mode: "* ]]
     ;;
 check-bookie)
@@ -45,7 +59,7 @@ check-bookie)
     [[ $(ask_zookeeper dump) == *"/ledgers/available/$HOSTNAME:$bookie_port"* ]]
     ;;
 *)
-    echo "Usage: apache-service zookeeper | bookie | check-zookeeper | check-bookie" >&2
+    echo "Usage: apache-service zookeeper | zookeeper-member NUMBER HOST... | bookie | check-zookeeper | check-bookie" >&2
     exit 2
     ;;
 esac
