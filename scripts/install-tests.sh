@@ -3,7 +3,8 @@
 #
 # Installs what testing Millrace needs beyond building it: Java and Maven, Pravega's Python client, ZooKeeper (the
 # package starts no server), rsync for commands of the pages, the shells that complete commands, the linters, and two S3
-# servers: moto, and Swift's library, which starts no server either. Tests of partitions need ip and nft.
+# servers: moto, and Swift's library, which starts no server either. Tests of partitions need ip and nft. The files in docker/
+# are checked with Prometheus, kubernetes-validate and kustomize.
 # Runs as root or with sudo; does nothing when everything is there.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
@@ -39,6 +40,35 @@ if [[ $("$root/build/moto/bin/pip" freeze 2>/dev/null) != *"$moto"* ]]; then
     /usr/bin/python3 -m venv "$root/build/moto"
     # moto[server] would add the libraries of a hundred other services.
     "$root/build/moto/bin/pip" install --quiet "${moto/==/[s3]==}" 'flask==3.*' 'flask-cors==6.*'
+fi
+
+# Installing Debian's package would start a server, so only unpack it. Debian 13 has promtool in a package of its own.
+if [[ ! -x $root/build/prometheus/usr/bin/promtool ]]; then
+    say "prometheus: unpacking into build/prometheus"
+    mkdir -p "$root/build/prometheus"
+    (
+        cd "$root/build/prometheus"
+        apt-get download -qq prometheus "$(known 'promtool|prometheus')" 2>download.log ||
+            die "prometheus: $(<download.log). Run apt-get update, then run this again."
+        for package in *.deb; do dpkg-deb --extract "$package" . && rm "$package"; done
+    )
+fi
+
+validate=kubernetes-validate==1.34.1
+if [[ $("$root/build/kubernetes-validate/bin/pip" freeze 2>/dev/null) != *kubernetes?validate=="${validate#*==}"* ]]; then
+    say "$validate: installing into build/kubernetes-validate"
+    /usr/bin/python3 -m venv "$root/build/kubernetes-validate"
+    "$root/build/kubernetes-validate/bin/pip" install --quiet --no-compile "$validate"
+fi
+
+# Debian has no current kustomize. Without this one, the tests use the one inside kubectl, or skip the overlays.
+kustomize=kustomize=5.8.1
+if ! command -v micromamba >/dev/null; then
+    say "$kustomize: left out, because micromamba is not installed"
+elif ! compgen -G "$root/build/kustomize/conda-meta/${kustomize/=/-}-*" >/dev/null; then
+    say "$kustomize: installing into build/kustomize"
+    micromamba create --quiet --yes --prefix "$root/build/kustomize" --channel conda-forge "$kustomize" ||
+        say "$kustomize: left out, because micromamba could not install it"
 fi
 
 # Pravega's Python client has no wheel for newer Pythons or for ARM. python_test.py skips itself there.

@@ -16,12 +16,13 @@
 #   security    Java and Python with tokens that expire often, also on a cluster; Compose's variants as local processes
 #   upgrade     a rolling upgrade of a cluster from the last commit of feature level 1, which it builds from git
 #   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
+#   kubernetes  the pods of the Kubernetes manifests as local processes (needs root)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
 # Without PART, all of them, after scripts/test.sh and the test that embeds the client library. A failed part does not stop the others; the last line names it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz kills cluster partitions soak large java s3 security upgrade compose machines)
+all=(tests sanitizers seeds images fuzz kills cluster partitions soak large java s3 security upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -110,6 +111,11 @@ night_upgrade() {
     OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/moves_test.py" RollingUpgradeTest
 }
 night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/compose_test.py" -v; }
+night_kubernetes() {
+    install_packages "packages that isolate pods" install-kubernetes.log bubblewrap
+    scripts/build.sh release millrace
+    python3 -B "$system/kubernetes_pods_test.py" -v
+}
 night_machines() {
     install_packages "packages that make machines" install-machines.log debootstrap systemd-container
     "$system/fresh_machine.sh" bookworm

@@ -119,7 +119,7 @@ millrace_system_test(moves moves_test.py)
 set_property(TEST system.moves APPEND PROPERTY ENVIRONMENT "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 set_tests_properties(system.moves PROPERTIES PROCESSORS 2 TIMEOUT 1200)
 # Security. SECURITY_LONG=1 adds what only scripts/nightly.sh runs.
-foreach(name access handshakes debian_scripts compose_local)
+foreach(name access handshakes debian_scripts compose_local monitoring kubernetes)
   millrace_system_test(${name} ${name}_test.py)
 endforeach()
 millrace_system_test(secure_python secure_clients_test.py PythonTest)
