@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/cluster/rates.h"
 #include "controller/store/buckets.h"
 
 namespace millrace::controller::access {
@@ -94,6 +95,19 @@ Task<Result<void>> check_all(const Handlers& handlers, const Caller& caller, std
                                                       "' needs READ_UPDATE on everything in the scope " + scope};
 }
 
+Task<Result<std::string>> readable_rates(const Handlers& handlers, const Caller& caller, std::string body) {
+    rpc::Request call;
+    call.method = cluster::kRatesMethod;
+    call.body = std::move(body);
+    const rpc::Handler& handler = handlers.at(call.method);
+    MR_CO_TRY(const std::string reply, co_await handler(std::move(call)));
+    MR_CO_TRY(cluster::Rates rates, cluster::decode_rates(reply));
+    std::erase_if(rates.streams, [&caller](const cluster::Rates::Stream& one) {
+        return caller.permission_on(Object::of_stream(one.stream)) < Permission::kRead;
+    });
+    co_return encode(rates);
+}
+
 Task<Result<std::string>> no_such_list(std::string path) {
     co_return Error{ErrorCode::kInternal, "the reply of " + path + " cannot be filtered"};
 }
@@ -117,6 +131,7 @@ Task<Result<std::string>> list_readable(const Handlers& handlers, const Caller& 
         return readable_page<pb::KVTablesInScopeRequest, pb::KVTablesInScopeResponse>(handlers, caller, row.path(),
                                                                                       std::move(body));
     }
+    if (row.has_path(cluster::kRatesMethod)) return readable_rates(handlers, caller, std::move(body));
     return no_such_list(row.path());
 }
 

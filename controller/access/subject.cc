@@ -6,6 +6,7 @@
 
 #include "common/cluster/change.h"
 #include "common/cluster/heatmap.h"
+#include "proto/records/overview.pb.h"
 
 namespace millrace::controller::access {
 
@@ -100,6 +101,10 @@ Result<Subject> find_in(const pb::ReaderGroupConfiguration& config) {
     return subject;
 }
 
+Result<Subject> find_in(const records::HistoryRequest& request) {
+    return named(request.scope(), "stream", request.stream());
+}
+
 template <class Request>
 Result<Subject> read_message(const std::string& body) {
     Request request;
@@ -136,6 +141,7 @@ constexpr std::array kRequestReaders{
     RequestReader{"", read_nothing},
     RequestReader{"Change", read_change},
     RequestReader{"HeatmapRequest", read_heatmap_request},
+    RequestReader{"HistoryRequest", read_message<records::HistoryRequest>},
     MR_MESSAGE(CreateTxnRequest),
     MR_MESSAGE(GetEpochSegmentsRequest),
     MR_MESSAGE(GetSegmentsRequest),

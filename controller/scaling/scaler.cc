@@ -207,6 +207,23 @@ Task<Result<cluster::Heatmap>> Scaler::heatmap(StreamName name) {
     co_return found->second.load.history().heatmap(now_ms(), runtime_.clock.wall_now().time_since_epoch().count());
 }
 
+cluster::Rates Scaler::rates() const {
+    // Without reports, a stream is idle or has moved to another controller.
+    const MonotonicTime fresh_from = runtime_.clock.now() - std::chrono::seconds{3};
+    cluster::Rates rates;
+    for (const auto& [name, watched] : streams_) {
+        if (watched.reported_at < fresh_from) continue;
+        cluster::Rates::Stream stream{.stream = name};
+        for (const cluster::Heatmap::Band& band : watched.load.rates()) {
+            stream.events_per_second += double{band.events_per_second};
+            stream.bytes_per_second += double{band.bytes_per_second};
+            ++stream.segments;
+        }
+        if (stream.bytes_per_second > 0) rates.streams.push_back(std::move(stream));
+    }
+    return rates;
+}
+
 std::int64_t Scaler::now_ms() const {
     return std::chrono::duration_cast<std::chrono::milliseconds>(runtime_.clock.now().time_since_epoch()).count();
 }

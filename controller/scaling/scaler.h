@@ -11,6 +11,7 @@
 #include <memory>
 #include <vector>
 
+#include "common/cluster/rates.h"
 #include "controller/scaling/scaling_metrics.h"
 #include "controller/scaling/stream_load.h"
 #include "controller/workflow/engine.h"
@@ -27,6 +28,8 @@ public:
     void report(const cluster::LoadReport& report);
     // Errors: kNotFound.
     Task<Result<cluster::Heatmap>> heatmap(StreamName name);
+    // The rates of the streams whose reports come to this controller, in the order of their names.
+    cluster::Rates rates() const;
 
     // Starts no more scales. Does not wait.
     void stop();

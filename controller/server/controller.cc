@@ -11,6 +11,7 @@
 #include "controller/scaling/scaler.h"
 #include "controller/segments/wire_segments.h"
 #include "controller/server/cluster_share.h"
+#include "controller/server/overview.h"
 #include "controller/service/handlers.h"
 #include "controller/tables/table_service.h"
 #include "controller/time/watermarks.h"
@@ -86,6 +87,11 @@ public:
         });
         add(cluster::kReportLoadMethod, [this](rpc::Request call) { return take_report(std::move(call.body)); });
         add(cluster::kHeatmapMethod, [this, &rpc](rpc::Request call) { return heatmap(rpc, std::move(call.body)); });
+        add("/millrace.Cluster/getHistory",
+            [this](rpc::Request call) { return stream_history(store_, std::move(call.body)); });
+        add(cluster::kRatesMethod, [this, &rpc](rpc::Request call) {
+            return gather_rates(runtime_, rpc, other_controllers(), scaler_.rates(), std::move(call.body));
+        });
         add("/millrace.Cluster/shareUsage", [this](rpc::Request call) { return share_usage(std::move(call.body)); });
         // Checked with security off too, so that every test finds a handler that was added without proto::Listed.
         for (const auto& entry : handlers) MR_CHECK(proto::find_method(entry.first) != nullptr);
@@ -166,6 +172,15 @@ private:
     Task<Result<std::string>> share_usage(std::string body) {
         if (!options_.share_usage) co_return Error{ErrorCode::kUnsupported, "this controller has no limits-file"};
         co_return options_.share_usage(body);
+    }
+
+    std::vector<Endpoint> other_controllers() const {
+        std::vector<Endpoint> others;
+        if (!options_.cluster) return others;
+        for (const auto& [id, member] : options_.cluster->view->state().members) {
+            if (member.controller && id != options_.cluster->node) others.push_back(controller_inside(member));
+        }
+        return others;
     }
 
     // Only the controller that gets a stream's load reports has its heatmap.

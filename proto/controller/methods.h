@@ -171,11 +171,15 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
 }};
 
 // The calls that Millrace adds on the same port. A request is named only if its contents matter for access.
-inline constexpr std::array<ControllerMethod, 7> kOwnMethods = {{
+inline constexpr std::array<ControllerMethod, 9> kOwnMethods = {{
     {"getStatus", "", "", Permission::kRead, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"change", "Change", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},
     {"getHeatmap", "HeatmapRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
+     kOwnService},
+    {"getHistory", "HistoryRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
+     kOwnService},
+    {"getRates", "", "", Permission::kNone, Resource::kLogin, Rule::kListsReadable, Token::kNone, Log::kNo,
      kOwnService},
     {"reportLoad", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"shareUsage", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},

@@ -26,8 +26,11 @@ FORBIDDEN = [
         ("common/runtime", "common/wire", "common/transport", "common/rpc", "proto/", "boost/", "grpcpp/", "google/"),
     ),
 ]
-# Controllers and segment stores both read the records of a cluster.
-EXCEPTIONS = {("common/cluster/records.h", "proto/records/cluster.pb.h")}
+# Controllers, segment stores and commands all read the records of a cluster.
+EXCEPTIONS = {
+    ("common/cluster/records.h", "proto/records/cluster.pb.h"),
+    ("common/cluster/rates.cc", "proto/records/overview.pb.h"),
+}
 
 # Headers of libraries and of the kernel: (header pattern, paths that may include it). Tests may include all of them.
 OUTSIDE = [

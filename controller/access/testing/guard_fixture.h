@@ -13,6 +13,7 @@
 #include "controller/access/lookups.h"
 #include "controller/server/controller.h"
 #include "controller/testing/scripted_store.h"
+#include "proto/records/overview.pb.h"
 #include "tests/sim/world.h"
 
 namespace millrace::controller::access {
@@ -91,7 +92,8 @@ inline std::string request_for(const proto::ControllerMethod& row, const Namer& 
     if (row.request.empty()) return "";
     if (row.request == "Change") return encode(cluster::Change{cluster::Change::Kind::kDrain, 2});
     if (row.request == "HeatmapRequest") return encode(cluster::HeatmapRequest{{namer("s"), namer("x")}});
-    const auto request = new_message(row.request);
+    const auto request =
+        row.request == "HistoryRequest" ? std::make_unique<records::HistoryRequest>() : new_message(row.request);
     fill_names(*request, namer);
     return request->SerializeAsString();
 }

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The write rates of all streams that are being written now. Values; any thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/base/result.h"
+#include "common/model/segment_name.h"
+
+namespace millrace::cluster {
+
+// Millrace's own call on the controller's port. A user gets only the streams that it may read.
+inline constexpr std::string_view kRatesMethod = "/millrace.Cluster/getRates";
+
+struct RatesRequest {
+    bool forwarded = false;  // another controller forwarded the request
+};
+
+struct Rates {
+    struct Stream {
+        StreamName stream;
+        double events_per_second = 0;
+        double bytes_per_second = 0;
+        std::uint32_t segments = 0;
+    };
+
+    std::vector<Stream> streams;  // the most bytes per second first; idle streams are absent
+    bool complete = true;         // false: a controller did not answer, or the quietest streams did not fit
+};
+
+// Puts the most bytes per second first, and equal rates in the order of their names.
+void sort_by_rate(std::vector<Rates::Stream>& streams);
+
+std::string encode(const RatesRequest& request);
+// Omits the last streams if the reply would exceed the size of a message.
+std::string encode(const Rates& rates);
+// kCorrupt.
+Result<RatesRequest> decode_rates_request(const std::string& bytes);
+Result<Rates> decode_rates(const std::string& bytes);
+
+}  // namespace millrace::cluster

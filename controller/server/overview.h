@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Answers the calls that show streams to people (docs/formats/overview.md).
+// Thread rule: the controller's executor. Lifetime: the arguments outlive the calls.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "common/cluster/rates.h"
+#include "common/rpc/rpc.h"
+#include "common/runtime/runtime.h"
+#include "controller/store/stream_store.h"
+
+namespace millrace::controller {
+
+// Takes a records::HistoryRequest and returns a records::History. Errors: kNotFound, kInvalidArgument.
+Task<Result<std::string>> stream_history(store::StreamStore& store, std::string body);
+
+// Adds the rates of the `others` to this controller's own, unless the request was forwarded.
+Task<Result<std::string>> gather_rates(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others,
+                                       cluster::Rates rates, std::string body);
+
+}  // namespace millrace::controller
