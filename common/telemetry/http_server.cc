@@ -2,15 +2,17 @@
 #include "common/telemetry/http_server.h"
 
 #include <algorithm>
+#include <cctype>
+#include <limits>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include <boost/asio/buffer.hpp>
-#include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/status.hpp>
+#include <boost/beast/http/string_body.hpp>
 #include <boost/beast/http/verb.hpp>
 
 #include "common/runtime/gate.h"
@@ -29,7 +31,7 @@ constexpr auto kAcceptPause = 50ms;
 // The server briefly drains a refused request that is still arriving. Closing with unread bytes would reset the
 // connection and could discard the reply.
 constexpr auto kLingerTime = 250ms;
-constexpr std::size_t kLingerBytesMax = 256 * 1024;
+constexpr std::size_t kLingerBytesMax = 1024 * 1024;
 
 HttpResponse refusal(http::status status, std::string_view why) {
     return HttpResponse{static_cast<int>(status), "text/plain; charset=utf-8", std::string{why} + "\n"};
@@ -50,13 +52,60 @@ std::string head_of(const HttpResponse& response) {
     const auto reason = http::obsolete_reason(static_cast<http::status>(response.status));
     std::string head = "HTTP/1.1 " + std::to_string(response.status) + " ";
     head.append(reason.data(), reason.size());
-    head += "\r\nServer: millrace\r\nContent-Type: " + response.content_type;
-    head += "\r\nContent-Length: " + std::to_string(response.body.size());
-    if (response.status == static_cast<int>(http::status::method_not_allowed)) head += "\r\nAllow: GET, HEAD";
+    head += "\r\nServer: millrace";
+    if (response.status != static_cast<int>(http::status::no_content)) {
+        head += "\r\nContent-Type: " + response.content_type;
+        head += "\r\nContent-Length: " + std::to_string(response.body.size());
+    }
     for (const auto& [name, value] : response.headers) head += "\r\n" + name + ": " + value;
     head += "\r\nConnection: close\r\n\r\n";
     return head;
 }
+
+// A request that is arriving.
+struct Incoming {
+    explicit Incoming(std::size_t head_bytes_max) : buffer(head_bytes_max) {
+        parser.header_limit(static_cast<std::uint32_t>(head_bytes_max));
+        // The server checks the body's size itself, to name its limit.
+        parser.body_limit(std::numeric_limits<std::uint64_t>::max());
+    }
+
+    bool is_full() const { return filled == buffer.size(); }
+
+    // Returns false if the connection has ended.
+    Task<bool> receive(ByteStream& stream) {
+        const auto count = co_await stream.read_some(buffer.mutable_view().subspan(filled));
+        if (!count.ok() || *count == 0) co_return false;
+        filled += *count;
+        co_return true;
+    }
+
+    // Parses the head, or the next piece of the body, and drops those bytes from the buffer.
+    boost::system::error_code parse() {
+        boost::system::error_code error;
+        const std::size_t parsed = parser.put(boost::asio::const_buffer{buffer.data(), filled}, error);
+        const MutableByteView bytes = buffer.mutable_view();
+        if (parsed > 0) std::copy(bytes.data() + parsed, bytes.data() + filled, bytes.data());
+        filled -= parsed;
+        if (!error && parsed == 0) error = http::error::need_more;
+        return error;
+    }
+
+    std::map<std::string, std::string> headers() const {
+        std::map<std::string, std::string> all;
+        for (const auto& field : parser.get()) {
+            std::string name{field.name_string().data(), field.name_string().size()};
+            for (char& c : name) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+            const auto [entry, is_new] = all.try_emplace(std::move(name));
+            entry->second.append(is_new ? "" : ",").append(field.value().data(), field.value().size());
+        }
+        return all;
+    }
+
+    http::request_parser<http::string_body> parser;
+    ByteBuffer buffer;
+    std::size_t filled = 0;
+};
 
 class SmallHttpServer final : public HttpServer {
 public:
@@ -78,6 +127,7 @@ public:
         listener_->close();
         for (const auto& [id, place] : places_) place.stream->close();
         changed_.notify_all();
+        if (options_.service) co_await options_.service->close();
         co_await gate_.close();
     }
 
@@ -134,10 +184,10 @@ private:
     // `stream` lives until the caller's coroutine has ended.
     Task<void> serve(ByteStream& stream) {
         // The timer is cancelled on its executor before `stream` is destroyed.
-        const Clock::TimerId limit = close_after(stream, options_.request_time);
+        Clock::TimerId limit = close_after(stream, options_.request_time);
         stream.allow_stall(options_.request_time);
         bool whole = false;
-        auto reply = co_await read_request(stream, whole);
+        auto reply = co_await read_request(stream, whole, limit);
         if (reply) {
             metrics_.count(reply->response.status);
             const std::string head = head_of(reply->response);
@@ -159,41 +209,59 @@ private:
     };
 
     // Reads a request and returns the reply, or nothing if the client disconnected. Sets `whole` if the entire request
-    // has arrived.
-    Task<std::optional<Reply>> read_request(ByteStream& stream, bool& whole) {
-        http::request_parser<http::empty_body> parser;
-        parser.header_limit(static_cast<std::uint32_t>(options_.request_bytes_max));
-        ByteBuffer buffer(options_.request_bytes_max);
-        std::size_t filled = 0;
-        std::size_t parsed = 0;
-        while (!parser.is_header_done()) {
-            if (filled == buffer.size()) co_return too_large();
-            const auto count = co_await stream.read_some(buffer.mutable_view().subspan(filled));
-            if (!count.ok() || *count == 0) co_return std::nullopt;
-            filled += *count;
-            boost::system::error_code error;
-            parsed += parser.put(boost::asio::const_buffer{buffer.data() + parsed, filled - parsed}, error);
+    // has arrived. May replace `limit`, the timer that closes the connection.
+    Task<std::optional<Reply>> read_request(ByteStream& stream, bool& whole, Clock::TimerId& limit) {
+        const MonotonicTime ends_at = runtime_.clock.now() + options_.request_time;
+        Incoming in{options_.request_bytes_max};
+        while (!in.parser.is_header_done()) {
+            if (in.is_full()) co_return too_large();
+            if (!co_await in.receive(stream)) co_return std::nullopt;
+            const boost::system::error_code error = in.parse();
             if (error == http::error::need_more) continue;
             if (error == http::error::header_limit || error == http::error::buffer_overflow) co_return too_large();
-            if (error && !parser.is_header_done()) {
+            if (error && !in.parser.is_header_done()) {
                 co_return Reply{refusal(http::status::bad_request, "not an HTTP/1.1 request: " + error.message())};
             }
         }
-        const auto& request = parser.get();
+        const auto& request = in.parser.get();
         const bool head_only = request.method() == http::verb::head;
-        if (!head_only && request.method() != http::verb::get) {
-            co_return Reply{refusal(http::status::method_not_allowed, "only GET and HEAD are served here")};
+        const std::string_view target{request.target().data(), request.target().size()};
+        const std::string wanted = path_of(target);
+        const auto credentials = request[http::field::authorization];
+        HttpRequest hooked{wanted, {credentials.begin(), credentials.end()}, &stream};
+        if (options_.service && options_.service->serves(wanted)) {
+            const std::size_t question = target.find('?');
+            HttpCall call{.request = std::move(hooked),
+                          .method = {request.method_string().data(), request.method_string().size()},
+                          .query = question == target.npos ? "" : std::string{target.substr(question + 1)},
+                          .headers = in.headers(),
+                          .body = {},
+                          .ends_at = ends_at};
+            const Result<void> read = co_await read_body(stream, in);
+            if (gate_.closed() || (!read && read.error().is(ErrorCode::kClosed))) co_return std::nullopt;
+            if (!read) {
+                const int status = read.error().is(ErrorCode::kTooLarge) ? 413 : 400;
+                co_return Reply{options_.service->refusal(status, read.error().detail()), head_only};
+            }
+            whole = in.filled == 0;
+            call.body = std::move(in.parser.get().body());
+            // The service keeps the time limit itself, and its reply must still get out.
+            runtime_.clock.cancel(limit);
+            HttpResponse response = co_await options_.service->answer(std::move(call));
+            limit = close_after(stream, std::max<std::chrono::nanoseconds>(ends_at - runtime_.clock.now(), 1s));
+            co_return Reply{std::move(response), head_only};
         }
-        const bool has_body = parser.chunked() || parser.content_length().value_or(0) > 0;
+        if (!head_only && request.method() != http::verb::get) {
+            HttpResponse response = refusal(http::status::method_not_allowed, "only GET and HEAD are served here");
+            response.headers = {{"Allow", "GET, HEAD"}};
+            co_return Reply{std::move(response)};
+        }
+        const bool has_body = in.parser.chunked() || in.parser.content_length().value_or(0) > 0;
         if (has_body) {
             co_return Reply{refusal(http::status::bad_request, "a request with a body is not served here"), head_only};
         }
-        whole = parsed == filled;
-        const auto target = request.target();
-        const std::string wanted = path_of({target.data(), target.size()});
+        whole = in.filled == 0;
         if (options_.hook) {
-            const auto credentials = request[http::field::authorization];
-            HttpRequest hooked{wanted, {credentials.begin(), credentials.end()}, &stream};
             std::optional<HttpResponse> response = co_await options_.hook(std::move(hooked));
             // A handler may rely on parts that stop when the server closes.
             if (gate_.closed()) co_return std::nullopt;
@@ -206,6 +274,29 @@ private:
             co_return Reply{refusal(http::status::not_found, "not found; served here:" + known), head_only};
         }
         co_return Reply{handler->second(), head_only};
+    }
+
+    // Errors: kClosed (the connection has ended), kTooLarge, kBadRequest.
+    Task<Result<void>> read_body(ByteStream& stream, Incoming& in) const {
+        const Error ended{ErrorCode::kClosed, "the connection has ended"};
+        const Error oversized{ErrorCode::kTooLarge,
+                              "the body is limited to " + std::to_string(options_.body_bytes_max) + " bytes"};
+        if (in.parser.content_length().value_or(0) > options_.body_bytes_max) co_return oversized;
+        if (!in.parser.is_done() && boost::beast::iequals(in.parser.get()[http::field::expect], "100-continue")) {
+            const std::vector<ByteView> go_on{as_bytes(std::string_view{"HTTP/1.1 100 Continue\r\n\r\n"})};
+            if (!co_await stream.write(go_on)) co_return ended;
+        }
+        while (!in.parser.is_done()) {
+            const boost::system::error_code error =
+                in.filled == 0 ? make_error_code(http::error::need_more) : in.parse();
+            if (in.parser.get().body().size() > options_.body_bytes_max) co_return oversized;
+            if (!error) continue;
+            if (error != http::error::need_more || in.is_full()) {
+                co_return Error{ErrorCode::kBadRequest, "the body is not valid HTTP/1.1: " + error.message()};
+            }
+            if (!co_await in.receive(stream)) co_return ended;
+        }
+        co_return ok();
     }
 
     Reply too_large() const {

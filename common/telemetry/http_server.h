@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A small HTTP/1.1 server for health and metrics: GET and HEAD, one handler per path, one request per connection.
-// Thread rule: the runtime's executor. Lifetime: close() must have completed before destruction.
+// A small HTTP/1.1 server with one request per connection. Pages such as /metrics answer GET and HEAD at once. A
+// service takes any method and a body, and may wait. Thread rule: the runtime's executor. Lifetime: close() must have
+// completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -11,6 +12,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -37,6 +39,28 @@ struct HttpRequest {
 // handler answer. HttpServer::close() waits for running hooks.
 using HttpHook = std::function<Task<std::optional<HttpResponse>>(HttpRequest)>;
 
+// A complete request to a service. Nothing in it is decoded.
+struct HttpCall {
+    HttpRequest request;
+    std::string method;
+    std::string query;                           // without the "?"
+    std::map<std::string, std::string> headers;  // names in lower case; commas join repeated headers
+    std::string body;
+    MonotonicTime ends_at;  // the service must answer by this time
+};
+
+// Answers all requests for its paths. The hook does not see them, so the service checks credentials itself.
+class HttpService {
+public:
+    virtual ~HttpService() = default;
+    virtual bool serves(std::string_view path) const = 0;
+    virtual Task<HttpResponse> answer(HttpCall call) = 0;
+    // Words the server's refusal of a body that it cannot read.
+    virtual HttpResponse refusal(int status, std::string why) const = 0;
+    // Ends the running answers. HttpServer::close() calls this.
+    virtual Task<void> close() = 0;
+};
+
 struct HttpServerOptions {
     static constexpr TunableNumber kConnectionsMax{.initial = 64, .min = 1, .max = 10'000};
     static constexpr TunableTime kRequestTime{
@@ -49,9 +73,13 @@ struct HttpServerOptions {
     // While a connection is waiting, the server closes the oldest one once it reaches this age. Slow or stalled clients
     // therefore cannot block health checks.
     std::chrono::nanoseconds yield_after = std::chrono::seconds{1};
-    // Time limit from accept to the end of the reply. After it, the server closes the connection.
+    // Time limit from accept to the end of the reply. After it, the server closes the connection. The service's
+    // reply gets at least one more second.
     std::chrono::nanoseconds request_time = kRequestTime.initial;
     HttpHook hook = nullptr;
+    std::shared_ptr<HttpService> service = nullptr;
+    // Limit on the body of a request to the service. A larger one gets status 413.
+    std::size_t body_bytes_max = 256 * 1024;
 };
 
 class HttpServer {
