@@ -17,11 +17,16 @@ millrace_library(cli
     migrate_commands.cc recovery_report.cc
     security/agreement.cc security/http_guard.cc security/security.cc security/server_certificate.cc
     security/first_secrets.cc security/secret_files.cc security/secrets_command.cc security/security_settings.cc
-  USES access auth limits loops tls migrate backup node disk_guard cluster client controller inspect segmentstore tables container bookie ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
+  USES access auth console limits loops tls migrate backup node disk_guard cluster client controller inspect segmentstore tables container bookie ledger ledger_records ledger_bookies bookkeeper log metadata_zookeeper metadata_embedded metadata keyvalue_rocksdb keyvalue rpc_grpc rpc proto config telemetry runtime_asio transport wire model runtime base
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
 target_sources(millrace_cli PRIVATE client_login.cc client_profile.cc secret_file.cc)
 target_sources(millrace_cli PRIVATE user_command.cc user_command_io.cc)
 target_sources(millrace_cli PRIVATE cgroups.cc event_loops.cc)
+target_sources(millrace_cli PRIVATE stream_json.cc rest/api.cc rest/call.cc rest/local_calls.cc rest/newest_events.cc
+  rest/origin.cc rest/own_routes.cc rest/pravega_config.cc rest/pravega_routes.cc rest/routes.cc rest/search_routes.cc)
+file(READ rest/openapi.yaml openapi)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS rest/openapi.yaml)
+configure_file(rest/openapi.h.in ${CMAKE_CURRENT_BINARY_DIR}/include/cli/rest/openapi.h @ONLY)
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
 # A new commit recompiles only one small file.
 set(commit_header ${CMAKE_CURRENT_BINARY_DIR}/include/cli/commit.h)

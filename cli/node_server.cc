@@ -76,9 +76,11 @@ Task<Result<void>> NodeServer::start() {
     }
     MR_CO_TRY(zookeeper_, settings_.zookeeper_options());
     MR_CO_TRY_VOID(co_await security_.start());
-    rpc_ = security_.make_rpc();
-    MR_CO_TRY(http_,
-              co_await start_pages(security_, settings_, [this]() -> const telemetry::Health& { return health(); }));
+    rpc_ = security_.make_rpc(local_calls_);
+    const auto inside = [this](const Endpoint& store) { return address_inside(store); };
+    MR_CO_TRY(http_, co_await start_pages(
+                         security_, settings_, [this]() -> const telemetry::Health& { return health(); }, local_calls_,
+                         inside));
     gate_.spawn(runtime_.executor, [this] { return watch_process(); });
 
     MR_CO_TRY_VOID(co_await sessions_.start());
@@ -192,6 +194,14 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         if (!started) co_return port_error("controller", settings_.controller_port, started.error());
     }
     co_return ok();
+}
+
+Endpoint NodeServer::address_inside(const Endpoint& store) const {
+    if (!node_) return store;
+    for (const auto& [id, member] : node_->view().state().members) {
+        if (member.data == store) return member.data_inside;
+    }
+    return store;
 }
 
 // Names something that only one living process can hold: a locked directory, or a port.

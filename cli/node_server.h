@@ -50,6 +50,8 @@ private:
     // Returns the node's number, once the data directory may run under it.
     Task<Result<std::uint32_t>> identify(const Cluster& joined, std::optional<NodeIdentity> identity);
     Task<Result<void>> start_roles(Cluster joined, std::uint32_t id);
+    // Turns the address that clients use for a segment store into the one that nodes use.
+    Endpoint address_inside(const Endpoint& store) const;
     std::uint64_t place() const;
     Task<void> watch_process();
     void warn_of_plain_bookies();
@@ -59,6 +61,7 @@ private:
     const NodeSettings& settings_;
     Security security_;
     EventLoops loops_;
+    rest::LocalCalls local_calls_;
     std::unique_ptr<rpc::Rpc> rpc_;
     telemetry::Health health_;
     telemetry::ProcessMetrics process_metrics_;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/server_process.h"
 
+#include <algorithm>
 #include <map>
 #include <string>
 #include <utility>
@@ -8,6 +9,7 @@
 #include "cli/command.h"
 #include "cli/machine.h"
 #include "cli/memory_limit.h"
+#include "cli/rest/api.h"
 #include "cli/security/http_guard.h"
 #include "common/auth/auth_service.h"
 #include "common/runtime/asio/thread_pool.h"
@@ -57,13 +59,23 @@ Error port_error(std::string_view what, const config::SettingBase& setting, Erro
 }
 
 Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Security& security, const ServerSettings& settings,
-                                                                 std::function<const telemetry::Health&()> health) {
+                                                                 std::function<const telemetry::Health&()> health,
+                                                                 rest::LocalCalls& calls,
+                                                                 std::function<Endpoint(const Endpoint&)> inside) {
     const auto metrics = [] {
         return telemetry::HttpResponse{.content_type = "text/plain; version=0.0.4; charset=utf-8",
                                        .body = telemetry::render()};
     };
     auto pages = health_pages(health);
     telemetry::HttpServerOptions options = settings.http();
+    // Password checks for pages may take half of the connections, so an eighth remains for probes.
+    options.service =
+        rest::make_api(security.controller_runtime(), calls,
+                       {.authenticator = security.auth() != nullptr ? &security.auth()->authenticator() : nullptr,
+                        .uses_tls = security.certificate() != nullptr,
+                        .advertised = settings.advertised(),
+                        .inside = std::move(inside),
+                        .requests_max = std::max<std::size_t>(1, options.connections_max * 3 / 8)});
     if (security.auth() != nullptr) {
         options.hook =
             guard_pages(security.auth()->authenticator(), std::move(pages), (options.connections_max + 1) / 2);

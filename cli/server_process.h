@@ -22,9 +22,12 @@ inline constexpr std::chrono::milliseconds kLogFlushTimeout{1000};
 // Runs `serve` on the process's shard and returns its exit code.
 int run_server_process(const ServerSettings& settings, std::function<Task<int>(AsioRuntime&)> serve);
 
-// Serves the health and metrics pages. `health` returns the current state and must outlive the server.
+// Serves health, metrics, the REST API and the console. `health` returns the current state. `inside` turns a segment
+// store's address for clients into one that this process reaches. All arguments must outlive the server.
 Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Security& security, const ServerSettings& settings,
-                                                                 std::function<const telemetry::Health&()> health);
+                                                                 std::function<const telemetry::Health&()> health,
+                                                                 rest::LocalCalls& calls,
+                                                                 std::function<Endpoint(const Endpoint&)> inside);
 
 // Describes a failed start, and names the setting if the port is in use.
 Error port_error(std::string_view what, const config::SettingBase& setting, Error error);

@@ -72,7 +72,7 @@ struct ServerSettings : config::SettingsSet {
     Number http_port{*this,
                      "http-port",
                      10080,
-                     "HTTP port for /health and /metrics; 0 picks a free port",
+                     "HTTP port for the console, REST, /health and /metrics; 0 picks a free port",
                      {.max = kPortMax, .placeholder = "PORT"}};
     Number connections_max =
         number_setting("connections-max", Store::kConnectionsMax,

@@ -38,7 +38,7 @@ Task<Result<void>> StandaloneServer::start() {
     lock_ = std::move(lock).value();
     MR_CO_TRY_VOID(co_await refuse_nodes_directory(runtime_.disk, directory));
     MR_CO_TRY_VOID(co_await security_.start());
-    rpc_ = security_.make_rpc();
+    rpc_ = security_.make_rpc(local_calls_);
 
     // Start HTTP first, so that health checks get an answer during a long replay.
     MR_CO_TRY_VOID(co_await start_http());
@@ -86,9 +86,7 @@ Task<Result<void>> StandaloneServer::start_controller() {
             .listen = {.host = *settings_.bind, .port = port_of(settings_.controller_port)},
             .advertise = {.host = advertise, .port = 0},
             .segment_store = {.host = advertise, .port = store_->local().port},
-            // This machine may not reach the address that clients use.
-            .segment_store_internal = {.host = settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind,
-                                       .port = store_->local().port},
+            .segment_store_internal = {.host = own_host(), .port = store_->local().port},
             .containers = static_cast<std::uint32_t>(*settings_.containers),
             .retention_period = *settings_.retention_period,
             .watermark_period = *settings_.watermark_period,
@@ -103,8 +101,10 @@ Task<Result<void>> StandaloneServer::start_controller() {
 
 Task<Result<void>> StandaloneServer::start_http() {
     gate_.spawn(runtime_.executor, [this]() -> Task<void> { co_await watch_process(); });
-    MR_CO_TRY(http_,
-              co_await start_pages(security_, settings_, [this]() -> const telemetry::Health& { return health(); }));
+    const auto inside = [this](const Endpoint& store) { return Endpoint{own_host(), store.port}; };
+    MR_CO_TRY(http_, co_await start_pages(
+                         security_, settings_, [this]() -> const telemetry::Health& { return health(); }, local_calls_,
+                         inside));
     co_return ok();
 }
 

@@ -54,6 +54,8 @@ private:
     Task<Result<void>> start_controller();
     Task<void> watch_process();
     Task<void> watch_metadata();
+    // The host of this server's own ports. This machine may not reach the address that clients use.
+    std::string own_host() const { return settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind; }
     // The current health of all parts.
     const telemetry::Health& health();
 
@@ -62,6 +64,7 @@ private:
     const ServerParts parts_;
     Security security_;
     EventLoops loops_;
+    rest::LocalCalls local_calls_;
     std::unique_ptr<rpc::Rpc> rpc_;
     const std::shared_ptr<keyvalue::Engine> engine_;
     telemetry::Health health_;

@@ -11,6 +11,7 @@
 #include "cli/command.h"
 #include "cli/command_tree.h"
 #include "cli/machine.h"
+#include "cli/stream_json.h"
 #include "cli/stream_policy.h"
 
 namespace millrace::cli {
@@ -71,28 +72,9 @@ int list_streams(const CommandLine& line, const StreamArguments& arguments) {
 }
 
 int print_description(const CommandLine& line, const StreamName& name, const StreamDescription& stream) {
+    if (line.json()) return print_line(line, description_json(name, stream)) ? kDone : kFailed;
     const std::string state = stream.sealed ? "sealed" : "active";
     const std::int64_t writer_timeout_ms = stream.config.writer_timeout ? stream.config.writer_timeout->count() : 0;
-    if (line.json()) {
-        Json segments = Json::array();
-        for (const SegmentDescription& segment : stream.segments) {
-            segments.push_back({{"id", segment.id.value},
-                                {"min_key", segment.range.low},
-                                {"max_key", segment.range.high},
-                                {"start_offset", segment.start_offset},
-                                {"length", segment.length}});
-        }
-        const Json json{{"scope", name.scope},
-                        {"stream", name.stream},
-                        {"state", state},
-                        {"epoch", stream.epoch.number()},
-                        {"min_segments", stream.config.min_segments},
-                        {"scaling", to_json(stream.config.scaling)},
-                        {"retention", to_json(stream.config.retention)},
-                        {"writer_timeout_ms", writer_timeout_ms},
-                        {"segments", std::move(segments)}};
-        return print_line(line, json.dump(2)) ? kDone : kFailed;
-    }
     std::string text = name.to_string() + ": " + state + ", epoch " + std::to_string(stream.epoch.number()) + ", " +
                        std::to_string(stream.segments.size()) + " segments, at least " +
                        std::to_string(stream.config.min_segments) + ", " + spelled(stream.config.scaling) + ", " +

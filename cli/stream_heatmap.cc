@@ -2,19 +2,17 @@
 //
 // millrace stream heatmap: a stream's load by key range and time.
 #include <algorithm>
-#include <cmath>
 #include <optional>
 
 #include <CLI/CLI.hpp>
-#include <nlohmann/json.hpp>
 
 #include "cli/command.h"
 #include "cli/controller_call.h"
 #include "cli/heatmap_view.h"
 #include "cli/machine.h"
 #include "cli/saved_file.h"
+#include "cli/stream_json.h"
 #include "cli/stream_place.h"
-#include "cli/stream_policy.h"
 
 namespace millrace::cli {
 namespace {
@@ -31,26 +29,6 @@ bool output_takes_colour() {
                const auto& [name, value] = variable;
                return (name == "NO_COLOR" && !value.empty()) || (name == "TERM" && value == "dumb");
            });
-}
-
-std::string heatmap_json(const StreamName& name, const HeatmapView& view) {
-    const auto rounded = [](double rate) { return std::round(rate * 1000) / 1000; };
-    auto columns = nlohmann::ordered_json::array();
-    for (const HeatmapView::Column& column : view.columns) {
-        auto bands = nlohmann::ordered_json::array();
-        for (const HeatmapView::Band& band : column.bands) {
-            bands.push_back({{"min_key", band.keys.low},
-                             {"max_key", band.keys.high},
-                             {"segments", band.segments},
-                             {"events_per_second", rounded(band.events_per_second)},
-                             {"bytes_per_second", rounded(band.bytes_per_second)}});
-        }
-        columns.push_back({{"begin_ms", column.begin_ms}, {"end_ms", column.end_ms}, {"bands", std::move(bands)}});
-    }
-    return json_text({{"scope", name.scope},
-                      {"stream", name.stream},
-                      {"scaling", to_json(view.policy)},
-                      {"columns", std::move(columns)}});
 }
 
 Result<HeatmapView> fetch_heatmap(const CommandLine& line, const StreamName& name, StreamManager& streams) {

@@ -22,8 +22,7 @@ HttpResponse refusal_page(const Error& error) {
     HttpResponse response{.status = 403, .body = error.detail() + "\n"};
     if (error.is(ErrorCode::kUnauthenticated)) {
         response.status = 401;
-        response.headers = {{"WWW-Authenticate", "Basic realm=\"millrace\", charset=\"UTF-8\""},
-                            {"WWW-Authenticate", "Bearer realm=\"millrace\""}};
+        add_challenges(response, true);
     } else if (error.is(ErrorCode::kUnavailable)) {
         response.status = 429;
         response.headers = {{"Retry-After", "5"}};
@@ -37,14 +36,11 @@ Task<Result<void>> check_page_reader(PageGuard& guard, auth::Credentials credent
     const Result<auth::Identity> caller = co_await guard.authenticator.authenticate(std::move(credentials));
     ++guard.free_checks;
     if (!caller) co_return caller.error();
-    if (caller->may(Permission::kRead, auth::root_resource())) co_return ok();
-    co_return Error{ErrorCode::kPermissionDenied,
-                    "user '" + std::string{caller->name()} + "' needs READ on " + auth::root_resource()};
+    co_return check_metrics_reader(*caller);
 }
 
 Task<std::optional<HttpResponse>> guard_page(std::shared_ptr<PageGuard> guard, telemetry::HttpRequest request) {
-    auth::Credentials credentials{std::move(request.authorization), tls::peer_name(*request.stream),
-                                  request.stream->peer()};
+    auth::Credentials credentials = credentials_of(request);
     const auto detailed = guard->detailed.find(request.path);
     const bool is_public = detailed != guard->detailed.end();
     // A probe is not a failed attempt.
@@ -56,6 +52,21 @@ Task<std::optional<HttpResponse>> guard_page(std::shared_ptr<PageGuard> guard, t
 }
 
 }  // namespace
+
+auth::Credentials credentials_of(const telemetry::HttpRequest& request) {
+    return {request.authorization, tls::peer_name(*request.stream), request.stream->peer()};
+}
+
+Result<void> check_metrics_reader(const auth::Identity& caller) {
+    if (caller.may(Permission::kRead, auth::root_resource())) return ok();
+    return Error{ErrorCode::kPermissionDenied,
+                 "user '" + std::string{caller.name()} + "' needs READ on " + auth::root_resource()};
+}
+
+void add_challenges(HttpResponse& response, bool offers_basic) {
+    if (offers_basic) response.headers.emplace_back("WWW-Authenticate", "Basic realm=\"millrace\", charset=\"UTF-8\"");
+    response.headers.emplace_back("WWW-Authenticate", "Bearer realm=\"millrace\"");
+}
 
 telemetry::HttpHook guard_pages(auth::Authenticator& authenticator,
                                 std::map<std::string, telemetry::HttpServer::Handler> detailed,

@@ -11,9 +11,17 @@
 
 namespace millrace::auth {
 class Authenticator;
-}
+struct Credentials;
+struct Identity;
+}  // namespace millrace::auth
 
 namespace millrace::cli {
+
+auth::Credentials credentials_of(const telemetry::HttpRequest& request);
+// kPermissionDenied unless the caller has READ on the root.
+Result<void> check_metrics_reader(const auth::Identity& caller);
+// Adds the headers that tell the receiver of a 401 how to log in.
+void add_challenges(telemetry::HttpResponse& response, bool offers_basic);
 
 // Returns a hook that lets only users with READ on the root reach the server's handlers. The paths of `detailed` are
 // the exception: such users get these pages, and everybody else reaches the server's own handler.

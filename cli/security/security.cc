@@ -242,7 +242,7 @@ Network& Security::apache_network(bool uses_tls) {
     return *apache_network_;
 }
 
-std::unique_ptr<rpc::Rpc> Security::make_rpc() const {
+std::unique_ptr<rpc::Rpc> Security::make_rpc(rest::LocalCalls& local) const {
     rpc::GrpcOptions options{.connections = *server_.connections_max};
     if (certificate_) options.tls = tls_options("controller");
     const auto callers =
@@ -251,6 +251,7 @@ std::unique_ptr<rpc::Rpc> Security::make_rpc() const {
               : nullptr;
     options.callers = callers;
     std::unique_ptr<rpc::Rpc> rpc = count_calls(rpc::make_grpc_rpc(runtime_, std::move(options)), runtime_.clock);
+    rpc = local.attach(std::move(rpc));
     controller::access::Admit admit;
     if (limits_) admit = [this](std::string scope) { return limits_->admit_call(std::move(scope)); };
     if (!auth_) return controller::access::limit_calls(std::move(rpc), std::move(admit));

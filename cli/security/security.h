@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "cli/rest/local_calls.h"
 #include "cli/server_settings.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/gate.h"
@@ -52,8 +53,9 @@ public:
     Network& ledger_network() const { return with(ledger_network_).network; }
     // For Apache's bookies.
     Network& apache_network(bool uses_tls);
-    // Opens the controller's port, and calls other controllers as a node.
-    std::unique_ptr<rpc::Rpc> make_rpc() const;
+    // Opens the controller's port, and calls other controllers as a node. `local` gets the same guarded handlers as the
+    // port, and must outlive the result.
+    std::unique_ptr<rpc::Rpc> make_rpc(rest::LocalCalls& local) const;
     segmentstore::SegmentStoreOptions protect(segmentstore::SegmentStoreOptions options) const;
     controller::ControllerOptions protect(controller::ControllerOptions options) const;
 

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One request as its route sees it, and the means to read it and to word the reply.
+// Thread rule: the controller's executor.
+#pragma once
+
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include <nlohmann/json.hpp>
+
+#include "client/client_core.h"
+#include "common/auth/authenticator.h"
+#include "common/telemetry/http_server.h"
+
+namespace millrace::cli::rest {
+
+using telemetry::HttpResponse;
+using Json = nlohmann::ordered_json;
+// An ordered_json finds a key in linear time, so a body with many keys would be slow to parse.
+using Body = nlohmann::json;
+using Answer = Task<Result<HttpResponse>>;
+
+inline constexpr std::int64_t kAnyNumber = std::numeric_limits<std::int64_t>::max();
+
+struct Call {
+    // A client with the caller's credentials. It lasts for this request.
+    client::ClientCore& client;
+    std::optional<auth::Identity> caller;  // empty with security off
+    // The decoded parts of the path and of the query.
+    std::map<std::string, std::string> path;
+    std::map<std::string, std::string> query;
+    Body body;  // an object for POST and PUT
+
+    const std::string& scope() const { return path.at("scope"); }
+    StreamName stream() const { return {scope(), path.at("stream")}; }
+    std::int64_t now_ms() const { return client.runtime.clock.wall_now().time_since_epoch().count(); }
+
+    // Empty if the query lacks the parameter.
+    std::string text(const std::string& name) const;
+    // Without a `fallback`, the parameter is required.
+    Result<std::int64_t> number(const std::string& name, std::int64_t min, std::int64_t max,
+                                std::optional<std::int64_t> fallback) const;
+};
+
+// The functions that read a request fail with kInvalidArgument, and name the field.
+
+Result<std::string> percent_decoded(std::string_view text);
+Result<std::map<std::string, std::string>> parse_query(std::string_view query);
+Result<Body> parse_body(const std::string& text);
+
+// Returns null if `object` lacks the field, or if the field is JSON's null.
+const Body* field_of(const Body& object, const std::string& name);
+Result<std::string> text_in(const Body& object, const std::string& name);
+// Like Pravega, these also accept digits in a string.
+Result<std::int64_t> number_of(const Body& value, const std::string& name, std::int64_t min, std::int64_t max);
+Result<std::int64_t> number_in(const Body& object, const std::string& name, std::int64_t min, std::int64_t max,
+                               std::optional<std::int64_t> fallback);
+
+Error bad_input(std::string why);
+std::string lower_case(std::string text);
+std::string header_of(const std::map<std::string, std::string>& headers, const std::string& name);
+
+HttpResponse json_reply(const Json& json, int status = 200);
+HttpResponse json_text_reply(std::string text, int status = 200);
+HttpResponse error_reply(int status, const std::string& message);
+HttpResponse error_reply(const Error& error);
+inline HttpResponse no_content() { return {.status = 204, .body = {}}; }
+
+}  // namespace millrace::cli::rest

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Keeps the pages of other sites from using the REST API through a user's browser (docs/use/rest.md). Pure.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "common/base/result.h"
+
+namespace millrace::cli::rest {
+
+using Headers = std::map<std::string, std::string>;  // names in lower case
+
+// kPermissionDenied if a browser says that a page of another origin made the request.
+Result<void> check_origin(const Headers& headers);
+
+// A page can point its own host name at this server (DNS rebinding), and then counts as the same origin. So this
+// returns kPermissionDenied if a browser uses a public name other than `advertised`.
+Result<void> check_host(const Headers& headers, const std::string& advertised);
+
+}  // namespace millrace::cli::rest
