@@ -80,14 +80,18 @@ struct Incoming {
         co_return true;
     }
 
-    // Parses the head, or the next piece of the body, and drops those bytes from the buffer.
+    // Parses the next piece of the head or of the body.
     boost::system::error_code parse() {
         boost::system::error_code error;
-        const std::size_t parsed = parser.put(boost::asio::const_buffer{buffer.data(), filled}, error);
-        const MutableByteView bytes = buffer.mutable_view();
-        if (parsed > 0) std::copy(bytes.data() + parsed, bytes.data() + filled, bytes.data());
-        filled -= parsed;
-        if (!error && parsed == 0) error = http::error::need_more;
+        const std::size_t taken = parser.put(boost::asio::const_buffer{buffer.data() + parsed, filled - parsed}, error);
+        parsed += taken;
+        if (!error && taken == 0) error = http::error::need_more;
+        // The whole head must fit into the buffer, because the parser's own limit forgets the lines that it has taken.
+        if (parser.is_header_done() && parsed > 0) {
+            const MutableByteView bytes = buffer.mutable_view();
+            std::copy(bytes.data() + parsed, bytes.data() + filled, bytes.data());
+            filled -= std::exchange(parsed, 0);
+        }
         return error;
     }
 
@@ -105,6 +109,7 @@ struct Incoming {
     http::request_parser<http::string_body> parser;
     ByteBuffer buffer;
     std::size_t filled = 0;
+    std::size_t parsed = 0;
 };
 
 class SmallHttpServer final : public HttpServer {
