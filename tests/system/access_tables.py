@@ -57,11 +57,19 @@ def calls():
     found = [Call(method, sample(request), needs, note) for method, request, needs, note in rows]
     declared = re.findall(r"^\s*rpc (\w+)", (ROOT / "proto/controller/controller.proto").read_text(), re.MULTILINE)
     assert sorted(call.method for call in found) == sorted(declared), found
-    own = re.findall(r"^\| (/millrace\S+) \| ([\w ]+) \|$", page, re.MULTILINE)
+    own = re.findall(r"^\| (/millrace\S+) \| ([\w ]+)(?:, [^|]+)? \|$", page, re.MULTILINE)
     assert {"node", "update root"} <= {needs for _, needs in own}, own
-    # The server reads these two requests before it checks the permission. The change is a roll call.
+    # The server reads these requests before it checks the permission. The change is a roll call.
     bodies = {"getHeatmap": field(1, 1) + field(2, f"{SCOPE}/orders"), "change": field(1, 1) + field(2, 7)}
+    bodies["getHistory"] = field(1, SCOPE) + field(2, "orders")
     return found + [Call(path, bodies.get(path.rpartition("/")[2], b""), needs, "") for path, needs in own]
+
+
+def routes():
+    """The routes of docs/use/rest.md, as (method, path, needs). `needs` is a list such as ["read scope"]."""
+    page = (ROOT / "docs/use/rest.md").read_text()
+    rows = re.findall(r"^\| ([A-Z]+) `(/\S+)` \| [^|]+ \| ([^|]+) \|$", page, re.MULTILINE)
+    return [(method, path, [] if needs == "login" else needs.split(", ")) for method, path, needs in rows]
 
 
 def frames():

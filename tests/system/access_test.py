@@ -11,11 +11,12 @@ import unittest
 from pathlib import Path
 
 import raw_frames
-from access_tables import RESOURCES, SCOPE, WRITER, calls, frames, sample_frame
+from access_tables import RESOURCES, SCOPE, WRITER, calls, frames, routes, sample_frame
 from harness import PATIENCE_S, connect, run, spawn, wait_for
 from nodes import LEDGER_PORT, needs_zookeeper
 from raw_calls import OK, PERMISSION_DENIED, UNAUTHENTICATED, UNAVAILABLE, Http2, field
 from raw_frames import AUTH_TOKEN_CHECK_FAILED, DATA_APPENDED, Connection, append_block, conditional_append, event
+from rest_client import OPERATIONS, Rest
 from secure import READ, Authority, SecureTest, basic, claims_of, hmac_jwt, jwt, openssl, owner_of
 
 SEGMENT = f"{SCOPE}/orders/0.#epoch.0"
@@ -63,23 +64,6 @@ class AccessCase(SecureTest):
         self.admin("write", f"{SCOPE}/orders", stdin=b"still open\n")
         self.assertEqual(self.admin("read", f"{SCOPE}/orders"), b"private\nstill open\n")
 
-    def assert_no_leak(self):
-        """Looks at the refusals, the debug log, the HTTP pages, the settings and the command line."""
-        texts = [*self.said, Path(self.server.log_path).read_text()]
-        texts += [self.server.get(page)[1] for page in ("/metrics", "/health")]
-        texts.append(Path(f"/proc/{self.server.process.pid}/cmdline").read_text())
-        texts.append(self.done(run(*self.server.process.args[1:], "--print-settings")).out.decode())
-        self.assertEqual(self.secrets.leaks_in("\n".join(texts)), [])
-
-
-class CallsTest(AccessCase):
-    def status(self, connection, call, authorization):
-        reply = connection.call(call.method, call.request, authorization)
-        self.said.append(reply.text)
-        if reply.status != OK:
-            self.assertEqual(reply.message, b"")
-        return reply.status
-
     def wrong_callers(self):
         """(certificate, header) by name. Each tries to be a user who may do everything."""
         secrets = self.secrets
@@ -111,6 +95,23 @@ class CallsTest(AccessCase):
             "an expired token of a node": (node, f"Node {secrets.node_token(life_s=-3600)}"),
             "a forged token of a node": (node, f"Node {secrets.node_token(key=b'k' * 64)}"),
         }
+
+    def assert_no_leak(self):
+        """Looks at the refusals, the debug log, the HTTP pages, the settings and the command line."""
+        texts = [*self.said, Path(self.server.log_path).read_text()]
+        texts += [self.server.get(page)[1] for page in ("/metrics", "/health")]
+        texts.append(Path(f"/proc/{self.server.process.pid}/cmdline").read_text())
+        texts.append(self.done(run(*self.server.process.args[1:], "--print-settings")).out.decode())
+        self.assertEqual(self.secrets.leaks_in("\n".join(texts)), [])
+
+
+class CallsTest(AccessCase):
+    def status(self, connection, call, authorization):
+        reply = connection.call(call.method, call.request, authorization)
+        self.said.append(reply.text)
+        if reply.status != OK:
+            self.assertEqual(reply.message, b"")
+        return reply.status
 
     def test_every_call(self):
         rows = calls()
@@ -165,6 +166,93 @@ class CallsTest(AccessCase):
                 self.assertNotIn(status, (UNAUTHENTICATED, PERMISSION_DENIED, UNAVAILABLE), self.said[-1])
         self.assertNotIn(SCOPE.encode(), self.admin("scope", "list"))
         self.assert_no_leak()
+
+
+class RoutesTest(AccessCase):
+    def rest(self, header, certificate=None):
+        return Rest(self.server.http, self.secrets.tls(certificate), header)
+
+    def ask(self, rest, name):
+        """Makes a request that succeeds if the routes run in the order of their page."""
+        fixed = {"type": "FIXED_NUM_SEGMENTS", "minSegments": 1}
+        bodies = {
+            "createScope": {"scopeName": "empty"},
+            "createStream": {"streamName": "new", "scalingPolicy": fixed},
+            "updateStream": {"scalingPolicy": fixed},
+            "updateStreamState": {"streamState": "SEALED"},
+            "scaleStream": {"seal": [0], "ranges": [[0, 0.5], [0.5, 1]]},
+            "truncateStream": {"at": "tail"},
+        }
+        names = {"scope": "empty" if name == "deleteScope" else SCOPE, "stream": "orders", "group": "printers"}
+        values = {key: value for key, value in names.items() if f"{{{key}}}" in OPERATIONS[name].path}
+        reply = rest.ask(name, bodies.get(name), **values, **({"from": 0, "to": 1} if "Scaling" in name else {}))
+        if reply.status >= 400:
+            self.said.append(reply.body["message"])
+        return reply
+
+    def test_every_route(self):
+        secrets = self.secrets
+        names = {(each.method, each.path): name for name, each in OPERATIONS.items()}
+        rows = {names[method, path]: needs for method, path, needs in routes()}
+        self.assertCountEqual(rows, [name for (_, path), name in names.items() if path.startswith(("/v1/sc", "/api"))])
+
+        # For each route, one user has just its rules. For each rule, another has everything but that.
+        rightful, too_weak, users = {}, [], {}
+        for name, needs in rows.items():
+            rules = [(RESOURCES[resource], PERMISSIONS[word]) for word, resource in map(str.split, needs)]
+            least = ";".join(",".join(rule) for rule in rules) or "prn::*,NONE"
+            rightful[name] = users.setdefault(least, f"user{len(users)}")
+            for resource, permission in rules:
+                less = f"{resource},{'NONE' if permission == 'READ' else 'READ'};prn::*,READ"
+                too_weak.append((name, users.setdefault(less, f"user{len(users)}")))
+        for rules, user in users.items():
+            secrets.add_user(user, rules)
+        secrets.add_user("lister", f"{RESOURCES['scope']},READ")
+        self.start()
+        self.admin("group", "create", f"{SCOPE}/printers", "orders")
+
+        wrong_callers = self.wrong_callers()
+        self.revoke("leaver")
+        for caller, (certificate, header) in wrong_callers.items():
+            rest = self.rest(header, certificate)
+            for name in rows if caller == "no credentials" else ("getNewestEvents",):
+                self.assertEqual(self.ask(rest, name).status, 401, (caller, name))
+        for name, user in too_weak:
+            self.assertEqual(self.ask(self.rest(secrets.basic(user)), name).status, 403, (name, user))
+        self.assert_untouched()
+
+        for headers, schemes in (({}, ["Basic", "Bearer"]), ({"X-Requested-With": "console"}, ["Bearer"])):
+            challenges = self.rest(None).ask("whoAmI", headers=headers).headers.get_all("WWW-Authenticate")
+            self.assertEqual([challenge.split()[0] for challenge in challenges], schemes)
+        by_certificate = self.rest(None, secrets.issue("owner"))
+        for rest in (by_certificate, self.rest(f"Bearer {secrets.bearer('owner')}")):
+            self.assertEqual(rest("whoAmI")["user"], "owner")
+            self.assertEqual(len(self.ask(rest, "getNewestEvents").body["events"]), 2)
+        # A browser shows a certificate to whichever page asks.
+        by_certificate("listScopes", status=403, headers={"Sec-Fetch-Site": "cross-site"})
+
+        def rates_for(user):
+            return secrets.call(self.server.controller, "/millrace.Cluster/getRates", user=user).message
+
+        def only_the_owner_sees_the_rate():
+            self.admin("write", f"{SCOPE}/orders", stdin=b"load\n")
+            before, hidden, after = map(rates_for, ("owner", "lister", "owner"))
+            self.assertEqual(hidden, b"")
+            return b"orders" in before and b"orders" in after
+
+        wait_for(only_the_owner_sees_the_rate, "the stream's rate", pause_s=0.2)
+        for name in ("listStreams", "listReaderGroups", "searchStreams", "searchGroups"):
+            self.assertRegex(str(self.ask(by_certificate, name).body), "orders|printers")
+            self.assertNotRegex(str(self.ask(self.rest(secrets.basic("lister")), name).body), "orders|printers")
+        self.assertEqual(self.rest(secrets.basic("stranger"))("listScopes"), {"scopes": []})
+
+        for name in sorted(rows, key=lambda name: (name.startswith("delete"), name == "updateStreamState")):
+            reply = self.ask(self.rest(secrets.basic(rightful[name])), name)
+            self.assertLess(reply.status, 300, (name, reply.body))
+        self.assert_no_leak()
+
+        guesses = (self.rest(basic("admin", f"guess {number}")).ask("whoAmI").status for number in range(500))
+        self.assertEqual(next(status for status in guesses if status != 401), 429)
 
 
 class FramesTest(AccessCase):
