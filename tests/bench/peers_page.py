@@ -6,7 +6,7 @@ import statistics
 from figures import machine_text, number, spread, table
 from peers_loads import KAFKA_DEFAULT, KAFKA_SYNCED, LOADS, NULL, OURS, PEERS
 
-SCENARIO = "B16"
+SCENARIO = "B17"
 TARGET = 3
 # A resource is the bound when Millrace reaches this share of what the resource allows.
 BOUND_SHARE = 0.7

@@ -7,7 +7,7 @@ Runs the benchmarks one after the other, and writes these files into OUT_DIRECTO
     figures.md      scenario, figure, median, spread, target, whether it is met
     figures.json    the same for programs, with the machine and the version
     samples.jsonl   every round's value, as it came
-    peers.md        Millrace beside Pravega and Kafka (B16); peers.json has the same for programs
+    peers.md        Millrace beside Pravega and Kafka (B17); peers.json has the same for programs
     *.svg           plots, where gnuplot is installed
     NAME.log        what each program printed
 
@@ -117,7 +117,7 @@ PARTS = [
     store("ready", "B12", whole=("--log-mib", "1024"), quick=("--log-mib", "64")),
     store("cost", "B13", whole=("--bulk-seconds", "30")),
     client("cost", "B13", quick=("--events", "500000", "--cost-seconds", "1")),
-    Peers("peers", ["B16"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
+    Peers("peers", ["B17"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
 ]
 SCENARIOS = sorted({scenario for part in PARTS for scenario in part.scenarios}, key=lambda name: int(name[1:]))
 

@@ -148,8 +148,8 @@ class PeersTest(unittest.TestCase):
         samples = {**self.rates("java-1", 80, 40, 100), **self.rates("cpp-1", 80, 40, 1000)}
         peers_page.add_figures(self.report(samples), figures)
         name = "speed relative to Pravega; 1 segment, {} client"
-        self.assertEqual(figures.targets["B16", name.format("Java")], {})
-        self.assertEqual(figures.targets["B16", name.format("C++")], {"at_least": 3})
+        self.assertEqual(figures.targets["B17", name.format("Java")], {})
+        self.assertEqual(figures.targets["B17", name.format("C++")], {"at_least": 3})
 
 
 class CompareTest(unittest.TestCase):
