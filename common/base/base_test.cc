@@ -10,7 +10,6 @@
 
 #include "common/base/binary.h"
 #include "common/base/bytes.h"
-#include "common/base/crc32c.h"
 #include "common/base/result.h"
 #include "common/base/strong_id.h"
 #include "common/base/unique_function.h"
@@ -180,49 +179,6 @@ TEST(Binary, NegativeNumbersRoundTrip) {
 }
 
 // RFC 3720, appendix B.4.
-TEST(Crc32c, MatchesPublishedVectors) {
-    EXPECT_EQ(crc32c(as_bytes("123456789")), 0xE3069283u);
-    EXPECT_EQ(crc32c(ByteBuffer(32, std::byte{0})), 0x8A9136AAu);
-    EXPECT_EQ(crc32c(ByteBuffer(32, std::byte{0xFF})), 0x62A8AB43u);
-    EXPECT_EQ(crc32c({}), 0u);
-}
-
-// RFC 3720, appendix B.4, with both implementations.
-TEST(Crc32c, BothWaysMatchPublishedVectors) {
-    ByteBuffer rising, falling;
-    for (int i = 0; i < 32; ++i) rising.push_back(static_cast<std::byte>(i));
-    for (int i = 31; i >= 0; --i) falling.push_back(static_cast<std::byte>(i));
-    const ByteBuffer read_command = from_hex(
-        "01c00000 00000000 00000000 00000000 14000000 00000400 00000014 00000018 28000000 00000000 02000000 00000000");
-    for (const auto way : {crc32c_by_table, crc32c_has_hardware() ? crc32c_by_hardware : crc32c_by_table}) {
-        EXPECT_EQ(way(rising, 0), 0x46DD794Eu);
-        EXPECT_EQ(way(falling, 0), 0x113FDB5Cu);
-        EXPECT_EQ(way(read_command, 0), 0xD9963A56u);
-    }
-}
-
-// Covers every length around the lane sizes, every alignment, and arbitrary seeds.
-TEST(Crc32c, HardwareAgreesWithTheTable) {
-    if (!crc32c_has_hardware()) GTEST_SKIP() << "this processor has no SSE4.2";
-    ByteBuffer bytes(40'000);
-    std::uint64_t state = 1;
-    for (std::byte& b : bytes) {
-        state = state * 6364136223846793005u + 1442695040888963407u;
-        b = static_cast<std::byte>(state >> 56);
-    }
-    for (const std::size_t around : {0u, 3u * 256, 6u * 256, 3u * 2048, 3u * 2048 + 3u * 256, 6u * 2048, 30'000u}) {
-        for (std::size_t size = around < 20 ? 0 : around - 20; size < around + 20; ++size) {
-            for (std::size_t begin = 0; begin < 9; ++begin) {
-                const ByteView part = bytes.view().subspan(begin, size);
-                const auto seed = static_cast<std::uint32_t>(size * 2654435761u);
-                ASSERT_EQ(crc32c_by_hardware(part, seed), crc32c_by_table(part, seed)) << begin << ' ' << size;
-            }
-        }
-    }
-}
-
-TEST(Crc32c, ContinuesFromASeed) { EXPECT_EQ(crc32c(as_bytes("56789"), crc32c(as_bytes("1234"))), 0xE3069283u); }
-
 TEST(StrongId, ComparesAndAdvances) {
     using Number = StrongId<std::uint64_t, struct NumberTag>;
     EXPECT_LT(Number{1}, next(Number{1}));

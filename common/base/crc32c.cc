@@ -1,79 +1,107 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The CRC instruction takes three cycles, but the processor can start one every cycle. The code therefore splits long
-// inputs into three lanes and computes them in parallel. To join two lanes, it advances the first lane's CRC over a
-// lane of zero bytes. That step is linear, so it needs only four table lookups.
+// A CRC register is a polynomial modulo kPolynomial. Advancing it over n zero bytes multiplies it by x^(8n). The
+// register for a followed by b is therefore the register for a, advanced over b's length, plus the register for b.
+//
+// The CRC instruction takes two or three cycles, but the processor can start one every cycle. The code therefore splits
+// long inputs into three lanes, computes them in parallel, and joins them in that way.
 #include "common/base/crc32c.h"
 
+#include <algorithm>
 #include <array>
 #include <cstring>
 
+#include "common/base/crc32c_pieces.h"
+
+// MR_CRC_TARGET lets one function use the CRC instructions, although the program also runs on processors without them.
 #if defined(__x86_64__)
 #include <nmmintrin.h>
+#define MR_CRC_TARGET __attribute__((target("sse4.2")))
+#elif defined(__AARCH64EL__)
+#include <arm_acle.h>
+#include <sys/auxv.h>
+#define MR_CRC_TARGET __attribute__((target("crc")))
 #endif
 
 namespace millrace {
 namespace {
 
-constexpr std::uint32_t kPolynomial = 0x82F63B78u;  // reflected
+// Polynomials are reflected: the highest bit is the coefficient of x^0.
+constexpr std::uint32_t kPolynomial = 0x82F63B78u;
+constexpr std::uint32_t kPolynomialOne = 0x80000000u;
 
-constexpr std::array<std::uint32_t, 256> make_table() {
-    std::array<std::uint32_t, 256> table{};
-    for (std::uint32_t i = 0; i < 256; ++i) {
-        std::uint32_t crc = i;
-        for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1) ^ ((crc & 1) != 0 ? kPolynomial : 0u);
-        table[i] = crc;
-    }
+constexpr std::uint32_t times_x(std::uint32_t a) { return (a >> 1) ^ (kPolynomial & (0u - (a & 1))); }
+
+constexpr std::uint32_t times(std::uint32_t a, std::uint32_t b) {
+    std::uint32_t product = 0;
+    for (; b != 0; b <<= 1, a = times_x(a)) product ^= a & (0u - (b >> 31));
+    return product;
+}
+
+// One value for each value of a byte.
+using ByteTable = std::array<std::uint32_t, 256>;
+
+constexpr ByteTable make_table() {
+    ByteTable table{};
+    for (std::uint32_t i = 0; i < 256; ++i) table[i] = times(i, kPolynomialOne >> 8);
     return table;
 }
-constexpr auto kTable = make_table();
+constexpr ByteTable kTable = make_table();
 
 std::uint32_t extend_by_table(std::uint32_t crc, const std::byte* p, std::size_t n) {
     for (; n > 0; --n, ++p) crc = (crc >> 8) ^ kTable[(crc ^ std::to_integer<std::uint32_t>(*p)) & 0xFF];
     return crc;
 }
 
+// Element [i][n] is the factor that advances a register over n * 256^i zero bytes.
+constexpr std::array<ByteTable, 4> make_zero_factors() {
+    std::array<ByteTable, 4> factors{};
+    std::uint32_t step = kPolynomialOne >> 8;
+    for (ByteTable& table : factors) {
+        std::uint32_t power = kPolynomialOne;
+        for (std::uint32_t& factor : table) {
+            factor = power;
+            power = times(power, step);
+        }
+        step = power;
+    }
+    return factors;
+}
+constexpr auto kZeroFactors = make_zero_factors();
+
+constexpr std::uint32_t advance_over_zeros(std::uint32_t crc, std::uint32_t bytes) {
+    for (std::size_t i = 0; bytes != 0; ++i, bytes >>= 8) crc = times(crc, kZeroFactors[i][bytes & 0xFF]);
+    return crc;
+}
+
 #if defined(__x86_64__)
 
-// A linear map on CRC registers, stored as the images of the 32 single bits.
-using LinearMap = std::array<std::uint32_t, 32>;
+// The instruction for 8 bytes has a 64-bit register. Narrowing it after each step would cost a cycle.
+using CrcRegister = std::uint64_t;
+MR_CRC_TARGET CrcRegister extend_by_word(CrcRegister crc, std::uint64_t word) { return _mm_crc32_u64(crc, word); }
+MR_CRC_TARGET std::uint32_t extend_by_byte(std::uint32_t crc, std::uint8_t byte) { return _mm_crc32_u8(crc, byte); }
+const bool kHasHardware = __builtin_cpu_supports("sse4.2") != 0;
 
-constexpr std::uint32_t image_of(const LinearMap& map, std::uint32_t crc) {
-    std::uint32_t image = 0;
-    for (std::size_t bit = 0; bit < 32; ++bit) {
-        if ((crc >> bit & 1) != 0) image ^= map[bit];
-    }
-    return image;
-}
+#elif defined(__AARCH64EL__)
 
-// The map that advances a CRC register over 2^log2_bytes zero bytes.
-constexpr LinearMap zeros_map(int log2_bytes) {
-    LinearMap map{};
-    for (std::size_t bit = 0; bit < 32; ++bit) {
-        const std::uint32_t crc = std::uint32_t{1} << bit;
-        map[bit] = (crc >> 8) ^ kTable[crc & 0xFF];
-    }
-    for (int doubled = 0; doubled < log2_bytes; ++doubled) {
-        LinearMap twice{};
-        for (std::size_t bit = 0; bit < 32; ++bit) twice[bit] = image_of(map, map[bit]);
-        map = twice;
-    }
-    return map;
-}
+using CrcRegister = std::uint32_t;
+MR_CRC_TARGET CrcRegister extend_by_word(CrcRegister crc, std::uint64_t word) { return __crc32cd(crc, word); }
+MR_CRC_TARGET std::uint32_t extend_by_byte(std::uint32_t crc, std::uint8_t byte) { return __crc32cb(crc, byte); }
+// The instructions are optional in ARMv8.0, which is what Debian compiles for.
+const bool kHasHardware = (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
 
-// The same map as a lookup table for each byte of the register.
-using ShiftTable = std::array<std::array<std::uint32_t, 256>, 4>;
+#endif
 
-constexpr ShiftTable shift_table(int log2_bytes) {
-    const LinearMap map = zeros_map(log2_bytes);
+#if defined(MR_CRC_TARGET)
+
+// advance_over_zeros() for one length, as a lookup table for each byte of the register.
+using ShiftTable = std::array<ByteTable, 4>;
+
+constexpr ShiftTable shift_table(std::uint32_t bytes) {
+    const std::uint32_t factor = advance_over_zeros(kPolynomialOne, bytes);
     ShiftTable table{};
-    for (std::size_t part = 0; part < 4; ++part) {
-        for (std::size_t value = 1; value < 256; ++value) {
-            const std::size_t low = value & (value - 1);  // the value without its lowest bit
-            std::size_t bit = 0;
-            while ((value >> bit & 1) == 0) ++bit;
-            table[part][value] = table[part][low] ^ map[8 * part + bit];
-        }
+    for (std::uint32_t part = 0; part < 4; ++part) {
+        for (std::uint32_t value = 0; value < 256; ++value) table[part][value] = times(value << (8 * part), factor);
     }
     return table;
 }
@@ -82,12 +110,6 @@ std::uint32_t shifted(const ShiftTable& table, std::uint32_t crc) {
     return table[0][crc & 0xFF] ^ table[1][crc >> 8 & 0xFF] ^ table[2][crc >> 16 & 0xFF] ^ table[3][crc >> 24];
 }
 
-// Long lanes amortise the cost of joining. Short lanes also speed up entries of a few KiB.
-constexpr int kLongLaneLog2 = 11;
-constexpr int kShortLaneLog2 = 8;
-constexpr ShiftTable kShiftLong = shift_table(kLongLaneLog2);
-constexpr ShiftTable kShiftShort = shift_table(kShortLaneLog2);
-
 std::uint64_t word_at(const std::byte* p) {
     std::uint64_t word;
     std::memcpy(&word, p, sizeof word);
@@ -95,36 +117,42 @@ std::uint64_t word_at(const std::byte* p) {
 }
 
 template <std::size_t LaneBytes>
-__attribute__((target("sse4.2"))) std::uint32_t extend_by_lanes(std::uint32_t crc, const std::byte*& p, std::size_t& n,
-                                                                const ShiftTable& shift) {
-    while (n >= 3 * LaneBytes) {
-        std::uint64_t first = crc;
-        std::uint64_t second = 0;
-        std::uint64_t third = 0;
-        for (std::size_t at = 0; at < LaneBytes; at += 8) {
-            first = _mm_crc32_u64(first, word_at(p + at));
-            second = _mm_crc32_u64(second, word_at(p + LaneBytes + at));
-            third = _mm_crc32_u64(third, word_at(p + 2 * LaneBytes + at));
+MR_CRC_TARGET std::uint32_t extend_by_lanes(std::uint32_t crc, const std::byte*& from, std::size_t& n) {
+    static constexpr ShiftTable kShift = shift_table(LaneBytes);
+    constexpr std::size_t kRoundBytes = 3 * LaneBytes;
+    constexpr std::size_t kCacheLineBytes = 64;
+    const std::byte* p = from;
+    for (; n >= kRoundBytes; n -= kRoundBytes, p += kRoundBytes) {
+        // The processor's own prefetching follows short lanes badly, so each round fetches the bytes of the next one.
+        const std::byte* const ahead = p + std::min(kRoundBytes, n - kRoundBytes);
+        CrcRegister first = crc;
+        CrcRegister second = 0;
+        CrcRegister third = 0;
+        for (std::size_t line = 0; line < LaneBytes; line += kCacheLineBytes) {
+            for (std::size_t i = 0; i < 3; ++i) __builtin_prefetch(ahead + 3 * line + i * kCacheLineBytes);
+            for (std::size_t word = 0; word < kCacheLineBytes; word += 8) {
+                first = extend_by_word(first, word_at(p + line + word));
+                second = extend_by_word(second, word_at(p + LaneBytes + line + word));
+                third = extend_by_word(third, word_at(p + 2 * LaneBytes + line + word));
+            }
         }
-        crc = shifted(shift, static_cast<std::uint32_t>(first)) ^ static_cast<std::uint32_t>(second);
-        crc = shifted(shift, crc) ^ static_cast<std::uint32_t>(third);
-        p += 3 * LaneBytes;
-        n -= 3 * LaneBytes;
+        crc = shifted(kShift, static_cast<std::uint32_t>(first)) ^ static_cast<std::uint32_t>(second);
+        crc = shifted(kShift, crc) ^ static_cast<std::uint32_t>(third);
     }
+    from = p;
     return crc;
 }
 
-__attribute__((target("sse4.2"))) std::uint32_t extend_by_hardware(std::uint32_t crc, const std::byte* p,
-                                                                   std::size_t n) {
-    crc = extend_by_lanes<(1 << kLongLaneLog2)>(crc, p, n, kShiftLong);
-    crc = extend_by_lanes<(1 << kShortLaneLog2)>(crc, p, n, kShiftShort);
-    std::uint64_t wide = crc;
-    for (; n >= 8; n -= 8, p += 8) wide = _mm_crc32_u64(wide, word_at(p));
+MR_CRC_TARGET std::uint32_t extend_by_hardware(std::uint32_t crc, const std::byte* p, std::size_t n) {
+    // Long lanes amortise the cost of joining. Short lanes also speed up entries of a few KiB.
+    crc = extend_by_lanes<2048>(crc, p, n);
+    crc = extend_by_lanes<256>(crc, p, n);
+    CrcRegister wide = crc;
+    for (; n >= 8; n -= 8, p += 8) wide = extend_by_word(wide, word_at(p));
     crc = static_cast<std::uint32_t>(wide);
-    for (; n > 0; --n, ++p) crc = _mm_crc32_u8(crc, std::to_integer<unsigned char>(*p));
+    for (; n > 0; --n, ++p) crc = extend_by_byte(crc, std::to_integer<std::uint8_t>(*p));
     return crc;
 }
-const bool kHasHardware = __builtin_cpu_supports("sse4.2") != 0;
 
 #else
 
@@ -137,6 +165,16 @@ std::uint32_t extend_by_hardware(std::uint32_t, const std::byte*, std::size_t) {
 
 std::uint32_t crc32c(ByteView bytes, std::uint32_t seed) {
     return kHasHardware ? crc32c_by_hardware(bytes, seed) : crc32c_by_table(bytes, seed);
+}
+
+std::uint32_t crc32c_of_pieces(std::span<const Bytes> pieces, std::uint32_t seed) {
+    for (const Bytes& piece : pieces) seed = crc32c(piece, seed);
+    return seed;
+}
+
+// The final inversion of a's register cancels the initial value of b's, so checksums combine like registers.
+std::uint32_t crc32c_combine(std::uint32_t of_a, std::uint32_t of_b, std::uint32_t bytes_of_b) {
+    return advance_over_zeros(of_a, bytes_of_b) ^ of_b;
 }
 
 std::uint32_t crc32c_by_table(ByteView bytes, std::uint32_t seed) {

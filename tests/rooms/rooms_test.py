@@ -60,6 +60,8 @@ OUTSIDE = [
             "tests/sim/probes.cc",
             # The host's name, and the identity of a data directory.
             "segmentstore/storage/s3/server_claim.cc",
+            # On ARM, only the kernel knows whether the processor has CRC instructions.
+            "common/base/crc32c.cc",
         ),
     ),
     (r"<(fstream|filesystem|random)>", ("common/runtime/asio/", "common/keyvalue/rocksdb/", "cli/", "tests/sim/")),
