@@ -6,6 +6,7 @@
 #   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload and 20,000 of the cluster
 #   images      100,000 journal directories as crashes and bad disks leave them
 #   fuzz        each fuzzer for two minutes
+#   arm         the checksum tests on an emulated ARM processor
 #   kills       real servers under kill -9: 30, 200 and 200 times
 #   cluster     a cluster under kill -9: 50 times with built-in bookies, 20 with Apache's; the cluster tests on Apache's
 #   partitions  each fault of a cluster in network namespaces, three times (needs root)
@@ -22,7 +23,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz kills cluster partitions soak large java s3 security upgrade compose kubernetes machines)
+all=(tests sanitizers seeds images fuzz arm kills cluster partitions soak large java s3 security upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -54,6 +55,7 @@ night_seeds() {
 }
 night_images() { scripts/crash_images.sh 100000; }
 night_fuzz() { scripts/fuzz.sh 2; }
+night_arm() { scripts/test_arm.sh; }
 night_kills() {
     scripts/build.sh release millrace_tests
     python3 -B "$system/kill_loop.py" 30
