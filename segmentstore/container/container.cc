@@ -347,11 +347,9 @@ Lsn Container::admit(OperationType type, const std::shared_ptr<Segment>& segment
         segment->admitted.last_modified_ms = operation.wall_ms;
     }
 
-    head_.clear();
-    encode_operation(operation, data, head_);
     parts_.clear();
     const std::size_t pieces_before = table_.pieces.size();
-    writer_->add(admitted_, head_.view(), data, parts_, table_.pieces);
+    const std::size_t bytes = writer_->add(admitted_, operation, data, parts_, table_.pieces);
 
     PendingOperation& pending = pending_.emplace_back();
     pending.lsn = admitted_;
@@ -381,7 +379,7 @@ Lsn Container::admit(OperationType type, const std::shared_ptr<Segment>& segment
     } else if (!segment) {
         pending.of_storage = std::make_unique<Operation>(std::move(operation));
     }
-    pending.bytes = head_.size() + pending.data_bytes;
+    pending.bytes = bytes;
     credits_.take(pending.bytes);
     uncommitted_bytes_ += pending.bytes;
     return admitted_;

@@ -269,7 +269,6 @@ private:
     std::int64_t wall_ms_ = 0;
     MonotonicTime wall_read_at_;
     // Scratch buffers that admit() reuses.
-    ByteBuffer head_;
     std::vector<OperationPart> parts_;
     std::vector<Extent> extents_;
 

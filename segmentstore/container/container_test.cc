@@ -222,6 +222,30 @@ TEST_F(ContainerTest, LargeAppendsSpanEntriesAndComeBackWhole) {
     EXPECT_TRUE(read_all(12345, kName, 10000) == all.substr(12345));
 }
 
+// The fake log checks the checksum of each entry, and recovery checks that of each operation.
+TEST_F(ContainerTest, ChecksumsAreRightWhereverAnEntryEnds) {
+    create();
+    auto writer = container->setup_append(kName, writer_id(1)).handle;
+    const Bytes text = Bytes::copy_of(random_text(2 * kMaxEntryBytes, 1));
+    constexpr std::size_t kHead = kAppendHeadBytes;
+    constexpr std::size_t kCopied = 5'000;
+    std::int64_t number = 0;
+    std::size_t length = 0;
+    const auto append_pieces = [&](const std::vector<Bytes>& pieces) {
+        for (const Bytes& piece : pieces) length += piece.size();
+        ASSERT_EQ(container->append(writer, EventNumbers::of_one_append(++number, 1), pieces).status, Status::kOk);
+    };
+    // The first append leaves `room` in its entry. So the entry ends before, inside or after the second one's head, or
+    // inside or after its first piece.
+    for (const std::size_t room : {std::size_t{0}, kHead - 1, kHead, kHead + 1, kHead + kCopied}) {
+        append_pieces({text.slice(0, kMaxEntryBytes - kEntryHeaderBytes - kHead - room)});
+        append_pieces({text.slice(1, kCopied), Bytes{}, text.slice(2, kMaxEntryBytes), text.slice(3, 1)});
+        ASSERT_TRUE(commits(container->admitted()));
+    }
+    ASSERT_TRUE(crash().ok());
+    EXPECT_EQ(container->info(kName).length, static_cast<std::int64_t>(length));
+}
+
 TEST_F(ContainerTest, ACrashBetweenTheEntriesOfOneAppendLeavesAllOrNothing) {
     create();
     const std::string before = "before";

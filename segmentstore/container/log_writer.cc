@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "common/base/crc32c.h"
+#include "common/base/crc32c_pieces.h"
 #include "common/runtime/mutant.h"
 
 namespace millrace::container {
@@ -31,19 +33,34 @@ Task<void> LogWriter::close() {
     co_await gate_.close();
 }
 
-void LogWriter::add(Lsn lsn, ByteView head, std::span<const Bytes> data, std::vector<OperationPart>& parts,
-                    Fifo<Bytes>& held) {
+std::size_t LogWriter::add(Lsn lsn, const Operation& operation, std::span<const Bytes> data,
+                           std::vector<OperationPart>& parts, Fifo<Bytes>& held) {
     MR_CHECK(!failed_ && parts.empty());
     // Force a boundary between operations. The open entry, if any, holds the rest of the last split operation.
     if (cut_entries_ >= kMaxCutEntries && entries_.back().state == State::kOpen) close_entry(entries_.back());
-    std::size_t left = head.size();
-    for (const Bytes& piece : data) left += piece.size();
-    // `shared` is empty when the bytes must be copied.
-    const auto put = [&](const Bytes& shared, ByteView bytes, Fifo<Bytes>* copies_held) {
+    std::size_t data_bytes = 0;
+    for (const Bytes& piece : data) data_bytes += piece.size();
+    head_.clear();
+    const std::uint32_t of_head = encode_operation_head(operation, data_bytes, head_);
+    const bool combines = data_bytes >= kCombinedFrom;
+    set_operation_checksum(head_, combines ? checksum_slices(data, of_head) : crc32c_of_pieces(data, of_head));
+
+    std::size_t left = head_.size() + data_bytes;
+    std::size_t next_slice = 0;
+    // `shared` is empty when the bytes must be copied. `sliced` says that slices_ has their checksums.
+    const auto put = [&](const Bytes& shared, ByteView bytes, Fifo<Bytes>* copies_held, bool sliced) {
         while (!bytes.empty()) {
             Entry& entry = open_entry(parts.empty() ? 0 : std::min(left, kMaxEntryBytes - kEntryHeaderBytes));
             const auto position = static_cast<std::uint32_t>(entry.bytes);
             const std::size_t take = std::min(bytes.size(), kMaxEntryBytes - entry.bytes);
+            if (sliced) {
+                // A slice that was cut elsewhere would give the entry a wrong checksum, and recovery would reject it.
+                MR_CHECK(next_slice < slices_.size() && slices_[next_slice].bytes == take);
+                const Slice& slice = slices_[next_slice++];
+                entry.crc = crc32c_combine(entry.crc, slice.crc, slice.bytes);
+            } else {
+                entry.crc = crc32c(bytes.first(take), entry.crc);
+            }
             if (shared.empty()) {
                 copy_in(entry, bytes.first(take), copies_held);
             } else {
@@ -65,16 +82,37 @@ void LogWriter::add(Lsn lsn, ByteView head, std::span<const Bytes> data, std::ve
             }
         }
     };
-    put(Bytes{}, head, nullptr);
+    put(Bytes{}, head_.view(), nullptr, false);
     for (const Bytes& piece : data) {
         if (piece.size() < kCopiedBelow) {
-            put(Bytes{}, piece.view(), &held);
+            put(Bytes{}, piece.view(), &held, combines);
         } else {
-            put(piece, piece.view(), nullptr);
+            put(piece, piece.view(), nullptr, combines);
             held.push_back(piece);
         }
     }
     wake();
+    return head_.size() + data_bytes;
+}
+
+// Both the operation and its entries have a checksum that covers the data. Reading the data once is enough, because
+// each of them can be combined from the checksums of the slices.
+std::uint32_t LogWriter::checksum_slices(std::span<const Bytes> data, std::uint32_t crc) {
+    constexpr std::size_t kRoom = kMaxEntryBytes - kEntryHeaderBytes;
+    const bool is_open = !entries_.empty() && entries_.back().state == State::kOpen;
+    std::size_t used = (is_open ? entries_.back().bytes - kEntryHeaderBytes : 0) + head_.size();
+    slices_.clear();
+    for (const Bytes& piece : data) {
+        for (ByteView rest = piece.view(); !rest.empty();) {
+            const ByteView part = rest.first(std::min(rest.size(), kRoom - used % kRoom));
+            const Slice slice{static_cast<std::uint32_t>(part.size()), crc32c(part)};
+            slices_.push_back(slice);
+            crc = crc32c_combine(crc, slice.crc, slice.bytes);
+            used += part.size();
+            rest = rest.subspan(part.size());
+        }
+    }
+    return crc;
 }
 
 LogWriter::Entry& LogWriter::open_entry(std::size_t continuing_bytes) {
@@ -86,6 +124,7 @@ LogWriter::Entry& LogWriter::open_entry(std::size_t continuing_bytes) {
     ByteBuffer header;
     encode_entry_header({first_of_epoch_, static_cast<std::uint32_t>(continuing_bytes)}, header);
     first_of_epoch_ = false;
+    entry.crc = crc32c(header.view());
     copy_in(entry, header.view(), nullptr);
     return entry;
 }
@@ -160,7 +199,7 @@ Task<void> LogWriter::send_loop() {
         entry->state = State::kSending;
         ++sending_;
         wake();  // there may be work for another loop
-        Result<log::Index> result = co_await log_.append(entry->pieces);
+        Result<log::Index> result = co_await log_.append_checksummed(entry->pieces, entry->crc);
         completed(*entry, std::move(result));
     }
 }

@@ -59,15 +59,19 @@ public:
     // The writer copies smaller pieces, so that they merge into one and do not pin their receive buffers.
     static constexpr std::size_t kCopiedBelow = 64 * 1024;
 
-    // Queues one operation: its head, then its data. Appends its future log locations to `parts`, and the buffers that
-    // hold its data until the commit to `held`. REQUIRES: LSNs rise; `parts` is empty; not stopped().
-    void add(Lsn lsn, ByteView head, std::span<const Bytes> data, std::vector<OperationPart>& parts, Fifo<Bytes>& held);
+    // Encodes and queues one operation, and returns its size in the log. Appends its future log locations to `parts`,
+    // and the buffers that hold its data until the commit to `held`.
+    // REQUIRES: LSNs rise; `parts` is empty; not stopped(); the limits of encode_operation().
+    std::size_t add(Lsn lsn, const Operation& operation, std::span<const Bytes> data, std::vector<OperationPart>& parts,
+                    Fifo<Bytes>& held);
 
     bool full() const { return full_; }
     bool stopped() const { return failed_; }
 
 private:
     static constexpr std::size_t kChunkBytes = 64 * 1024;
+    // For less data than this, computing a checksum twice is as fast as combining checksums.
+    static constexpr std::size_t kCombinedFrom = 4 * 1024;
 
     enum class State : std::uint8_t { kOpen, kReady, kSending, kDone };
     struct Entry {
@@ -75,10 +79,19 @@ private:
         State state = State::kOpen;
         std::vector<Bytes> pieces;
         std::size_t bytes = 0;
-        Lsn last_lsn;      // the last operation that ends in this entry; Lsn{} if there is none
-        bool cut = false;  // the last operation continues in the next entry
+        std::uint32_t crc = 0;  // the checksum of these bytes
+        Lsn last_lsn;           // the last operation that ends in this entry; Lsn{} if there is none
+        bool cut = false;       // the last operation continues in the next entry
     };
 
+    // The part of one piece of data that lies in one entry.
+    struct Slice {
+        std::uint32_t bytes = 0;
+        std::uint32_t crc = 0;
+    };
+
+    // Fills slices_ for the data that will follow head_. Returns `crc`, continued over that data.
+    std::uint32_t checksum_slices(std::span<const Bytes> data, std::uint32_t crc);
     // Returns the entry being filled. A new entry starts with `continuing_bytes` of the current operation.
     Entry& open_entry(std::size_t continuing_bytes);
     // Copies `bytes` into the chunk. Appends the copy to `held` unless that is null.
@@ -103,6 +116,10 @@ private:
     bool first_of_epoch_ = true;
     std::size_t cut_entries_ = 0;  // consecutive entries that ended inside an operation
     std::size_t sending_ = 0;
+
+    // These belong to the operation that add() works on. They are members so that they keep their memory.
+    ByteBuffer head_;
+    std::vector<Slice> slices_;
 
     std::shared_ptr<std::byte[]> chunk_;
     std::size_t chunk_used_ = kChunkBytes;

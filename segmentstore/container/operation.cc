@@ -5,6 +5,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/crc32c_pieces.h"
 
 namespace millrace::container {
 
@@ -62,6 +63,13 @@ Error operation_corrupt(std::string detail) { return {ErrorCode::kCorrupt, std::
 }  // namespace
 
 void encode_operation(const Operation& operation, std::span<const Bytes> data, ByteBuffer& head) {
+    std::size_t data_bytes = 0;
+    for (const Bytes& piece : data) data_bytes += piece.size();
+    const std::uint32_t of_head = encode_operation_head(operation, data_bytes, head);
+    set_operation_checksum(head, crc32c_of_pieces(data, of_head));
+}
+
+std::uint32_t encode_operation_head(const Operation& operation, std::size_t data_bytes, ByteBuffer& head) {
     MR_CHECK(head.empty());
     LittleEndianWriter out{head};
     out.u8(static_cast<std::uint8_t>(operation.what.index() + 1));
@@ -113,14 +121,15 @@ void encode_operation(const Operation& operation, std::span<const Bytes> data, B
             out.u32(run.crc);
         }
     }
-    std::size_t total = head.size();
-    for (const Bytes& piece : data) total += piece.size();
+    const std::size_t total = head.size() + data_bytes;
     MR_CHECK(total <= kMaxOperationBytes);
     MR_CHECK(total == head.size() || std::holds_alternative<Append>(operation.what));
     out.patch_u32(1, static_cast<std::uint32_t>(total));
-    std::uint32_t checksum = operation_checksum(head.view());
-    for (const Bytes& piece : data) checksum = crc32c(piece.view(), checksum);
-    out.patch_u32(kChecksumAt, checksum);
+    return operation_checksum(head.view());
+}
+
+void set_operation_checksum(ByteBuffer& head, std::uint32_t checksum) {
+    LittleEndianWriter{head}.patch_u32(kChecksumAt, checksum);
 }
 
 Result<OperationHeader> decode_operation_header(ByteView bytes) {

@@ -167,6 +167,10 @@ inline constexpr std::size_t kMaxOperationBytes = 17 * 1024 * 1024;
 // Encodes the operation, except for `data`, into `head`. The checksum also covers `data`, which only an Append has.
 // REQUIRES: the whole operation is at most kMaxOperationBytes, and a name at most kMaxSegmentNameBytes.
 void encode_operation(const Operation& operation, std::span<const Bytes> data, ByteBuffer& head);
+// The same in two steps, for a caller that checksums the data itself. The first step returns the checksum of the head.
+// The caller continues that checksum over the data, and passes the result to the second step.
+std::uint32_t encode_operation_head(const Operation& operation, std::size_t data_bytes, ByteBuffer& head);
+void set_operation_checksum(ByteBuffer& head, std::uint32_t checksum);
 
 struct OperationHeader {
     std::uint8_t type = 0;

@@ -44,6 +44,11 @@ public:
     // Errors: kTooLarge [not applied], kNoSpace [not applied; the log stays open], kIo [unknown],
     // kFenced [not applied; unknown when it was under way as the log was taken over], kClosed [not applied].
     virtual Task<Result<Index>> append(std::vector<Bytes> body) = 0;
+    // Like append(), but saves a log that stores the body's CRC-32C from computing it. REQUIRES: `crc` is that
+    // checksum.
+    virtual Task<Result<Index>> append_checksummed(std::vector<Bytes> body, [[maybe_unused]] std::uint32_t crc) {
+        return append(std::move(body));
+    }
 
     // Reads a part of an entry: fewer bytes than `length` only at the end of the body. The body's
     // checksum has been verified. Errors: kNotFound, kCorrupt (names the place of the damage), kIo, kUnavailable (no

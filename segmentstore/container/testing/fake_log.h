@@ -8,6 +8,7 @@
 #include <memory>
 #include <vector>
 
+#include "common/base/crc32c_pieces.h"
 #include "common/runtime/executor.h"
 #include "common/runtime/signal.h"
 #include "segmentstore/log/durable_log.h"
@@ -66,6 +67,11 @@ public:
     Index next() const override { return Index{disk_.entries.size() + 1}; }
     OwnerEpoch epoch() const override { return disk_.epoch; }
 
+    // Checks the caller's checksum, which a real log would only store.
+    Task<Result<Index>> append_checksummed(std::vector<Bytes> body, std::uint32_t crc) override {
+        MR_CHECK(crc == crc32c_of_pieces(body));
+        return append(std::move(body));
+    }
     Task<Result<Index>> append(std::vector<Bytes> body) override {
         ByteBuffer joined;
         for (const Bytes& piece : body) joined.append(piece.view());

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "common/base/crc32c.h"
+#include "common/base/crc32c_pieces.h"
 #include "common/runtime/assert_on.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
@@ -149,7 +149,8 @@ Journal::Stats JournalImpl::stats() const {
     return stats;
 }
 
-Result<PendingPtr> JournalImpl::append(LogSlot& slot, std::vector<Bytes> pieces, bool may_use_reserve) {
+Result<PendingPtr> JournalImpl::append(LogSlot& slot, std::vector<Bytes> pieces, bool may_use_reserve,
+                                       std::optional<std::uint32_t> crc) {
     if (closing_) return Error{ErrorCode::kClosed, "the journal is closed"};
     std::size_t bytes = 0;
     for (const Bytes& piece : pieces) bytes += piece.size();
@@ -157,7 +158,7 @@ Result<PendingPtr> JournalImpl::append(LogSlot& slot, std::vector<Bytes> pieces,
         return Error{ErrorCode::kTooLarge, "an entry of " + std::to_string(bytes) + " bytes: it can have 1 to " +
                                                std::to_string(entry_bytes_max_)};
     }
-    MR_TRY(PendingPtr pending, submit(slot, RecordType::kEntry, std::move(pieces), bytes));
+    MR_TRY(PendingPtr pending, submit(slot, RecordType::kEntry, std::move(pieces), bytes, crc));
     pending->may_use_reserve = may_use_reserve;
     return pending;
 }
@@ -194,7 +195,8 @@ Task<Result<Bytes>> JournalImpl::read(LogSlot& slot, Index index, std::size_t of
     co_return bytes;
 }
 
-Result<PendingPtr> JournalImpl::submit(LogSlot& slot, RecordType type, std::vector<Bytes> pieces, std::size_t bytes) {
+Result<PendingPtr> JournalImpl::submit(LogSlot& slot, RecordType type, std::vector<Bytes> pieces, std::size_t bytes,
+                                       std::optional<std::uint32_t> crc) {
     if (failure_) return Error{ErrorCode::kClosed, "the journal has failed: " + failure_->detail()};
     if (queue_bytes_ + bytes > options_.queue_bytes_max) {
         return Error{ErrorCode::kTooLarge,
@@ -205,7 +207,7 @@ Result<PendingPtr> JournalImpl::submit(LogSlot& slot, RecordType type, std::vect
     pending->type = type;
     pending->pieces = std::move(pieces);
     pending->bytes = bytes;
-    for (const Bytes& piece : pending->pieces) pending->crc = crc32c(piece, pending->crc);
+    pending->crc = crc ? *crc : crc32c_of_pieces(pending->pieces);
     queue_.push_back(pending);
     queue_bytes_ += bytes;
     wake_.notify_all();

@@ -69,8 +69,9 @@ public:
     Stats stats() const override;
 
     // For SingleLog and the bookie. `slot` belongs to this journal.
-    // Queues an entry. The record's `done` tells when it is durable.
-    Result<PendingPtr> append(LogSlot& slot, std::vector<Bytes> pieces, bool may_use_reserve = true);
+    // Queues an entry. The record's `done` tells when it is durable. Pass `crc` if the entry's checksum is known.
+    Result<PendingPtr> append(LogSlot& slot, std::vector<Bytes> pieces, bool may_use_reserve = true,
+                              std::optional<std::uint32_t> crc = std::nullopt);
     Result<PendingPtr> truncate(LogSlot& slot, Index first_needed, Bytes anchor);
     Task<Result<Bytes>> read(LogSlot& slot, Index index, std::size_t offset, std::size_t length);
 
@@ -105,7 +106,8 @@ private:
     };
 
     // Defined in journal.cc.
-    Result<PendingPtr> submit(LogSlot& slot, RecordType type, std::vector<Bytes> pieces, std::size_t bytes);
+    Result<PendingPtr> submit(LogSlot& slot, RecordType type, std::vector<Bytes> pieces, std::size_t bytes,
+                              std::optional<std::uint32_t> crc = std::nullopt);
     Task<void> commit_loop();
     Task<void> commit_some();
     std::vector<PendingPtr> take_batch();

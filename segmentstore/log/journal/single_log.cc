@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "common/base/crc32c_pieces.h"
 #include "segmentstore/log/journal/journal_impl.h"
 
 namespace millrace::log {
@@ -13,10 +14,15 @@ Index SingleLog::first() const { return slot_.entries.first(); }
 Index SingleLog::next() const { return slot_.entries.next(); }
 
 Task<Result<Index>> SingleLog::append(std::vector<Bytes> body) {
+    const std::uint32_t crc = crc32c_of_pieces(body);
+    return append_checksummed(std::move(body), crc);
+}
+
+Task<Result<Index>> SingleLog::append_checksummed(std::vector<Bytes> body, std::uint32_t crc) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     if (failed_) co_return Error{ErrorCode::kClosed, "log " + to_string(slot_.id) + " is closed: an append has failed"};
     // kTooLarge concerns only this entry. Any other immediate error closes the log.
-    const Result<PendingPtr> pending = journal_.append(slot_, std::move(body));
+    const Result<PendingPtr> pending = journal_.append(slot_, std::move(body), /*may_use_reserve=*/true, crc);
     if (!pending) {
         failed_ = failed_ || !pending.error().is(ErrorCode::kTooLarge);
         co_return pending.error();

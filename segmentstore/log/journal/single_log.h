@@ -21,6 +21,7 @@ public:
     Index next() const override;
     OwnerEpoch epoch() const override { return epoch_; }
     Task<Result<Index>> append(std::vector<Bytes> body) override;
+    Task<Result<Index>> append_checksummed(std::vector<Bytes> body, std::uint32_t crc) override;
     Task<Result<Bytes>> read(Index index, std::size_t offset, std::size_t length) override;
     Task<Result<void>> truncate(Index first_needed, Bytes anchor) override;
     const Bytes& anchor() const override;
