@@ -6,6 +6,7 @@
 #include "cli/command.h"
 #include "cli/migrate_commands.h"
 #include "cli/security/secrets_command.h"
+#include "cli/top_command.h"
 #include "cli/user_command.h"
 #include "cli/version.h"
 
@@ -24,6 +25,7 @@ void add_commands(CLI::App& root, CommandLine& line) {
     add_standalone_command(root, line);
     add_node_commands(root, line);
     add_cluster_commands(root, line);
+    add_top_command(root, line);
     add_import_commands(*root.get_subcommand("cluster"), line);
     add_scope_commands(root, line);
     add_stream_commands(root, line);
