@@ -26,6 +26,8 @@ void measure_closed(StoreBench& bench) {
     Figure rate{bench.log, "B3", "thousand e/s"};
     Figure to_null{bench.log, "B3", "e/s of the null server's", at_least(0.6)};
     Figure to_redis{bench.log, "B3", "e/s of Redis'", at_least(2)};
+    // No store can exceed this ratio with the same client.
+    Figure null_to_redis{bench.log, "B3", "the null server's e/s of Redis'"};
     Figure latency{bench.log, "B3", "append p50, times the null server's", at_most(1.7)};
     Figure p50{bench.log, "B3", "append p50, us"};
     Figure p99{bench.log, "B3", "append p99, us"};
@@ -52,11 +54,13 @@ void measure_closed(StoreBench& bench) {
         client_us.add(store.client_us);
         if (bench.servers.has_redis()) {
             to_redis.add(store.events_per_second / redis.events_per_second);
+            null_to_redis.add(null.events_per_second / redis.events_per_second);
             redis_us.add(redis.server_us);
         }
     }
     bench.servers.clear_store();
-    for (const Figure* each : {&rate, &to_null, &to_redis, &latency, &p50, &p99, &server_us, &client_us, &redis_us})
+    for (const Figure* each :
+         {&rate, &to_null, &to_redis, &null_to_redis, &latency, &p50, &p99, &server_us, &client_us, &redis_us})
         each->print();
 }
 

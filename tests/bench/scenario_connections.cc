@@ -45,6 +45,8 @@ void measure_connections(StoreBench& bench) {
     Figure cpu_ratio{bench.log, "B7", "server CPU per MB, 500 connections to 10", at_most(1.3)};
     // The latency that the load generator itself causes on the same processors.
     Figure null_p99{bench.log, "B7", "append p99 at the null server, us, 500 connections"};
+    // What the kernel charges for waking a server, and for receiving and acknowledging each event.
+    Figure null_cpu{bench.log, "B7", "ms of CPU per MB at the null server, 500 connections"};
     for (int round = 0; round < bench.options.rounds; ++round) {
         std::printf("  %d:", round + 1);
         for (std::size_t turn = 0; turn < std::size(kConnections); ++turn) {
@@ -58,8 +60,10 @@ void measure_connections(StoreBench& bench) {
                         mine.server.last());
         }
         const std::size_t most = std::end(kConnections)[-1];
-        null_p99.add(at_a_steady_rate(bench, Kind::kNull, most).latencies.at(0.99));
-        std::printf("  null server, %zu: p99 %.0f us\n", most, null_p99.last());
+        const Figures null = at_a_steady_rate(bench, Kind::kNull, most);
+        null_p99.add(null.latencies.at(0.99));
+        null_cpu.add(ms_per_megabyte(null.server_us, kMediumEvent));
+        std::printf("  null server, %zu: p99 %.0f us, %.2f ms/MB\n", most, null_p99.last(), null_cpu.last());
         std::fflush(stdout);
         p99_ratio.add(at.at(most).p99.last() / at.at(kReference).p99.last());
         cpu_ratio.add(at.at(most).server.last() / at.at(kReference).server.last());
@@ -68,6 +72,7 @@ void measure_connections(StoreBench& bench) {
     p99_ratio.print();
     cpu_ratio.print();
     null_p99.print();
+    null_cpu.print();
     for (const auto& [count, figures] : at) {
         for (const Figure* each : {&figures.p50, &figures.p99, &figures.server}) each->print();
     }
