@@ -6,7 +6,6 @@
 
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
-#include "segmentstore/log/journal/journal_variant.h"
 
 namespace millrace::log {
 
@@ -19,15 +18,22 @@ constexpr std::uint64_t kReserveFileBytes = 8 * 1024 * 1024;
 constexpr std::uint64_t kLeastReserveFileBytes = 1024 * 1024;
 // More ready files than this would only waste space.
 constexpr std::size_t kReadyMax = 2;
+// Truncation often retires many files at once. The pool keeps those beyond kReadyMax as spares, because filling new
+// files with zeros would double the journal's writes and delay its syncs. It removes the spares when the journal has
+// not needed one for a while, or when the disk has less than kFreeBesideSpares free.
+constexpr std::uint64_t kSpareBytesMax = 2ull * 1024 * 1024 * 1024;
+constexpr std::uint64_t kFreeBesideSpares = 2 * kSpareBytesMax;
+constexpr std::chrono::seconds kSparesUnusedMax{60};
 // How often the pool checks a full disk for free space.
 constexpr std::chrono::seconds kFullDiskLook{1};
 
 }  // namespace
 
-FilePool::FilePool(Runtime runtime, const JournalOptions& options, std::uint32_t format_version, Events events)
+FilePool::FilePool(Runtime runtime, const JournalOptions& options, const JournalVariant& variant, Events events)
     : runtime_{runtime},
       options_{options},
-      format_version_{format_version},
+      format_version_{variant.format_version},
+      keeps_spares_{variant.keeps_spares},
       events_{std::move(events)},
       reserve_{runtime_.disk, options_.directory, "reserve", options_.reserve_bytes} {}
 
@@ -127,7 +133,7 @@ std::uint64_t FilePool::ready_bytes(bool of_reserve) const {
 
 std::uint64_t FilePool::bytes_to_limit() const {
     const std::uint64_t left = options_.total_bytes_max - std::min(total_bytes_, options_.total_bytes_max);
-    return left / options_.file_bytes * options_.file_bytes;
+    return left / options_.file_bytes * options_.file_bytes + spare_bytes();
 }
 
 bool FilePool::disk_takes_a_file() const {
@@ -154,6 +160,7 @@ Result<std::uint64_t> FilePool::next_file_bytes() const {
 // REQUIRES: preparing_, which keeps ready_ in the order of the file numbers.
 Task<Result<void>> FilePool::prepare_file() {
     MR_CO_TRY_VOID(co_await check_disk());
+    if (co_await prepare_from_spare()) co_return ok();
     const Result<std::uint64_t> file_bytes = next_file_bytes();
     prepare_failed_ = !file_bytes;
     lack_of_space_ = file_bytes ? std::string{} : file_bytes.error().detail();
@@ -173,6 +180,21 @@ Task<Result<void>> FilePool::prepare_file() {
     ready_.push_back(std::move(next));
     events_.on_space_freed();
     co_return ok();
+}
+
+// Recycles a spare and adds it to ready_. Returns false if there is none, or if that fails. REQUIRES: preparing_.
+Task<bool> FilePool::prepare_from_spare() {
+    if (spares_.empty()) co_return false;
+    std::string name = take_spare();
+    spares_used_at_ = runtime_.clock.now();
+    if (!co_await recycle_into_ready(name)) {
+        co_await remove(name, options_.file_bytes);
+        co_return false;
+    }
+    prepare_failed_ = false;
+    lack_of_space_.clear();
+    events_.on_space_freed();
+    co_return true;
 }
 
 // The fallback when prepare_file() lacks space: creates a small file from the reserve, for records that free space.
@@ -265,29 +287,32 @@ Task<void> FilePool::dispose_of(SealedFile file) {
     // An older process's file may share blocks with a copy-on-write clone, so overwriting it could need new space.
     const bool ours = file.item.file_seq >= first_seq_;
     // On a nearly full disk, free the space instead: long-term storage, for example, may need it.
-    const bool spare = !looked || disk_free_ >= keep_free_bytes_;
-    const bool fits = ours && spare && file.disk_bytes == options_.file_bytes &&
+    const bool disk_has_room = !looked || disk_free_ >= keep_free_bytes_;
+    const bool fits = ours && disk_has_room && file.disk_bytes == options_.file_bytes &&
                       (options_.total_bytes_max == 0 || total_bytes_ <= options_.total_bytes_max);
     std::string name = file_name(file.item.file_seq);
-    if (fits && ready_.size() < kReadyMax && !stopped_) {
+    if (fits && !stopped_) {
         preparing_ = true;
-        NewFile next;
-        next.header = new_header(file.disk_bytes, active_seq_);
-        const Result<void> recycled = co_await recycle(name, next);
-        if (recycled) ready_.push_back(std::move(next));
+        bool kept = false;
+        if (ready_.size() < kReadyMax)
+            kept = co_await recycle_into_ready(name);
+        else if (looked)
+            kept = co_await keep_as_spare(name);
         preparing_ = false;
         changed_.notify_all();
-        if (recycled) {
-            ++recycled_;
+        if (kept) {
             events_.on_space_freed();
             co_return;
         }
-        if (!stopped_) MR_LOG_WARN("journal file not recycled", {"reason", recycled.error().to_string()});
     }
+    co_await remove(name, file.disk_bytes);
+}
+
+Task<void> FilePool::remove(std::string name, std::uint64_t bytes) {
     // If this fails, the next start removes the file, because it is no longer listed.
     const Result<void> removed = co_await runtime_.disk.remove(options_.directory + "/" + name);
     if (removed || removed.error().is(ErrorCode::kNotFound)) {
-        total_bytes_ -= file.disk_bytes;
+        total_bytes_ -= bytes;
         co_await reserve_.fill();
         (void)co_await check_disk();
         has_space_again();
@@ -295,6 +320,59 @@ Task<void> FilePool::dispose_of(SealedFile file) {
     } else if (!stopped_) {
         MR_LOG_WARN("retired journal file not removed", {"reason", removed.error().to_string()});
     }
+}
+
+bool FilePool::may_keep_spares() const {
+    return keeps_spares_ && !stopped_ && disk_free_ >= keep_free_bytes_ + kFreeBesideSpares;
+}
+
+// Names the file as unfinished, so that readers of the journal ignore it and the next start removes it. Returns false
+// if the file is not kept. `name` then holds its current name. REQUIRES: preparing_.
+Task<bool> FilePool::keep_as_spare(std::string& name) {
+    if (!may_keep_spares() || spare_bytes() + options_.file_bytes > kSpareBytesMax) co_return false;
+    const std::string path = options_.directory + "/" + name;
+    const Result<void> renamed = co_await runtime_.disk.rename(path, path + std::string{kUnfinishedSuffix});
+    if (renamed) name += kUnfinishedSuffix;
+    if (!renamed || stopped_) co_return false;
+    if (spares_.empty()) spares_used_at_ = runtime_.clock.now();
+    spares_.push_back(name);
+    // The next file needs no new space now.
+    prepare_failed_ = false;
+    lack_of_space_.clear();
+    if (!std::exchange(watching_spares_, true)) gate_.spawn(runtime_.executor, [this] { return watch_spares(); });
+    co_return true;
+}
+
+std::string FilePool::take_spare() {
+    std::string name = std::move(spares_.back());
+    spares_.pop_back();
+    return name;
+}
+
+Task<void> FilePool::watch_spares() {
+    while (!spares_.empty()) {
+        if (may_keep_spares() && runtime_.clock.now() < spares_used_at_ + kSparesUnusedMax) {
+            co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + kFullDiskLook);
+            (void)co_await check_disk();
+        } else {
+            co_await remove(take_spare(), options_.file_bytes);
+        }
+    }
+    watching_spares_ = false;
+}
+
+// REQUIRES: preparing_. On return, `name` holds the file's current name.
+Task<bool> FilePool::recycle_into_ready(std::string& name) {
+    NewFile next;
+    next.header = new_header(options_.file_bytes, active_seq_);
+    const Result<void> recycled = co_await recycle(name, next);
+    if (!recycled) {
+        if (!stopped_) MR_LOG_WARN("journal file not recycled", {"reason", recycled.error().to_string()});
+        co_return false;
+    }
+    ready_.push_back(std::move(next));
+    ++recycled_;
+    co_return true;
 }
 
 // Gives the file a new number and salt. The header changes only after the old name is durably gone. A crash therefore

@@ -21,6 +21,7 @@
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/journal/journal_file.h"
+#include "segmentstore/log/journal/journal_variant.h"
 #include "segmentstore/log/journal/sealed_file.h"
 
 namespace millrace::log {
@@ -43,7 +44,7 @@ public:
     };
 
     // `options` outlive the pool.
-    FilePool(Runtime runtime, const JournalOptions& options, std::uint32_t format_version, Events events);
+    FilePool(Runtime runtime, const JournalOptions& options, const JournalVariant& variant, Events events);
 
     // Call these at startup, in this order. The first file holds at least `least_bytes`; on a full disk it is small and
     // comes from the reserve. `unused` names files that the pool may remove to free space.
@@ -57,6 +58,8 @@ public:
     Task<Result<NewFile>> take(std::uint64_t first_batch_bytes, bool may_use_reserve);
     // Records which file the journal is writing.
     void set_active(std::uint64_t seq) { active_seq_ = seq; }
+    // Records how much of that file is used, from 0 to 1. The pool paces the creation of the next file by it.
+    void set_active_used(double share) { pace_.active_used = share; }
     // Starts creating the next file if it is due.
     void prepare_in_background();
     // Recycles or removes a retired file.
@@ -70,7 +73,8 @@ public:
     // Space already allocated to the file being created.
     std::uint64_t claimed_bytes() const { return claimed_; }
     std::uint64_t reserve_bytes() const { return reserve_.held(); }
-    // The capacity of the files that JournalOptions::total_bytes_max still allows. REQUIRES: that limit is set.
+    // The capacity of the spares and of the files that JournalOptions::total_bytes_max still allows. REQUIRES: that
+    // limit is set.
     std::uint64_t bytes_to_limit() const;
     std::string lack_of_space() const { return lack_of_space_; }
     // No file is ready, and the disk has no room for another.
@@ -87,6 +91,7 @@ private:
     FileHeader new_header(std::uint64_t file_bytes, std::uint64_t previous_seq);
     Task<Result<std::unique_ptr<File>>> make(FileHeader header, FillPace& pace);
     Task<Result<void>> prepare_file();
+    Task<bool> prepare_from_spare();
     Task<Result<void>> prepare_from_reserve(std::uint64_t first_batch_bytes);
     Result<std::uint64_t> next_file_bytes() const;
     bool disk_takes_a_file() const;
@@ -96,11 +101,19 @@ private:
     void watch_space();
     Task<void> watch_short_space();
     Task<void> dispose_of(SealedFile file);
+    Task<void> remove(std::string name, std::uint64_t bytes);
+    std::uint64_t spare_bytes() const { return spares_.size() * options_.file_bytes; }
+    bool may_keep_spares() const;
+    Task<bool> keep_as_spare(std::string& name);
+    std::string take_spare();
+    Task<void> watch_spares();
+    Task<bool> recycle_into_ready(std::string& name);
     Task<Result<void>> recycle(std::string& name, NewFile& next);
 
     Runtime runtime_;
     const JournalOptions& options_;
     const std::uint32_t format_version_;
+    const bool keeps_spares_;
     const Events events_;
     StoreUuid store_{};
     std::uint64_t keep_free_bytes_ = 0;
@@ -119,6 +132,10 @@ private:
     std::uint64_t total_bytes_ = 0;
     std::uint64_t disk_free_ = 0;  // free bytes at the last check, minus our allocations since
     std::uint64_t recycled_ = 0;
+    // The names of retired files that wait to be recycled.
+    std::vector<std::string> spares_;
+    MonotonicTime spares_used_at_;
+    bool watching_spares_ = false;
     ReserveFile reserve_;
     bool watching_space_ = false;
     bool stopped_ = false;

@@ -56,7 +56,7 @@ JournalImpl::JournalImpl(Runtime runtime, JournalOptions options, JournalVariant
       reader_{runtime_, options_.directory, !MR_MUTANT("journal.skip_record_checksum")},
       files_{runtime_,
              options_,
-             variant_.format_version,
+             variant_,
              {[this] { return needs_next_file(); },
               [this] {
                   if (options_.on_space_freed) options_.on_space_freed();
@@ -215,11 +215,16 @@ Result<PendingPtr> JournalImpl::submit(LogSlot& slot, RecordType type, std::vect
 }
 
 Task<void> JournalImpl::commit_loop() {
+    bool was_idle = true;
     while (!failure_) {
         if (!queue_.empty()) {
+            bool may_block = false;
+            if (variant_.may_sync_here)
+                may_block = co_await place_.may_commit_here(queue_.size(), queue_bytes_, was_idle);
             if (variant_.on_commit) committing_since_ = runtime_.clock.now();
-            co_await commit_some();
+            co_await commit_some(may_block);
             committing_since_.reset();
+            was_idle = queue_.empty();
         } else if (closing_) {
             // Sync the witness, so that a clean shutdown leaves no unproven batch for the next start.
             if (witness_due_) {
@@ -238,7 +243,7 @@ Task<void> JournalImpl::commit_loop() {
     }
 }
 
-Task<void> JournalImpl::commit_some() {
+Task<void> JournalImpl::commit_some(bool may_block) {
     if (!head_fits()) {
         const Result<void> rotated = co_await rotate(queue_.front()->may_use_reserve);
         if (!rotated && !rotated.error().is(ErrorCode::kNoSpace)) {
@@ -289,7 +294,7 @@ Task<void> JournalImpl::commit_some() {
     const MonotonicTime began = runtime_.clock.now();
 
     const bool ahead = MR_MUTANT("journal.acknowledge_before_sync");
-    const bool here = !ahead && variant_.may_sync_here && worth_waiting_here(batch.size(), bytes.size());
+    const bool here = may_block && body_bytes <= CommitPlace::kBytesMax;
     const Result<void> durable = co_await write_batch(bytes, ahead  ? Sync::kNone
                                                              : here ? Sync::kHere
                                                                     : Sync::kOnDiskThread);
@@ -310,12 +315,11 @@ Task<void> JournalImpl::commit_some() {
     synced_through_ = active_.last_batch;
     witness_due_ = true;
     const std::chrono::nanoseconds took = runtime_.clock.now() - began;
-    if (here)
-        typical_here_ +=
-            took > typical_here_ ? kHereStep : -std::min<std::chrono::nanoseconds>(kHereStep, typical_here_);
+    place_.committed(body_bytes, took);
     metrics_.commit_seconds.observe(std::chrono::duration<double>{took}.count());
     if (variant_.on_commit) variant_.on_commit(took);
     publish(batch, locations);
+    files_.set_active_used(static_cast<double>(active_.end) / static_cast<double>(active_.header.file_bytes));
     files_.prepare_in_background();
 }
 
@@ -352,17 +356,6 @@ bool JournalImpl::head_fits() const {
     const Pending& head = *queue_.front();
     return may_enter_active(head) &&
            fits(batch_bytes(1, head.bytes), head.type == RecordType::kEntry ? entry_reserve() : kBlockBytes);
-}
-
-// Whether to write and sync on this thread. With a fast disk, this helps a lone writer that waits for each append,
-// because switching to the disk's thread and back would take as long as the write. Once batches have several entries,
-// it would block other work. With a slow disk, the journal still tries it occasionally, to notice if the disk has
-// become faster.
-bool JournalImpl::worth_waiting_here(std::size_t entries, std::size_t bytes) {
-    const bool alone = entries == 1 && queue_.empty() && bytes <= kHereBytesMax;
-    lone_batches_ = alone ? lone_batches_ + 1 : 0;
-    if (lone_batches_ <= kLoneBatches) return false;
-    return typical_here_ < kHereCommitMax || lone_batches_ % kHereTrialEvery == 0;
 }
 
 Task<Result<void>> JournalImpl::write_batch(ByteView batch, Sync sync) {

@@ -11,10 +11,22 @@ namespace millrace::log {
 namespace {
 
 constexpr std::size_t kWindowBytes = 1024 * 1024;
-// Background filling writes 512 KiB every 2 ms. At 256 MB/s it keeps up with a fast writer, yet usually leaves the disk
-// free for that writer's batches.
-constexpr std::size_t kFillBytes = 512 * 1024;
-constexpr std::chrono::milliseconds kFillPause{2};
+// A sync of the journal waits for the zeros that the disk is writing, so a background fill takes small steps. It takes
+// large ones only to catch up with a fast writer.
+struct FillStep {
+    std::size_t bytes;
+    std::chrono::milliseconds pause;
+};
+constexpr FillStep kSmallStep{128 * 1024, std::chrono::milliseconds{1}};
+constexpr FillStep kLargeStep{512 * 1024, std::chrono::milliseconds{2}};
+// The fill aims to end when this share of the active file is used.
+constexpr double kFilledAtShare = 0.75;
+
+// `used_before` is the share of the active file that was used when the fill began.
+FillStep next_step(const FillPace& pace, double used_before, double filled) {
+    const bool behind = pace.active_used - used_before > filled * (kFilledAtShare - used_before);
+    return pace.urgent || behind ? kLargeStep : kSmallStep;
+}
 
 Task<Result<void>> fill_with_zeros(Runtime runtime, File& file, std::uint64_t length, FillPace& pace) {
     if (pace.urgent) co_return co_await file.zero_fill(length);
@@ -22,14 +34,16 @@ Task<Result<void>> fill_with_zeros(Runtime runtime, File& file, std::uint64_t le
         MR_CO_TRY_VOID(co_await file.allocate(length));
         pace.claimed(length);
     }
-    AlignedBuffer zeros{kFillBytes};
+    AlignedBuffer zeros{kLargeStep.bytes};
     std::memset(zeros.data(), 0, zeros.size());
+    const double used_before = pace.active_used;
     for (std::uint64_t at = 0; at < length;) {
-        const std::size_t piece = std::min<std::uint64_t>(kFillBytes, length - at);
+        const FillStep step = next_step(pace, used_before, static_cast<double>(at) / static_cast<double>(length));
+        const std::size_t piece = std::min<std::uint64_t>(step.bytes, length - at);
         MR_CO_TRY_VOID(co_await file.write_at(at, zeros.view().first(piece)));
         at += piece;
         if (!pace.urgent && !pace.cancelled) {
-            co_await pace.changed.wait_until(runtime.clock, runtime.clock.now() + kFillPause);
+            co_await pace.changed.wait_until(runtime.clock, runtime.clock.now() + step.pause);
         }
         if (pace.cancelled) co_return Error{ErrorCode::kClosed, "the journal is closing"};
     }

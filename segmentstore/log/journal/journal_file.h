@@ -26,6 +26,8 @@ struct FillPace {
     // Called once the file system has reserved the whole file's space, long before the fill ends. Not called on file
     // systems that cannot reserve space.
     std::function<void(std::uint64_t bytes)> claimed = nullptr;
+    // The share of the active file that is used, from 0 to 1. Appends need the new file when it reaches 1.
+    double active_used = 0;
     Signal changed;
 };
 

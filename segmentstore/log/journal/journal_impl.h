@@ -15,6 +15,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "segmentstore/log/journal/batch.h"
+#include "segmentstore/log/journal/commit_place.h"
 #include "segmentstore/log/journal/entry_index.h"
 #include "segmentstore/log/journal/entry_reader.h"
 #include "segmentstore/log/journal/file_pool.h"
@@ -109,7 +110,7 @@ private:
     Result<PendingPtr> submit(LogSlot& slot, RecordType type, std::vector<Bytes> pieces, std::size_t bytes,
                               std::optional<std::uint32_t> crc = std::nullopt);
     Task<void> commit_loop();
-    Task<void> commit_some();
+    Task<void> commit_some(bool may_block);
     std::vector<PendingPtr> take_batch();
     bool fits(std::uint64_t batch, std::uint64_t kept_back = kBlockBytes) const;
     std::uint64_t entry_reserve() const;
@@ -117,7 +118,6 @@ private:
     bool may_enter_active(const Pending& pending) const { return pending.may_use_reserve || !active_.of_reserve; }
     enum class Sync : std::uint8_t { kNone, kOnDiskThread, kHere };
     Task<Result<void>> write_batch(ByteView batch, Sync sync);
-    bool worth_waiting_here(std::size_t entries, std::size_t bytes);
     void publish(const std::vector<PendingPtr>& batch, const std::vector<EntryLocation>& locations);
     void publish_entry(Pending& pending, EntryLocation location);
     Task<void> write_witness(bool sync);
@@ -166,15 +166,7 @@ private:
     std::uint64_t synced_through_ = 0;
     bool witness_due_ = false;
     std::optional<MonotonicTime> committing_since_;
-    static constexpr std::size_t kHereBytesMax = 64 * 1024;
-    static constexpr std::size_t kLoneBatches = 8;
-    static constexpr std::chrono::microseconds kHereCommitMax{400};
-    static constexpr std::chrono::microseconds kHereStep{20};
-    static constexpr std::size_t kHereTrialEvery = 64;
-    std::size_t lone_batches_ = 0;  // consecutive batches with a single entry
-    // The median time of a commit on this thread, roughly: each commit moves it by one step, so a rare stall of the
-    // disk does not distort it.
-    std::chrono::nanoseconds typical_here_{kHereCommitMax / 2};
+    CommitPlace place_{runtime_.clock};
 
     FilePool files_;
 

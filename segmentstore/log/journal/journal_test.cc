@@ -367,6 +367,77 @@ TEST_F(JournalTest, FilesThatNothingNeedsGetAnotherLife) {
     expect_entry(last, 100, 'z');
 }
 
+// Each round fills several files and then retires them all at once.
+class JournalInBursts : public JournalTest {
+protected:
+    void burst() {
+        for (int i = 0; i < 64; ++i) ASSERT_TRUE(append(100'000, 'a').ok());
+        ASSERT_TRUE(truncate(log->next().number(), "burst").ok());
+        world.run_for(1s);
+    }
+    std::ptrdiff_t spares() {
+        return std::ranges::count_if(files(), [](const std::string& name) { return name.ends_with(".tmp"); });
+    }
+};
+
+TEST_F(JournalInBursts, ReusesAllItsFilesAndRemovesThemWhenIdle) {
+    ASSERT_TRUE(open_log().ok());
+    burst();
+    burst();
+    EXPECT_GE(spares(), 4);
+    const std::size_t files_before = files().size();
+    const std::uint64_t recycled_before = journal->stats().recycled;
+    for (int round = 0; round < 3; ++round) burst();
+    EXPECT_GE(journal->stats().recycled - recycled_before, 3u * 8);
+    EXPECT_EQ(files().size(), files_before);
+    world.run_for(61s);
+    EXPECT_EQ(spares(), 0);
+    EXPECT_LE(files().size(), 3u);
+}
+
+TEST_F(JournalInBursts, CountsSparesAsRoomUnderItsLimit) {
+    options.total_bytes_max = 12 * kMiB;
+    ASSERT_TRUE(open_log().ok());
+    for (int round = 0; round < 3; ++round) {
+        while (append(100'000, 'a').ok()) EXPECT_LE(node.disk().used_bytes(), options.total_bytes_max);
+        ASSERT_TRUE(truncate(log->next().number(), "").ok());
+        world.run_for(1s);
+        EXPECT_GE(spares(), 8);
+        EXPECT_GE(journal->room(), 10 * kMiB);
+        EXPECT_EQ(journal->lack_of_space(), "");
+    }
+}
+
+TEST_F(JournalInBursts, RemovesSparesWhenTheDiskFillsUp) {
+    ASSERT_TRUE(open_log().ok());
+    burst();
+    ASSERT_GT(spares(), 0);
+    node.disk().fill_up();
+    world.run_for(2s);
+    EXPECT_EQ(spares(), 0);
+    burst();
+    EXPECT_EQ(spares(), 0);
+}
+
+TEST_F(JournalInBursts, LeavesNoSparesAfterAStopOrACrash) {
+    ASSERT_TRUE(open_log().ok());
+    burst();
+    ASSERT_GT(spares(), 0);
+    close();
+    EXPECT_EQ(spares(), 0);
+
+    ASSERT_TRUE(open_log().ok());
+    burst();
+    const std::uint64_t first = log->next().number();
+    for (int i = 0; i < 36; ++i) ASSERT_TRUE(append(100'000, 'b').ok());  // the last of these go into former spares
+    ASSERT_GT(spares(), 0);
+    restart();
+    ASSERT_TRUE(open_log().ok());
+    EXPECT_EQ(spares(), 0);
+    EXPECT_EQ(log->next().number(), first + 36);
+    for (std::uint64_t i = 0; i < 36; ++i) expect_entry(first + i, 100'000, 'b');
+}
+
 TEST_F(JournalTest, AFullJournalTakesTruncationsAndGoesOn) {
     options.total_bytes_max = 3 * kMiB;
     ASSERT_TRUE(open_log().ok());

@@ -32,8 +32,10 @@ struct JournalVariant {
     bool salvage = false;
     // Never reuse the number of a rewritten batch, so that durable_batches() never decreases.
     bool numbers_only_rise = false;
-    // Whether a lone writer's sync may block the executor.
+    // Whether the sync of a small batch may block the executor (commit_place.h).
     bool may_sync_here = true;
+    // Whether retired files may stay on the disk for a while, until the journal needs them again.
+    bool keeps_spares = true;
     // Called during recovery for each intact entry, in order. The entry may turn out to be truncated.
     std::function<void(std::uint32_t log, Index index, ByteView body)> on_entry = nullptr;
     // Called with the duration of each group commit.
