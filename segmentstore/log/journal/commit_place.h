@@ -20,6 +20,8 @@ public:
     static constexpr std::size_t kBytesMax = 64 * 1024;
     // A disk is fast if its median small commit takes less than this.
     static constexpr std::chrono::microseconds kFastCommit{400};
+    // A commit on a disk thread may take this much longer, because it includes two thread switches.
+    static constexpr std::chrono::microseconds kHandOver{250};
     // After a commit that took this long, the disk counts as slow at once.
     static constexpr std::chrono::milliseconds kStall{20};
     // A turn of the loop that takes less than this has done no real work.
@@ -60,8 +62,9 @@ public:
     }
 
     // Call this after each commit, wherever it ran. A slow disk thus has to prove itself on a disk thread.
-    void committed(std::size_t bytes, std::chrono::nanoseconds took) {
+    void committed(std::size_t bytes, std::chrono::nanoseconds took, bool here) {
         if (bytes > kBytesMax) return;
+        if (!here) took -= kHandOver;
         const std::chrono::nanoseconds moved = typical_commit_ + (took > typical_commit_ ? kStep : -kStep);
         typical_commit_ = took >= kStall ? kSlowest : std::clamp(moved, std::chrono::nanoseconds{0}, kSlowest);
     }

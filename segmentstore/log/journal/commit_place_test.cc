@@ -29,8 +29,8 @@ protected:
     bool here(std::size_t records = 3, std::size_t bytes = 4096, bool was_idle = false) {
         return world.run([&] { return place.may_commit_here(records, bytes, was_idle); });
     }
-    void commits(int count, std::chrono::nanoseconds each) {
-        for (int i = 0; i < count; ++i) place.committed(4096, each);
+    void commits(int count, std::chrono::nanoseconds each, bool were_here = false) {
+        for (int i = 0; i < count; ++i) place.committed(4096, each, were_here);
     }
 
     sim::World world{1};
@@ -45,6 +45,13 @@ TEST_F(CommitPlaceTest, ASlowDiskNeverBlocksTheLoop) {
     }
     commits(10, 100us);
     EXPECT_TRUE(here());
+}
+
+TEST_F(CommitPlaceTest, ThreadSwitchesDoNotCountAgainstTheDisk) {
+    commits(30, 500us);
+    EXPECT_TRUE(here());
+    commits(30, 500us, true);
+    EXPECT_FALSE(here());
 }
 
 TEST_F(CommitPlaceTest, OnlySmallBatchesCommitHere) {

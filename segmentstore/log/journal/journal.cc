@@ -315,7 +315,7 @@ Task<void> JournalImpl::commit_some(bool may_block) {
     synced_through_ = active_.last_batch;
     witness_due_ = true;
     const std::chrono::nanoseconds took = runtime_.clock.now() - began;
-    place_.committed(body_bytes, took);
+    place_.committed(body_bytes, took, here);
     metrics_.commit_seconds.observe(std::chrono::duration<double>{took}.count());
     if (variant_.on_commit) variant_.on_commit(took);
     publish(batch, locations);
