@@ -83,9 +83,7 @@ class LoopsTest(SecureTest):
             self.secrets.tls(self.secrets.issue("millrace-node")),
             self.secrets.node_token(),
         )
-        self.check_writers_and_readers(
-            store, lambda: Connection(store.segmentstore, tls=tls, token=token)
-        )
+        self.check_writers_and_readers(store, lambda: Connection(store.segmentstore, tls=tls, token=token))
 
     def test_one_allowed_core_gives_one_loop(self):
         store = self.store()

@@ -65,7 +65,7 @@ class TopTest(ShellTest):
         self.assertEqual(top.wait(PATIENCE_S), -signal.SIGINT)
 
     def test_it_outlasts_the_server_but_not_its_pipe(self):
-        top = self.start("top", "--output", "json", "--timeout", "1", stdout=subprocess.PIPE)
+        top = self.start("top", "--output", "json", "--timeout", "3", stdout=subprocess.PIPE)
 
         def errors():
             return json.loads(top.stdout.readline())["errors"]
@@ -100,7 +100,8 @@ class SecureTopTest(SecureTest):
             return [sorted(one["scope"] for one in picture[part]) for part in ("streams", "groups")]
 
         wait_for(lambda: scopes_seen_by("admin") == [["mine", "other"]] * 2, "both scopes", pause_s=0.3)
-        self.assertEqual(scopes_seen_by("ann"), [["mine"]] * 2)
+        seen = wait_for(lambda: (scopes := scopes_seen_by("ann"))[0] and scopes, "a stream", pause_s=0.3)
+        self.assertEqual(seen, [["mine"]] * 2)
         self.assertRegex(does("ann", "top --count 1").decode(), r"\nnodes: .*ann")
 
 
