@@ -15,6 +15,7 @@
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   security    Java and Python with tokens that expire often, also on a cluster; Compose's variants as local processes
+#   console     the web console with 10,000 streams and 10,000 segments, and the screenshot of the docs
 #   upgrade     a rolling upgrade of a cluster from the last commit of feature level 1, which it builds from git
 #   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root)
@@ -23,7 +24,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz arm kills cluster partitions soak large java s3 security upgrade compose kubernetes machines)
+all=(tests sanitizers seeds images fuzz arm kills cluster partitions soak large java s3 security console upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -101,6 +102,10 @@ night_security() {
     python3 -B "$system/secure_clients_test.py"
     python3 -B "$system/compose_local_test.py"
     python3 -B "$system/cluster_script_test.py" -k security
+}
+night_console() {
+    scripts/build.sh release millrace
+    CONSOLE_LONG=1 /usr/bin/python3 -B "$system/console_test.py"
 }
 night_upgrade() {
     local commit=46bfaef older=$root/build/older
