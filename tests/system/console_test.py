@@ -4,7 +4,6 @@
 CONSOLE_LONG=1 adds 10,000 streams, and takes a screenshot of a longer load: the one that docs/use/console.md shows.
 """
 
-import json
 import os
 import random
 import re
@@ -12,12 +11,11 @@ import subprocess
 import threading
 import time
 import unittest
-import urllib.request
-from concurrent.futures import ThreadPoolExecutor
 
 from selenium.webdriver import ActionChains, Keys
 
 from browser import DESKTOP, PHONE, Browser
+from raw_calls import OK, Http2, field
 from secure import SecureTest
 from shell_user import ShellTest
 
@@ -84,8 +82,8 @@ class Load(threading.Thread):
 class ConsoleTest(InBrowser, ShellTest):
     SEGMENTS = 2
 
-    def server(self, *options):
-        return super().server(*options, *(() if IS_LONG else ("--scaling-window-seconds", "1s")))
+    def server(self, *_):
+        return super().server(*(() if IS_LONG else ("--scaling-window-seconds", "1s")))
 
     def visit(self, page=""):
         super().visit(f"http://{self.running.http}/{page}")
@@ -203,13 +201,15 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.driver.back()
         browser.see("The stream s/t does not exist")
 
+    def create_streams(self, segments_by_name):
+        calls = Http2(self.running.controller)
+        self.addCleanup(calls.close)
+        for name, segments in segments_by_name.items():
+            config = field(1, field(1, "s") + field(2, name)) + field(2, field(4, segments))
+            self.assertEqual(calls.call("createStream", config).status, OK)
+
     @unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
     def test_many_streams_and_segments(self):
-        def create(name, segments=1):
-            body = {"streamName": name, "scalingPolicy": {"type": "FIXED_NUM_SEGMENTS", "minSegments": segments}}
-            url, headers = f"http://{self.running.http}/v1/scopes/s/streams", {"Content-Type": "application/json"}
-            urllib.request.urlopen(urllib.request.Request(url, json.dumps(body).encode(), headers)).close()
-
         def timed(what, action, text):
             begin = time.monotonic()
             action()
@@ -217,9 +217,7 @@ class ConsoleTest(InBrowser, ShellTest):
             print(f"{what}: {time.monotonic() - begin:.2f} s")
             self.assertLess(browser.count("*"), 1000, "the page holds only one page of rows")
 
-        with ThreadPoolExecutor(8) as pool:
-            list(pool.map(create, (f"stream-{number:04}" for number in range(9998))))
-        create("wide", 10_000)
+        self.create_streams({"wide": 10_000} | {f"stream-{number:04}": 1 for number in range(9998)})
         timed("overview", self.visit, "10,000")
         timed("list", lambda: browser.click("Streams"), "1 \u2013 50 of 10,000")
         timed("next page", lambda: browser.click("Next"), "s/stream-0099")
