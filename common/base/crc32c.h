@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // CRC-32C (Castagnoli), as in RFC 3720 appendix B.4: reflected, initial value and final xor all
-// ones. Uses SSE4.2 where the processor has it, a table elsewhere.
+// ones. Uses the CRC instructions of x86-64 or ARM where the processor has them, and a table elsewhere.
 #pragma once
 
 #include <cstdint>
