@@ -50,10 +50,11 @@ function idleColumns(history: PastSegment[], now: number): HeatColumn[] {
     // The history may begin after this epoch, and then has only those of its segments that lived long enough.
     if (!segments.every((one, at) => one.min_key === (segments[at - 1]?.max_key ?? 0))) return [];
     if (segments.at(-1)?.max_key !== 1) return [];
-    const size = Math.ceil(segments.length / BANDS_MAX);
+    // The server's rule for bands. With another one, the map would show a scale that never happened.
+    const size = Math.max(1, segments.length / BANDS_MAX);
     const bands: Band[] = [];
-    for (let first = 0; first < segments.length; first += size) {
-      const part = segments.slice(first, first + size);
+    for (let band = 0; band * size < segments.length; band++) {
+      const part = segments.slice(Math.ceil(band * size), Math.ceil((band + 1) * size));
       const keys = { min_key: part[0]?.min_key ?? 0, max_key: part.at(-1)?.max_key ?? 1 };
       bands.push({ ...keys, segments: part.length, events_per_second: 0, bytes_per_second: 0 });
     }
