@@ -10,7 +10,7 @@ millrace_library(container
   SOURCES container.cc container_merges.cc extent_loader.cc log_writer.cc ownership.cc reader.cc replay.cc settlement.cc load_meter.cc
   USES container_state mover tiering storage log telemetry model runtime base)
 millrace_test(container SOURCES codec_test.cc container_test.cc container_tiering_test.cc extent_loader_test.cc
-          tiering_test.cc time_index_test.cc USES container sim)
+          tiering_test.cc time_index_test.cc many_segments_test.cc USES container sim)
 millrace_test(container_sim
   SOURCES container_sim_test.cc testing/container_client.cc testing/container_model.cc testing/container_workload.cc testing/tiering_gaps.cc
   USES container log sim LABELS sim RUNS release)

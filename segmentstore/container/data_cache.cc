@@ -2,8 +2,19 @@
 #include "segmentstore/container/data_cache.h"
 
 #include <algorithm>
+#include <bit>
 
 namespace millrace::container {
+
+namespace {
+
+constexpr std::size_t kSmallestBlock = 256;
+
+std::size_t charge_for(std::size_t capacity) {
+    return capacity < SegmentCache::kMinBlock ? capacity + DataCache::kBlockOverheadBytes : capacity;
+}
+
+}  // namespace
 
 DataCache::DataCache(std::size_t budget_bytes)
     : budget_{budget_bytes}, entry_budget_{std::min<std::size_t>(budget_bytes / 4, 32 * 1024 * 1024)} {}
@@ -49,14 +60,15 @@ void DataCache::drop_oldest_read() {
 }
 
 DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity) {
-    make_room(capacity);
+    make_room(charge_for(capacity));
     Block block;
     block.owner = &owner;
     block.begin = begin;
     block.memory = std::shared_ptr<std::byte[]>(new std::byte[capacity]);  // uninitialised on purpose
     block.capacity = capacity;
     blocks_.push_back(std::move(block));
-    block_bytes_ += capacity;
+    block_bytes_ += charge_for(capacity);
+    owner.count_unmoved(true);
     return std::prev(blocks_.end());
 }
 
@@ -73,19 +85,37 @@ void DataCache::make_room(std::size_t bytes) {
         // A segment's blocks are created and tiered in offset order, so its first block is the oldest.
         MR_CHECK(owner.blocks_.front() == first);
         owner.blocks_.erase(owner.blocks_.begin());
+        if (owner.blocks_.empty()) owner.blocks_.shrink_to_fit();
         drop(first);
     }
 }
 
 void DataCache::drop(Blocks::iterator block) {
-    block_bytes_ -= block->capacity;
+    block_bytes_ -= charge_for(block->capacity);
+    if (!block->moved) block->owner->count_unmoved(false);
     (block->moved ? moved_ : blocks_).erase(block);
 }
 
-void DataCache::set_moved(Blocks::iterator block) {
-    block->moved = true;
+void DataCache::set_moved(Blocks::iterator block, bool moved) {
+    Blocks& to = moved ? moved_ : blocks_;
+    to.splice(to.end(), moved ? blocks_ : moved_, block);
+    block->moved = moved;
     block->moved_at = ++uses_;
-    moved_.splice(moved_.end(), blocks_, block);
+    block->owner->count_unmoved(!moved);
+}
+
+// The last block of a segment is partly empty. All of these blocks together get a quarter of the budget, or else they
+// would crowd out the bytes that tiering has yet to move.
+std::size_t DataCache::fair_block_bytes() const {
+    return std::max(kSmallestBlock, std::bit_floor(budget_ / 4 / std::max<std::size_t>(growing_, 1)));
+}
+
+void SegmentCache::count_unmoved(bool more) {
+    if (more) {
+        if (unmoved_++ == 0) ++cache_.growing_;
+    } else {
+        if (--unmoved_ == 0) --cache_.growing_;
+    }
 }
 
 void SegmentCache::append(std::int64_t offset, const Bytes& bytes) {
@@ -101,11 +131,13 @@ void SegmentCache::append(std::int64_t offset, const Bytes& bytes) {
         if (!usable) {
             const std::size_t left = bytes.size() - done;
             std::size_t capacity = kMinBlock;
-            if (!blocks_.empty()) capacity = std::min(kMaxBlock, blocks_.back()->capacity * 2);
+            if (!blocks_.empty()) capacity = std::min(kMaxBlock, std::bit_floor(blocks_.back()->capacity) * 2);
             while (capacity < left && capacity < kMaxBlock) capacity *= 2;
+            capacity = std::min(capacity, std::max(left, cache_.fair_block_bytes()));
             const auto block = cache_.new_block(*this, offset + static_cast<std::int64_t>(done), capacity);
             blocks_.push_back(block);
         }
+        if (blocks_.back()->moved) cache_.set_moved(blocks_.back(), false);
         Block& last = *blocks_.back();
         MR_CHECK(last.begin + static_cast<std::int64_t>(last.used) == offset + static_cast<std::int64_t>(done));
         const std::size_t take = std::min(last.capacity - last.used, bytes.size() - done);
@@ -128,13 +160,14 @@ Bytes SegmentCache::find(std::int64_t offset, std::size_t length) const {
 
 void SegmentCache::drop_before(std::int64_t offset) {
     auto kept = blocks_.begin();
-    while (kept != blocks_.end() && lies_before(*kept, offset)) cache_.drop(*kept++);
+    // The last block may still grow.
+    while (blocks_.end() - kept > 1 && lies_before(*kept, offset)) cache_.drop(*kept++);
     blocks_.erase(blocks_.begin(), kept);
 }
 
 void SegmentCache::moved_before(std::int64_t offset) {
     auto block = std::partition_point(blocks_.begin(), blocks_.end(), [](const auto& each) { return each->moved; });
-    for (; block != blocks_.end() && lies_before(*block, offset); ++block) cache_.set_moved(*block);
+    for (; block != blocks_.end() && lies_before(*block, offset); ++block) cache_.set_moved(*block, true);
 }
 
 void SegmentCache::clear() {

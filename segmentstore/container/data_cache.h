@@ -16,6 +16,8 @@
 #include <utility>
 #include <vector>
 
+#include <boost/container/small_vector.hpp>
+
 #include "common/base/bytes.h"
 #include "common/model/ids.h"
 #include "common/runtime/clock.h"
@@ -33,6 +35,9 @@ public:
     DataCache(const DataCache&) = delete;
     DataCache& operator=(const DataCache&) = delete;
     ~DataCache();
+
+    // The bookkeeping of a block. It counts against the budget if the block is smaller than SegmentCache::kMinBlock.
+    static constexpr std::size_t kBlockOverheadBytes = 160;
 
     // The memory that blocks and entries actually occupy.
     std::size_t bytes() const { return block_bytes_ + entry_bytes_; }
@@ -97,14 +102,17 @@ private:
     Blocks::iterator new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity);
     void make_room(std::size_t bytes);
     void drop(Blocks::iterator block);
-    void set_moved(Blocks::iterator block);
+    void set_moved(Blocks::iterator block, bool moved);
+    // The largest block that a segment should begin now, unless one append needs more.
+    std::size_t fair_block_bytes() const;
 
     const std::size_t budget_;
     const std::size_t entry_budget_;
     Blocks blocks_;  // oldest first
     Blocks moved_;   // blocks handed to long-term storage, oldest move first
     std::size_t block_bytes_ = 0;
-    std::uint64_t uses_ = 0;  // a clock for the age of reads and moved blocks
+    std::size_t growing_ = 0;  // the number of segments that have blocks in blocks_
+    std::uint64_t uses_ = 0;   // a clock for the age of reads and moved blocks
 
     void drop_oldest_read();
 
@@ -142,6 +150,7 @@ public:
     void moved_before(std::int64_t offset);
     void clear();
 
+    // A segment's blocks double from kMinBlock to kMaxBlock. They stay smaller while many segments are written.
     static constexpr std::size_t kMinBlock = 4 * 1024;
     static constexpr std::size_t kMaxBlock = 256 * 1024;
 
@@ -150,12 +159,14 @@ private:
     using Block = DataCache::Block;
 
     bool lies_before(DataCache::Blocks::iterator block, std::int64_t offset) const {
-        // The last block may still grow.
-        return block != blocks_.back() && block->begin + static_cast<std::int64_t>(block->used) <= offset;
+        return block->begin + static_cast<std::int64_t>(block->used) <= offset;
     }
+    void count_unmoved(bool more);
 
     DataCache& cache_;
-    std::vector<DataCache::Blocks::iterator> blocks_;  // sorted by offset; moved blocks come first
+    // Sorted by offset; moved blocks come first.
+    boost::container::small_vector<DataCache::Blocks::iterator, 1> blocks_;
+    std::size_t unmoved_ = 0;  // the number of blocks that are not moved
 };
 
 }  // namespace millrace::container

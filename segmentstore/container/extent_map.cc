@@ -28,7 +28,9 @@ const Extent* ExtentMap::find(std::int64_t offset) const {
 }
 
 void ExtentMap::drop_before(std::int64_t offset) {
-    while (!chunks_.empty() && chunks_.front().back().end() <= offset) chunks_.pop_front();
+    const auto needed =
+        std::find_if(chunks_.begin(), chunks_.end(), [&](const auto& c) { return c.back().end() > offset; });
+    chunks_.erase(chunks_.begin(), needed);
     if (chunks_.empty()) return;
     // Trim the first chunk only when at least half of it is obsolete, to amortize the move.
     std::vector<Extent>& first = chunks_.front();

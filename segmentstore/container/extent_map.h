@@ -5,8 +5,9 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <vector>
+
+#include <boost/container/small_vector.hpp>
 
 #include "common/base/check.h"
 #include "segmentstore/log/durable_log.h"
@@ -47,7 +48,7 @@ public:
     std::size_t size() const;
     // Drops extents that lie wholly before `offset`. Some of them may remain.
     void drop_before(std::int64_t offset);
-    void clear() { chunks_ = {}; }
+    void clear() { chunks_.clear(); }
     // Drops all extents. The next one must start at `offset`.
     void restart_at(std::int64_t offset) {
         chunks_.clear();
@@ -61,7 +62,7 @@ public:
 private:
     static constexpr std::size_t kChunkExtents = 1024;
 
-    std::deque<std::vector<Extent>> chunks_;  // no chunk is empty
+    boost::container::small_vector<std::vector<Extent>, 1> chunks_;  // no chunk is empty
     std::int64_t end_ = 0;
 };
 

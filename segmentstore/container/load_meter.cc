@@ -45,7 +45,12 @@ bool LoadMeter::take(bool roll_call, const LoadVisitor& visit) {
             if (segment->load.empty()) visit(segment->name, {});
         }
     }
-    for (const auto& segment : changed_) visit(segment->name, std::exchange(segment->load, {}));
+    for (std::size_t i = 0; i < changed_.size(); ++i) {
+        prefetch_ahead(changed_, i);
+        if (i + kPrefetchAhead / 2 < changed_.size()) __builtin_prefetch(changed_[i + kPrefetchAhead / 2]->name.data());
+        const std::shared_ptr<Segment> segment = std::move(changed_[i]);
+        visit(segment->name, std::exchange(segment->load, {}));
+    }
     changed_.clear();
     return true;
 }

@@ -85,4 +85,18 @@ struct Segment {
     }
 };
 
+// Thousands of segments do not fit into the processor's cache. A loop over them therefore asks for a segment's memory
+// this many rounds before it needs it.
+inline constexpr std::size_t kPrefetchAhead = 8;
+inline void prefetch(const Segment* segment) {
+    constexpr std::size_t kCacheLineBytes = 64;
+    if (segment == nullptr) return;
+    for (std::size_t at = 0; at < sizeof(Segment); at += kCacheLineBytes) {
+        __builtin_prefetch(reinterpret_cast<const char*>(segment) + at);
+    }
+}
+inline void prefetch_ahead(const std::vector<std::shared_ptr<Segment>>& segments, std::size_t at) {
+    if (at + kPrefetchAhead < segments.size()) prefetch(segments[at + kPrefetchAhead].get());
+}
+
 }  // namespace millrace::container

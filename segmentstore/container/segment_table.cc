@@ -19,10 +19,7 @@ std::shared_ptr<Segment> SegmentTable::find(std::string_view name) const {
     return found == by_name_.end() ? nullptr : found->second;
 }
 
-std::shared_ptr<Segment> SegmentTable::find(SegmentKey key) const {
-    const auto found = by_key_.find(key);
-    return found == by_key_.end() ? nullptr : found->second;
-}
+std::shared_ptr<Segment> SegmentTable::find(SegmentKey key) const { return by_key_.find(key); }
 
 std::shared_ptr<Segment> SegmentTable::make(const std::string& name, SegmentKey key, const ScalePolicy& policy) const {
     auto segment = std::make_shared<Segment>(name, key, cache_);
@@ -32,7 +29,8 @@ std::shared_ptr<Segment> SegmentTable::make(const std::string& name, SegmentKey 
 
 std::shared_ptr<Segment> SegmentTable::add(const std::string& name, SegmentKey key, const ScalePolicy& policy) {
     std::shared_ptr<Segment> segment = make(name, key, policy);
-    by_name_.insert_or_assign(segment->name, segment);
+    by_name_.erase(segment->name);  // the key of an older entry points into the older segment
+    by_name_.emplace(segment->name, segment);
     return segment;
 }
 
@@ -48,11 +46,12 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
     }
     bytes_ += change.bytes;
     Segment& segment = *change.segment;
+    before_change(segment);
     segment.committed.last_modified_ms = change.wall_ms;
     switch (change.type) {
         case OperationType::kCreateSegment:
             segment.committed.exists = true;
-            by_key_[segment.key] = change.segment;
+            by_key_.add(change.segment);
             break;
         case OperationType::kAppend:
             apply_append(change);
@@ -123,13 +122,14 @@ void SegmentTable::apply_truncated(Segment& segment, std::int64_t start_offset, 
 }
 
 void SegmentTable::apply_deleted(Segment& segment, Lsn lsn) {
+    before_change(segment);
     segment.committed.deleted = true;
     segment.extents.clear();
     segment.cache.clear();
     release(segment.tiered.drop_all(), lsn);
     end_sources(segment, TheirExtents::kReleased, lsn, [](const Segment&) { return true; });
     forget_name(segment);
-    by_key_.erase(segment.key);
+    by_key_.remove(segment.key);
 }
 
 void SegmentTable::forget_name(const Segment& segment) {
@@ -139,14 +139,18 @@ void SegmentTable::forget_name(const Segment& segment) {
 }
 
 void SegmentTable::apply_tiered(const WindowTiered& tiered, Lsn lsn) {
+    if (watcher_ != nullptr) by_key_.for_each([this](const auto& segment) { before_change(*segment); });
     // A target's new runs lie between the extents that it adopts, so both are collected first.
     std::unordered_map<SegmentKey, std::vector<TieredExtent>> of_targets;
-    for (const auto& segment : untiered_) {
+    for (std::size_t i = 0; merged_sources_ > 0 && i < untiered_.size(); ++i) {
+        const std::shared_ptr<Segment>& segment = untiered_[i];
         if (segment->sources.empty() || is_merged_by(*segment, tiered.cursor.lsn)) continue;
         of_targets[segment->key] = adopt_sources(*segment, tiered.cursor.lsn, lsn);
     }
     std::uint64_t live = 0;
-    for (const WindowTiered::Run& run : tiered.runs) {
+    for (std::size_t i = 0; i < tiered.runs.size(); ++i) {
+        const WindowTiered::Run& run = tiered.runs[i];
+        if (i + kPrefetchAhead < tiered.runs.size()) prefetch(by_key_.peek(tiered.runs[i + kPrefetchAhead].segment));
         const std::shared_ptr<Segment> segment = find(run.segment);
         if (!segment) continue;  // the segment was deleted meanwhile
         const TieredExtent extent{tiered.object, run.offset, run.position, run.length, run.crc};
@@ -160,7 +164,7 @@ void SegmentTable::apply_tiered(const WindowTiered& tiered, Lsn lsn) {
     }
     for (auto& [key, collected] : of_targets) {
         std::ranges::sort(collected, {}, &TieredExtent::offset);
-        Segment& target = *by_key_.at(key);
+        Segment& target = *by_key_.find(key);
         for (const TieredExtent& extent : collected) target.tiered.add(extent);
     }
     if (tiered.object != ObjectId{})
@@ -183,35 +187,39 @@ void SegmentTable::begin_at(LogPosition cursor, std::int64_t wall_ms) {
     wall_ms_ = wall_ms;
 }
 
+void SegmentTable::reserve(std::size_t segments) {
+    by_name_.reserve(segments);
+    by_key_.reserve(segments);
+}
+
 bool SegmentTable::restore(const std::shared_ptr<Segment>& segment) {
     if (!segment->merged && !by_name_.emplace(segment->name, segment).second) return false;
-    return by_key_.emplace(segment->key, segment).second;
+    return by_key_.add(segment);
 }
 
 std::vector<std::shared_ptr<const Segment>> SegmentTable::sorted_by_key() const {
     std::vector<std::shared_ptr<const Segment>> all;
     all.reserve(by_key_.size());
-    for (const auto& [key, segment] : by_key_) all.push_back(segment);
-    std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) { return a->key < b->key; });
+    by_key_.for_each([&all](const auto& segment) { all.push_back(segment); });
     return all;
 }
 
 void SegmentTable::trim_time_indexes(std::int64_t now_ms) {
     std::size_t total = 0;
-    for (const auto& [key, segment] : by_key_) {
-        segment->times.drop_before(segment->committed.start_offset);
+    by_key_.for_each([&total](const auto& segment) {
+        if (segment->committed.start_offset > 0) segment->times.drop_before(segment->committed.start_offset);
         total += segment->times.bytes();
-    }
+    });
     // The limit grows with the number of segments, so that each can keep some marks.
     const std::size_t limit = std::max(kTimeIndexBytes, 256 * by_key_.size());
     if (total <= limit) return;
     // Start with more detail than last time. Thin to well below the limit, so that thinning is rare.
     for (std::int64_t detail = 2 * time_detail_; total > limit / 4 * 3 && detail > 0; detail /= 2) {
         total = 0;
-        for (const auto& [key, segment] : by_key_) {
+        by_key_.for_each([&](const auto& segment) {
             segment->times.thin(now_ms, detail);
             total += segment->times.bytes();
-        }
+        });
         time_detail_ = detail;
     }
 }
@@ -219,11 +227,11 @@ void SegmentTable::trim_time_indexes(std::int64_t now_ms) {
 void SegmentTable::wake_readers() {
     for (const auto& [name, segment] : by_name_) segment->waiting_readers.wake_all();
     // A segment whose deletion was admitted may have lost its name to a new one.
-    for (const auto& [key, segment] : by_key_) segment->waiting_readers.wake_all();
+    by_key_.for_each([](const auto& segment) { segment->waiting_readers.wake_all(); });
 }
 
 void SegmentTable::forget_cached() {
-    for (const auto& [key, segment] : by_key_) segment->cache.clear();
+    by_key_.for_each([](const auto& segment) { segment->cache.clear(); });
     extents.clear();
     pieces.clear();
 }

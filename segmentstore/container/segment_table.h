@@ -19,6 +19,7 @@
 #include "segmentstore/container/object_table.h"
 #include "segmentstore/container/operation.h"
 #include "segmentstore/container/segment.h"
+#include "segmentstore/container/segments_by_key.h"
 
 namespace millrace::container {
 
@@ -73,6 +74,8 @@ public:
 
     // Starts restoring from a snapshot. REQUIRES: nothing was applied yet.
     void begin_at(LogPosition cursor, std::int64_t wall_ms);
+    // Makes room for this many segments.
+    void reserve(std::size_t segments);
     // Adds a segment from the snapshot. Returns false if its name or key is taken.
     bool restore(const std::shared_ptr<Segment>& segment);
     // Links the restored targets to their sources. Returns false if the snapshot's merges contradict each other.
@@ -95,12 +98,24 @@ public:
 
     // Counts the committed segments that have a name.
     std::size_t size() const { return by_key_.size() - merged_sources_; }
-    // These two also include merged sources.
+    // These three also include merged sources.
     std::vector<std::shared_ptr<const Segment>> sorted_by_key() const;
     template <class Visit>
     void for_each(Visit visit) const {
-        for (const auto& [key, segment] : by_key_) visit(segment);
+        by_key_.for_each(visit);
     }
+    const SegmentsByKey& by_key() const { return by_key_; }
+
+    // Hears of each segment just before apply() creates, changes or deletes it.
+    class Watcher {
+    public:
+        virtual void before_change(const Segment& segment) = 0;
+
+    protected:
+        ~Watcher() = default;
+    };
+    // Pass nullptr to remove the watcher.
+    void set_watcher(Watcher* watcher) { watcher_ = watcher; }
 
     // Every snapshot holds the time indexes of all segments, so their size has a limit.
     static constexpr std::size_t kTimeIndexBytes = 4 * 1024 * 1024;
@@ -113,11 +128,9 @@ public:
     void forget_cached();
 
 private:
-    struct NameHash {
-        using is_transparent = void;
-        std::size_t operator()(std::string_view name) const { return std::hash<std::string_view>{}(name); }
-    };
-
+    void before_change(const Segment& segment) {
+        if (watcher_ != nullptr) watcher_->before_change(segment);
+    }
     void locate(const std::shared_ptr<Segment>& segment, const Extent& extent);
     void apply_append(TableChange& change);
     void apply_truncated(Segment& segment, std::int64_t start_offset, Lsn lsn);
@@ -133,8 +146,10 @@ private:
     void release(const std::vector<TieredExtent>& dropped, Lsn lsn);
 
     DataCache& cache_;
-    std::unordered_map<std::string, std::shared_ptr<Segment>, NameHash, std::equal_to<>> by_name_;  // admitted state
-    std::unordered_map<SegmentKey, std::shared_ptr<Segment>> by_key_;                               // committed state
+    // The admitted state. Each key points into the name of its own segment.
+    std::unordered_map<std::string_view, std::shared_ptr<Segment>> by_name_;
+    SegmentsByKey by_key_;  // the committed state
+    Watcher* watcher_ = nullptr;
     std::vector<std::shared_ptr<Segment>> untiered_;
     std::size_t merged_sources_ = 0;  // the number of merged sources in by_key_
     ObjectTable objects_;

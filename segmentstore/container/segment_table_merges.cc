@@ -41,6 +41,7 @@ void SegmentTable::apply_merge(const TableChange& change, Lsn lsn) {
     const MergeSegment& merge = *change.merge;
     Segment& target = *change.segment;
     const std::shared_ptr<Segment> source = find(merge.source);
+    before_change(*source);
     for (const auto& [id, value] : merge.attributes) target.attributes[id].committed = value;
     if (merge.length == 0) return apply_deleted(*source, lsn);
 
@@ -90,9 +91,9 @@ std::vector<TieredExtent> SegmentTable::adopt_sources(Segment& target, Lsn merge
 
 bool SegmentTable::restore_merges() {
     std::vector<std::shared_ptr<Segment>> sources;
-    for (const auto& [key, segment] : by_key_) {
+    by_key_.for_each([&sources](const auto& segment) {
         if (segment->merged) sources.push_back(segment);
-    }
+    });
     std::ranges::sort(sources, {}, [](const auto& source) { return source->merged->lsn; });
     merged_sources_ = sources.size();
     for (const auto& source : sources) {

@@ -10,6 +10,8 @@ namespace millrace::container {
 
 void TieredMap::add(const TieredExtent& extent) {
     MR_CHECK(extent.length > 0 && (extents_.empty() || extent.offset == extents_.back().end()));
+    // Doubling would leave too much memory unused, because a server may hold millions of extents.
+    if (extents_.size() == extents_.capacity()) extents_.reserve(extents_.size() + extents_.size() / 2 + 1);
     extents_.push_back(extent);
     end_ = extent.end();
 }
@@ -23,11 +25,10 @@ const TieredExtent* TieredMap::find(std::int64_t offset) const {
 }
 
 std::vector<TieredExtent> TieredMap::drop_before(std::int64_t offset) {
-    std::vector<TieredExtent> dropped;
-    while (!extents_.empty() && extents_.front().end() <= offset) {
-        dropped.push_back(extents_.front());
-        extents_.pop_front();
-    }
+    const auto kept = std::ranges::partition_point(extents_, [&](const TieredExtent& e) { return e.end() <= offset; });
+    std::vector<TieredExtent> dropped{extents_.begin(), kept};
+    extents_.erase(extents_.begin(), kept);
+    if (extents_.size() < extents_.capacity() / 2) extents_.shrink_to_fit();
     return dropped;
 }
 

@@ -6,7 +6,7 @@
 
 #include <compare>
 #include <cstdint>
-#include <deque>
+#include <utility>
 #include <vector>
 
 #include "common/model/ids.h"
@@ -43,12 +43,15 @@ public:
     std::vector<TieredExtent> drop_before(std::int64_t offset);
     std::vector<TieredExtent> drop_all() { return drop_before(end_); }
 
-    const std::deque<TieredExtent>& extents() const { return extents_; }
-    // Restores end() from a snapshot, which may have no extents left.
-    void set_end(std::int64_t end) { end_ = end; }
+    const std::vector<TieredExtent>& extents() const { return extents_; }
+    // Takes the state of a snapshot, which may have no extents left. REQUIRES: the extents have no gap up to `end`.
+    void restore(std::vector<TieredExtent> extents, std::int64_t end) {
+        extents_ = std::move(extents);
+        end_ = end;
+    }
 
 private:
-    std::deque<TieredExtent> extents_;
+    std::vector<TieredExtent> extents_;
     std::int64_t end_ = 0;
 };
 

@@ -23,8 +23,15 @@ constexpr std::size_t kPieceBytes = 1024 * 1024;
 // The bytes written between two pauses. The value is small because other writers wait for the same disk.
 constexpr std::size_t kEvenWriteBytes = 256 * 1024;
 constexpr int kRetryFactorMax = 30;
+// A large snapshot waits until the windows since the last one are this many times its size. Snapshots then add at most
+// a quarter to the bytes that tiering writes, and a start replays at most four times as much as the snapshot holds.
+constexpr std::uint64_t kWindowBytesPerSnapshotByte = 4;
 // The most runs that fit into one operation.
 constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 32;
+
+// A cluster that has lost its logs recovers only what a snapshot covers. Data can just miss one postponed snapshot and
+// then wait for the next, so the two waits together must not exceed max_age.
+std::chrono::nanoseconds postponed_at_most(const TieringOptions& options) { return options.max_age / 2; }
 
 }  // namespace
 
@@ -33,7 +40,7 @@ Mover::Mover(ContainerId id, const Parts& parts, const TieringOptions& options)
       options_{options},
       steps_{parts.container, id, parts.clock},
       windows_{options_, parts.pace},
-      snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_} {}
+      snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_, options_} {}
 
 Task<Result<void>> Mover::load_snapshot() {
     MR_CO_TRY_VOID(co_await snapshots_.load());
@@ -82,7 +89,7 @@ void Mover::tier_now() {
 
 void Mover::set_space_short(bool is_short) {
     if (std::exchange(space_short_, is_short) == is_short) return;
-    if (is_short && !snapshots_.awaits_proof()) return;
+    if (is_short && !snapshot_postponed_ && !snapshots_.awaits_proof()) return;
     proof_due_ = is_short;
     retry_soon_ = true;
     wake_.notify_all();
@@ -133,6 +140,7 @@ MonotonicTime Mover::next_check_time() const {
     const MonotonicTime now = parts_.clock.now();
     MonotonicTime look = now + options_.max_age;
     if (const auto late = snapshots_.late_removal()) look = std::min(look, std::max(*late, now));
+    if (snapshot_postponed_) look = std::min(look, proved_at_ + postponed_at_most(options_));
     if (proof_due_) look = std::min(look, proved_at_ + options_.retry);
     return look;
 }
@@ -157,14 +165,17 @@ Task<Result<bool>> Mover::do_next() {
     if (proof_due_ && !snapshots_.unanchored() && parts_.clock.now() >= proved_at_ + options_.retry) {
         proof_due_ = false;
         snapshot_due_ = true;
+        snapshot_postponed_ = false;
     }
-    if (snapshot_due_ && !parts_.container.full()) {
+    snapshot_postponed_ = snapshot_postponed_ && snapshot_can_wait();
+    if (snapshot_due_ && !snapshot_postponed_ && !parts_.container.full()) {
         MR_CO_TRY_VOID(co_await take_snapshot());
         co_return true;
     }
     if (const auto end = windows_.due(tier_now_, parts_.clock.now()); end && !parts_.container.full()) {
         urgent_window_ = std::exchange(tier_now_, false);
         Result<void> moved = co_await move_window(*end);
+        snapshot_postponed_ = moved && !urgent_window_;
         if (moved) co_return true;
         // The log still needs the space.
         tier_now_ = tier_now_ || urgent_window_;
@@ -177,9 +188,18 @@ Task<Result<bool>> Mover::do_next() {
     co_return true;
 }
 
+bool Mover::snapshot_can_wait() const {
+    if (!anchored() || tier_now_ || space_short_ || parts_.clock.now() >= proved_at_ + postponed_at_most(options_))
+        return false;
+    const std::uint64_t size = anchored()->body_bytes;
+    return size >= options_.large_snapshot_bytes &&
+           windows_.cursor_bytes() - snapshot_cursor_bytes_ < kWindowBytesPerSnapshotByte * size;
+}
+
 Task<Result<void>> Mover::take_snapshot() {
     MR_CO_TRY_VOID(co_await snapshots_.take(windows_.newest().position));
     snapshot_due_ = false;
+    snapshot_cursor_bytes_ = windows_.cursor_bytes();
     proved_at_ = parts_.clock.now();
     ++snapshots_anchored_;
     MR_CO_TRY_VOID(
@@ -194,7 +214,7 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     tiered.cursor = end.position;
     windows_.keep(end);
     Pace::Move move{parts_.pace, parts_.clock.now()};
-    if (auto ranges = ranges_before(end.position); !ranges.empty()) {
+    if (auto ranges = ranges_before(end.position, 1); !ranges.empty()) {
         MR_CO_TRY(tiered.object, co_await steps_.data.make(parts_.log.epoch()));
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataPlanned, MR_RARE("container.lingers_with_data_planned")));
@@ -220,9 +240,12 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     co_return ok();
 }
 
-std::vector<Mover::Range> Mover::ranges_before(const LogPosition& end) const {
+std::vector<Mover::Range> Mover::ranges_before(const LogPosition& end, std::size_t enough) const {
     std::vector<Range> ranges;
-    for (const auto& segment : parts_.table.untiered()) {
+    const auto& untiered = parts_.table.untiered();
+    for (std::size_t i = 0; i < untiered.size() && ranges.size() < enough; ++i) {
+        container::prefetch_ahead(untiered, i);
+        const std::shared_ptr<Segment>& segment = untiered[i];
         if (segment->committed.deleted || is_merged_by(*segment, end.lsn)) continue;
         Range range{segment, std::max(segment->tiered.end(), segment->committed.start_offset),
                     segment->extents.begin_of(end.index)};

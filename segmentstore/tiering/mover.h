@@ -8,6 +8,7 @@
 //   4. a snapshot of the state after that is written, planned like any object
 //   5. the log is truncated to the window's end and anchors the snapshot, in one step
 //   6. objects that the anchored snapshot proves dead are removed
+// Steps 4 to 6 follow several windows at once if the snapshot is large.
 // A crash between two steps can leave objects that nothing refers to, but the log knows their names.
 // Thread rule: the container's executor. Lifetime: the gate given to start() is closed before destruction.
 #pragma once
@@ -86,10 +87,12 @@ private:
     Task<void> wait_after_failure(const Error& error, int failures);
     // Runs the next step that is due. Returns false if there is none.
     Task<Result<bool>> do_next();
+    // Whether the windows since the last snapshot are too small to justify the next one.
+    bool snapshot_can_wait() const;
     Task<Result<void>> take_snapshot();
     Task<Result<void>> move_window(Windows::End end);
-    // The bytes that a window up to `end` must write, by segment and offset.
-    std::vector<Range> ranges_before(const container::LogPosition& end) const;
+    // The bytes that a window up to `end` must write, by segment and offset. Stops once it has `enough` ranges.
+    std::vector<Range> ranges_before(const container::LogPosition& end, std::size_t enough = SIZE_MAX) const;
     Task<Result<std::vector<container::WindowTiered::Run>>> write_object(container::ObjectId object,
                                                                          std::vector<Range> ranges, Pace::Move& move);
     bool is_urgent(const Pace::Move& move) const { return urgent_window_ || tier_now_ || move.is_urgent(); }
@@ -106,6 +109,8 @@ private:
     bool tier_now_ = false;
     bool urgent_window_ = false;  // tier_now() requested the current window
     bool snapshot_due_ = false;   // the cursor passed the anchored snapshot, or dead objects await a snapshot
+    bool snapshot_postponed_ = false;
+    std::uint64_t snapshot_cursor_bytes_ = 0;  // Windows::cursor_bytes() at the last snapshot
     bool removals_due_ = false;
     bool space_short_ = false;
     bool storage_full_ = false;  // the last attempt failed for lack of space

@@ -5,17 +5,17 @@
 #include <utility>
 
 #include "common/base/crc32c.h"
+#include "common/runtime/executor.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/tiering/object_format.h"
-#include "segmentstore/tiering/snapshot_row.h"
+#include "segmentstore/tiering/snapshot_encoder.h"
 
 namespace millrace::tiering {
 
 using container::Anchor;
 using container::ObjectId;
 using container::ObjectTable;
-using container::Segment;
 using container::SnapshotHead;
 using container::SnapshotSegment;
 
@@ -28,47 +28,6 @@ constexpr std::size_t kRemovalsAtOnce = 32;
 Error log_without_state(std::string what) { return {ErrorCode::kCorrupt, std::move(what)}; }
 
 }  // namespace
-
-SnapshotSegment snapshot_row(const Segment& segment, container::Lsn committed) {
-    SnapshotSegment row;
-    row.key = segment.key;
-    row.name = segment.name;
-    row.policy = segment.policy;
-    row.sealed = segment.committed.sealed;
-    row.length = segment.committed.length;
-    row.start_offset = segment.committed.start_offset;
-    row.last_modified_ms = segment.committed.last_modified_ms;
-    // The snapshot excludes uncommitted operations.
-    row.newest = std::min(segment.admitted.newest, committed);
-    row.tiered_end = segment.tiered.end();
-    for (const auto& [id, attribute] : segment.attributes) {
-        const std::int64_t value =
-            MR_MUTANT("container.snapshot_admitted_attributes") ? attribute.value : attribute.committed;
-        if (value != container::kNoAttributeValue) row.attributes.emplace_back(id, value);
-    }
-    std::sort(row.attributes.begin(), row.attributes.end());
-    row.extents.assign(segment.tiered.extents().begin(), segment.tiered.extents().end());
-    row.times = segment.times;
-    row.merged = segment.merged;
-    return row;
-}
-
-// All of the committed state. Nothing here suspends, so nothing changes meanwhile.
-ByteBuffer Snapshots::encode_state(SnapshotHead& head) const {
-    const auto segments = table_.sorted_by_key();
-    head.lsn = table_.committed();
-    head.wall_ms = table_.wall_ms();
-    head.segments = segments.size();
-    head.objects = table_.objects().objects().size();
-    ByteBuffer body;
-    encode_snapshot_head(head, body);
-    for (const auto& segment : segments) {
-        const SnapshotSegment row = snapshot_row(*segment, table_.committed());
-        encode_snapshot_segment(row, body);
-    }
-    for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, body);
-    return body;
-}
 
 Task<Result<void>> Snapshots::take(const container::LogPosition& newest_end) {
     if (!unanchored_) {
@@ -96,15 +55,8 @@ Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPositio
     }
     if (steps_.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
     auto writer = std::move(*created);
-    SnapshotHead head;
-    head.cursor = MR_MUTANT("container.truncate_at_snapshot") ? newest_end : table_.cursor();
-    const Bytes body{encode_state(head)};
-    anchor.lsn = head.lsn;
-    anchor.body_bytes = body.size();
-    anchor.body_crc = crc32c(body.view());
-    std::vector<Bytes> pieces{Bytes{encode_object_header({ObjectKind::kSnapshot, name})}, body,
-                              Bytes{container::encode_snapshot_end(anchor.body_bytes, anchor.body_crc)}};
-    MR_CO_TRY_VOID(co_await writer->append(std::move(pieces)));
+    const container::LogPosition cursor = MR_MUTANT("container.truncate_at_snapshot") ? newest_end : table_.cursor();
+    MR_CO_TRY_VOID(co_await write_state(*writer, cursor, anchor));
     // An owner that was replaced must not make an object visible.
     MR_CO_TRY_VOID(co_await steps_.container().prove_ownership());
     steps_.snapshot.use_up();
@@ -115,7 +67,25 @@ Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPositio
     if (MR_MUTANT("container.remove_before_anchor") && anchored_) {
         MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(anchored_->snapshot)));
     }
-    co_return Unanchored{anchor, head.cursor.index};
+    co_return Unanchored{anchor, cursor.index};
+}
+
+Task<Result<void>> Snapshots::write_state(storage::ObjectWriter& writer, container::LogPosition cursor,
+                                          Anchor& anchor) {
+    SnapshotEncoder encoder{table_, cursor};
+    anchor.lsn = encoder.head().lsn;
+    std::vector<Bytes> pieces{Bytes{encode_object_header({ObjectKind::kSnapshot, steps_.name_of(anchor.snapshot)})}};
+    while (true) {
+        pieces.emplace_back(encoder.next_piece(options_.snapshot_piece_bytes));
+        anchor.body_bytes += pieces.back().size();
+        anchor.body_crc = crc32c(pieces.back().view(), anchor.body_crc);
+        if (encoder.done()) break;
+        MR_CO_TRY_VOID(co_await writer.append(std::exchange(pieces, {})));
+        co_await yield();
+        if (steps_.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+    }
+    pieces.emplace_back(container::encode_snapshot_end(anchor.body_bytes, anchor.body_crc));
+    co_return co_await writer.append(std::move(pieces));
 }
 
 // Whether an earlier owner may be about to write the object, not knowing that it was replaced.
@@ -157,7 +127,7 @@ Task<Result<void>> Snapshots::load() {
                         "its state is in long-term storage (" + what + "), and none was given"};
     }
     MR_CO_TRY(const Bytes body, co_await read_body(anchor, name));
-    const Result<container::Snapshot> decoded = container::decode_snapshot(body.view());
+    Result<container::Snapshot> decoded = container::decode_snapshot(body.view());
     if (!decoded) co_return Error{decoded.error()}.while_doing(what);
     const SnapshotHead& head = decoded->head;
     if (head.lsn != anchor.lsn || head.cursor.index != log_.first()) {
@@ -197,15 +167,16 @@ Task<Result<Bytes>> Snapshots::read_body(const Anchor& anchor, const storage::Ob
     co_return Bytes{std::move(body)};
 }
 
-Result<void> Snapshots::restore(const container::Snapshot& snapshot) {
-    for (const SnapshotSegment& row : snapshot.segments) {
+Result<void> Snapshots::restore(container::Snapshot& snapshot) {
+    table_.reserve(snapshot.segments.size());
+    for (SnapshotSegment& row : snapshot.segments) {
         const auto segment = table_.make(row.name, row.key, row.policy);
         segment->admitted = {row.length, row.start_offset, row.sealed, false, row.last_modified_ms, row.newest};
         segment->committed = {true, row.length, row.start_offset, row.sealed, false, row.last_modified_ms};
+        if (!row.attributes.empty()) segment->attributes.reserve(row.attributes.size());
         for (const auto& [id, value] : row.attributes) segment->attributes[id] = {value, value, 0};
-        for (const container::TieredExtent& extent : row.extents) segment->tiered.add(extent);
-        segment->tiered.set_end(row.tiered_end);
-        segment->times = row.times;
+        segment->tiered.restore(std::move(row.extents), row.tiered_end);
+        segment->times = std::move(row.times);
         segment->merged = row.merged;
         segment->extents.restart_at(row.tiered_end);
         if (!table_.restore(segment)) return log_without_state("it lists segment '" + row.name + "' twice");

@@ -21,8 +21,8 @@ class Snapshots {
 public:
     // `storage` may be null: then only an empty log can be opened.
     Snapshots(Clock& clock, log::DurableLog& log, storage::ObjectStorage* storage, container::SegmentTable& table,
-              Steps& steps)
-        : clock_{clock}, log_{log}, storage_{storage}, table_{table}, steps_{steps} {}
+              Steps& steps, const TieringOptions& options)
+        : clock_{clock}, log_{log}, storage_{storage}, table_{table}, steps_{steps}, options_{options} {}
 
     // Fills the table from the snapshot that the log names. kCorrupt: that snapshot is missing or damaged.
     Task<Result<void>> load();
@@ -55,9 +55,11 @@ private:
     };
 
     Task<Result<Unanchored>> store(const container::LogPosition& newest_end);
-    ByteBuffer encode_state(container::SnapshotHead& head) const;
+    // Writes the committed state of this moment, and notes its LSN, size and checksum in `anchor`.
+    Task<Result<void>> write_state(storage::ObjectWriter& writer, container::LogPosition cursor,
+                                   container::Anchor& anchor);
     Task<Result<Bytes>> read_body(const container::Anchor& anchor, const storage::ObjectName& name);
-    Result<void> restore(const container::Snapshot& snapshot);
+    Result<void> restore(container::Snapshot& snapshot);
     bool may_appear_late(container::ObjectId id) const;
 
     Clock& clock_;
@@ -65,6 +67,7 @@ private:
     storage::ObjectStorage* const storage_;
     container::SegmentTable& table_;
     Steps& steps_;
+    const TieringOptions& options_;
     std::optional<container::Anchor> anchored_;
     std::optional<Unanchored> unanchored_;
     // Objects that an earlier owner planned but that never appeared. They were removed, but that owner may still write

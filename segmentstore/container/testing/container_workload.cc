@@ -28,6 +28,11 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     tiering_.window_bytes = random.between(4, 400) * 1024;
     tiering_.max_age = std::chrono::milliseconds{random.between(1, 40)};
     tiering_.retry = std::chrono::milliseconds{random.between(1, 10)};
+    // Some seeds treat their few segments like thousands: snapshots come in pieces, and not after every window.
+    if (tiering_.window_bytes % 3 == 0) {
+        tiering_.snapshot_piece_bytes = 1;
+        tiering_.large_snapshot_bytes = 0;
+    }
     pause_one_in_ = static_cast<std::uint32_t>(random.between(2, 30));
     if (random.one_in(2)) reserve_bytes_ = random.between(1, 5) * kWorkloadMiB;
 }

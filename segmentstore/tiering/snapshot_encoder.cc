@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/tiering/snapshot_encoder.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/runtime/mutant.h"
+#include "segmentstore/tiering/snapshot_row.h"
+
+namespace millrace::tiering {
+
+namespace {
+
+void fill_row(const container::Segment& segment, container::Lsn committed, container::SnapshotSegment& row) {
+    row.key = segment.key;
+    row.name = segment.name;
+    row.policy = segment.policy;
+    row.sealed = segment.committed.sealed;
+    row.length = segment.committed.length;
+    row.start_offset = segment.committed.start_offset;
+    row.last_modified_ms = segment.committed.last_modified_ms;
+    // The snapshot excludes uncommitted operations.
+    row.newest = std::min(segment.admitted.newest, committed);
+    row.tiered_end = segment.tiered.end();
+    row.attributes.clear();
+    for (const auto& [id, attribute] : segment.attributes) {
+        const std::int64_t value =
+            MR_MUTANT("container.snapshot_admitted_attributes") ? attribute.value : attribute.committed;
+        if (value != container::kNoAttributeValue) row.attributes.emplace_back(id, value);
+    }
+    std::sort(row.attributes.begin(), row.attributes.end());
+    row.extents = segment.tiered.extents();
+    row.times = segment.times;
+    row.merged = segment.merged;
+}
+
+}  // namespace
+
+container::SnapshotSegment snapshot_row(const container::Segment& segment, container::Lsn committed) {
+    container::SnapshotSegment row;
+    fill_row(segment, committed, row);
+    return row;
+}
+
+SnapshotEncoder::SnapshotEncoder(container::SegmentTable& table, container::LogPosition cursor)
+    : table_{table},
+      head_{.lsn = table.committed(),
+            .cursor = cursor,
+            .wall_ms = table.wall_ms(),
+            .segments = table.by_key().size(),
+            .objects = table.objects().objects().size()} {
+    for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, objects_);
+    table_.set_watcher(this);
+}
+
+SnapshotEncoder::~SnapshotEncoder() { table_.set_watcher(nullptr); }
+
+void SnapshotEncoder::before_change(const container::Segment& segment) {
+    if (done_ || segment.committed.deleted || segment.key < next_key_) return;
+    const auto [row, is_first_change] = saved_.try_emplace(segment.key);
+    if (is_first_change && segment.committed.exists) encode_row(segment, row->second);
+}
+
+void SnapshotEncoder::encode_row(const container::Segment& segment, ByteBuffer& out) {
+    fill_row(segment, head_.lsn, row_);
+    encode_snapshot_segment(row_, out);
+    ++rows_;
+}
+
+bool SnapshotEncoder::take_saved(container::SegmentKey last, ByteBuffer& out) {
+    bool found = false;
+    for (auto row = saved_.begin(); row != saved_.end() && row->first <= last; row = saved_.erase(row)) {
+        out.append(row->second.view());
+        found = row->first == last;
+    }
+    return found;
+}
+
+ByteBuffer SnapshotEncoder::next_piece(std::size_t bytes) {
+    ByteBuffer piece;
+    if (!std::exchange(begun_, true)) encode_snapshot_head(head_, piece);
+    bool is_full = false;
+    table_.by_key().visit_from(next_key_, [&](const std::shared_ptr<container::Segment>& segment) {
+        if (!take_saved(segment->key, piece)) encode_row(*segment, piece);
+        next_key_ = container::SegmentKey{segment->key.number() + 1};
+        is_full = piece.size() >= bytes;
+        return !is_full;
+    });
+    if (is_full) return piece;
+    // The remaining rows belong to segments that were deleted meanwhile.
+    take_saved(container::SegmentKey{UINT64_MAX}, piece);
+    MR_CHECK(rows_ == head_.segments);
+    piece.append(objects_.view());
+    done_ = true;
+    return piece;
+}
+
+}  // namespace millrace::tiering
