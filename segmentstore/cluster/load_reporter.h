@@ -26,7 +26,7 @@ public:
 
 private:
     Task<void> run();
-    cluster::LoadReport collect(bool roll_call);
+    Task<cluster::LoadReport> collect(bool roll_call);
 
     Clock& clock_;
     SegmentStore& store_;
