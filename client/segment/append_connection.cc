@@ -12,6 +12,16 @@ namespace {
 // Enough to keep the socket full. More would only delay the next segment's events.
 constexpr std::size_t kUnsentAppendBytesMax = 1024 * 1024;
 
+// Thousands of idle flows are not in the processor's cache, so a loop over them asks for each one's memory early.
+constexpr std::size_t kFlowsAhead = 8;
+void prefetch_flow(const AppendFlow* flow) {
+    constexpr std::size_t kCacheLineBytes = 64;
+    constexpr std::size_t kFlowBytes = 320;
+    for (std::size_t at = 0; at < kFlowBytes; at += kCacheLineBytes) {
+        __builtin_prefetch(reinterpret_cast<const char*>(flow) + at);
+    }
+}
+
 }  // namespace
 
 // Skips flows that a visit detaches or attaches.
@@ -20,8 +30,11 @@ void AppendConnection::for_each_flow(Visit visit) {
     const wire::RequestId last = last_flow_;
     for (auto next = flows_.begin(); next != flows_.end() && next->first <= last;) {
         const wire::RequestId id = next->first;
+        const std::size_t at = flows_.index_of(next);
+        if (at + kFlowsAhead < flows_.size()) prefetch_flow(flows_.nth(at + kFlowsAhead)->second);
         visit(*next->second);
-        next = flows_.upper_bound(id);
+        const bool is_in_place = at < flows_.size() && flows_.nth(at)->first == id;
+        next = is_in_place ? flows_.nth(at + 1) : flows_.upper_bound(id);
     }
 }
 

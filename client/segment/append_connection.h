@@ -7,12 +7,13 @@
 #pragma once
 
 #include <deque>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <unordered_set>
 #include <vector>
+
+#include <boost/container/flat_map.hpp>
 
 #include "client/segment/segment_link.h"
 
@@ -80,8 +81,8 @@ private:
     const std::size_t writers_max_;
 
     std::unique_ptr<SegmentLink> link_;
-    std::vector<wire::SetupAppend> early_setups_;  // set-ups queued until the connection is up
-    std::map<wire::RequestId, AppendFlow*> flows_;
+    std::vector<wire::SetupAppend> early_setups_;                     // set-ups queued until the connection is up
+    boost::container::flat_map<wire::RequestId, AppendFlow*> flows_;  // ids rise, so a new flow goes at the end
     wire::RequestId last_flow_ = 0;
     std::unordered_set<WriterId> writers_;  // the store remembers each writer until the connection ends
     std::deque<wire::RequestId> waiting_for_room_;

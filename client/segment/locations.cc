@@ -8,7 +8,7 @@ namespace millrace::client {
 namespace {
 
 // A cache miss costs only one controller call, so eviction can be crude.
-constexpr std::size_t kLocationsMax = 65'536;
+constexpr std::size_t kLocationsMax = 262'144;
 // A store may throttle the writers of thousands of segments, and they must not flood the controller.
 constexpr std::chrono::milliseconds kAskAgainAfter{1500};
 

@@ -106,7 +106,7 @@ TEST_F(StagingTest, BlocksTheWriterAtTheMemoryBoundUntilSomethingIsSettled) {
     BlockPtr block = staging.take(id(0), {0, 0});
     ASSERT_NE(block, nullptr);
     EXPECT_EQ(block->events(), 1u);
-    std::deque<BlockPtr> stored;
+    Blocks stored;
     stored.push_back(std::move(block));
     staging.settle(std::move(stored), true);
     application.join();
@@ -121,7 +121,7 @@ TEST_F(StagingTest, CountsWhatItKeepsOfSmallEvents) {
     // The limit is 1,000 bytes. Each event costs 8 for framing, 8 for its key position and 40 for its callback.
     EXPECT_EQ(events, 18u);
     EXPECT_EQ(staging.totals().outstanding_bytes, 18u * 56);
-    std::deque<BlockPtr> failed = staging.surrender(id(0));
+    Blocks failed = staging.surrender(id(0));
     for (const BlockPtr& block : failed) block->notify(Error{ErrorCode::kClosed, "closed"});
     staging.settle(std::move(failed), false);
     EXPECT_EQ(staging.totals().outstanding_bytes, 0u);
@@ -143,7 +143,7 @@ TEST_F(StagingTest, LetsABlockedWriterGoWhenTheWriterFails) {
 TEST_F(StagingTest, KeepsNoMoreWritesApartFromAFailure) {
     const Error closed{ErrorCode::kClosed, "closed"};
     const auto settle_next = [this](bool acknowledged) {
-        std::deque<BlockPtr> blocks;
+        Blocks blocks;
         blocks.push_back(staging.take(id(0), {0, 0}));
         staging.settle(std::move(blocks), acknowledged);
     };
@@ -171,7 +171,7 @@ TEST_F(StagingTest, FlushesWhatWasStagedBeforeAndNothingElse) {
     ASSERT_TRUE(staging.write(0.1, "b", {}, kWait).ok());
     EXPECT_FALSE(staging.flushed(flush));
     // Events of different flushes are in different blocks.
-    std::deque<BlockPtr> stored;
+    Blocks stored;
     stored.push_back(staging.take(id(0), {0, 0}));
     staging.settle(std::move(stored), true);
     EXPECT_TRUE(staging.flushed(flush));
@@ -183,7 +183,7 @@ TEST_F(StagingTest, DealsASealedSegmentsEventsToItsSuccessorsInOrder) {
     ASSERT_TRUE(staging.write(0.4, "b1", {}, kWait).ok());
     BlockPtr sent = staging.take(id(0), {0, 0});
     sent->number(some_writer(), 2, 1);
-    std::deque<BlockPtr> unacknowledged;
+    Blocks unacknowledged;
     unacknowledged.push_back(std::move(sent));
     ASSERT_TRUE(staging.write(0.1, "a2", {}, kWait).ok());
     ASSERT_TRUE(staging.write(0.9, "c1", {}, kWait).ok());

@@ -59,7 +59,7 @@ void SegmentWriter::interrupt() {
     changed_.notify_all();
 }
 
-std::deque<BlockPtr> SegmentWriter::surrender() {
+Blocks SegmentWriter::surrender() {
     if (large_) unacknowledged_.push_back(std::exchange(large_, nullptr));
     unacknowledged_bytes_ = 0;
     to_resend_ = 0;
@@ -211,7 +211,7 @@ void SegmentWriter::on_second() {
     const bool idle = ready_ && unacknowledged_.empty() && !waits_for_room_;
     if (idle) {
         // Only keep a token at hand. A set-up could fail a writer that has nothing left to write.
-        owner_.client_.tokens.at_hand(token_need(connection_->store()));
+        if (!token_->text.empty()) owner_.client_.tokens.at_hand(token_need(connection_->store()));
     } else {
         renew_token();
         if (connection_ == nullptr) return;
@@ -320,30 +320,22 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle_acknowledgement(const
 }
 
 void SegmentWriter::acknowledge_up_to(std::int64_t event_number, std::optional<std::int64_t> offset) {
-    std::deque<BlockPtr> stored;
-    while (!unacknowledged_.empty() && unacknowledged_.front()->last_event_number() <= event_number) {
-        unacknowledged_bytes_ -= unacknowledged_.front()->event_bytes();
-        stored.push_back(std::move(unacknowledged_.front()));
-        unacknowledged_.pop_front();
+    const auto is_stored = [event_number](const BlockPtr& block) { return block->last_event_number() <= event_number; };
+    auto rest = std::find_if_not(unacknowledged_.begin(), unacknowledged_.end(), is_stored);
+    if (rest != unacknowledged_.end()) {
+        const std::int64_t before = (*rest)->last_event_number() - static_cast<std::int64_t>((*rest)->events());
+        if (event_number > before) rest = split(rest, event_number);
     }
-    if (!unacknowledged_.empty()) {
-        const Block& front = *unacknowledged_.front();
-        const std::int64_t before = front.last_event_number() - static_cast<std::int64_t>(front.events());
-        if (event_number > before) {
-            split_front(event_number);
-            unacknowledged_bytes_ -= unacknowledged_.front()->event_bytes();
-            stored.push_back(std::move(unacknowledged_.front()));
-            unacknowledged_.pop_front();
-        }
-    }
+    Blocks stored{std::make_move_iterator(unacknowledged_.begin()), std::make_move_iterator(rest)};
+    unacknowledged_.erase(unacknowledged_.begin(), rest);
+    for (const BlockPtr& block : stored) unacknowledged_bytes_ -= block->event_bytes();
     if (stored.empty()) return;
     acknowledged_offset_ = offset;
     owner_.finish(std::move(stored), ok());
 }
 
-void SegmentWriter::split_front(std::int64_t last_stored) {
-    const BlockPtr whole = std::move(unacknowledged_.front());
-    unacknowledged_.pop_front();
+Blocks::iterator SegmentWriter::split(Blocks::iterator block, std::int64_t last_stored) {
+    const BlockPtr whole = std::move(*block);
     auto stored = std::make_shared<Block>();
     auto rest = std::make_shared<Block>();
     stored->generation = rest->generation = whole->generation;
@@ -354,8 +346,8 @@ void SegmentWriter::split_front(std::int64_t last_stored) {
     }
     stored->number(id_, last_stored, flow_);
     rest->number(id_, whole->last_event_number(), flow_);
-    unacknowledged_.push_front(std::move(rest));
-    unacknowledged_.push_front(std::move(stored));
+    *block = std::move(rest);
+    return std::next(unacknowledged_.insert(block, std::move(stored)));
 }
 
 void SegmentWriter::pump() {

@@ -6,7 +6,6 @@
 // started must have ended before destruction.
 #pragma once
 
-#include <deque>
 #include <memory>
 #include <optional>
 
@@ -39,7 +38,7 @@ public:
     // event, because its reply has no offset.
     std::optional<std::int64_t> acknowledged_offset() const { return acknowledged_offset_; }
     // Hands the unacknowledged blocks over to the caller.
-    std::deque<BlockPtr> surrender();
+    Blocks surrender();
 
 private:
     // The reason why an attempt ended.
@@ -82,8 +81,8 @@ private:
     Ending broken(const std::string& did, ErrorCode code = ErrorCode::kUnavailable) const;
     void pump();
     void acknowledge_up_to(std::int64_t event_number, std::optional<std::int64_t> offset);
-    // Drops the events up to `last_stored` from the first block, which the store has only partly stored.
-    void split_front(std::int64_t last_stored);
+    // Splits an unacknowledged block that the store has only partly stored. Returns the part after `last_stored`.
+    Blocks::iterator split(Blocks::iterator block, std::int64_t last_stored);
     bool has_work();
 
     WriterCore& owner_;
@@ -91,7 +90,7 @@ private:
     const std::string name_;
     const WriterId id_;
 
-    std::deque<BlockPtr> unacknowledged_;  // sent, or to be sent again, in order
+    Blocks unacknowledged_;  // sent, or to be sent again, in order
     std::size_t unacknowledged_bytes_ = 0;
     std::size_t to_resend_ = 0;  // number of blocks to resend, at the end of unacknowledged_
     std::optional<std::int64_t> acknowledged_offset_ = 0;

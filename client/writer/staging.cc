@@ -16,7 +16,9 @@ constexpr std::size_t kSmallBlocksOnTheWay = 4;
 // broken connection.
 constexpr std::size_t kWindowBytes = 16 * 1024 * 1024;
 constexpr std::size_t kNever = SIZE_MAX;
-constexpr std::size_t kSparesMax = 16;
+// Spare blocks take at most this much memory. Few large blocks serve one segment, and many small ones serve thousands.
+constexpr std::size_t kAllSparesBytesMax = 4 * 1024 * 1024;
+constexpr std::size_t kSparesMax = 256;
 // Larger blocks are not reused, because they would waste the memory that one large event needed.
 constexpr std::size_t kSpareBytesMax = 512 * 1024;
 
@@ -25,6 +27,7 @@ constexpr std::size_t kSpareBytesMax = 512 * 1024;
 Staging::Staging(std::size_t memory_bytes, std::uint64_t seed, const std::vector<SegmentRange>& segments)
     : memory_bytes_{memory_bytes}, random_{seed} {
     const MutexLock lock{mutex_};
+    slots_.reserve(segments.size());
     for (const SegmentRange& segment : segments) {
         table_.push_back(Entry{segment.range.high, segment.id, &slot_of(segment.id)});
     }
@@ -33,11 +36,7 @@ Staging::Staging(std::size_t memory_bytes, std::uint64_t seed, const std::vector
     current_ = &unsettled_[generation_];
 }
 
-Staging::Slot& Staging::slot_of(SegmentId segment) {
-    auto& slot = slots_[segment];
-    if (!slot) slot = std::make_unique<Slot>();
-    return *slot;
-}
+Staging::Slot& Staging::slot_of(SegmentId segment) { return slots_[segment]; }
 
 Staging::Entry& Staging::route(double position) {
     const auto found = std::lower_bound(table_.begin(), table_.end(), position,
@@ -56,6 +55,7 @@ Block& Staging::room_for(Slot& slot, std::size_t framed, std::uint64_t generatio
     } else {
         block = std::move(spare_.back());
         spare_.pop_back();
+        spare_bytes_ -= block->capacity();
     }
     block->generation = generation;
     return *slot.staged.emplace_back(std::move(block));
@@ -136,7 +136,7 @@ std::vector<SegmentId> Staging::take_woken() {
     wake_posted_ = false;
     for (const SegmentId segment : woken_) {
         // A replaced segment may still be in the list.
-        if (const auto found = slots_.find(segment); found != slots_.end()) found->second->woken = false;
+        if (const auto found = slots_.find(segment); found != slots_.end()) found->second.woken = false;
     }
     return std::exchange(woken_, {});
 }
@@ -149,7 +149,7 @@ BlockPtr Staging::take(SegmentId segment, OnTheWay on_the_way) {
     const bool full = slot.staged.size() > 1 || slot.staged_bytes >= Block::kFullBytes;
     if (!slot.staged.empty() && (few || (full && window_open))) {
         BlockPtr block = std::move(slot.staged.front());
-        slot.staged.pop_front();
+        slot.staged.erase(slot.staged.begin());
         slot.staged_bytes -= block->event_bytes();
         return block;
     }
@@ -165,7 +165,7 @@ bool Staging::not_ready(SegmentId segment, bool wake) {
     return !slot.staged.empty();
 }
 
-void Staging::settle(std::deque<BlockPtr> blocks, bool acknowledged) {
+void Staging::settle(Blocks blocks, bool acknowledged) {
     const MutexLock lock{mutex_};
     for (BlockPtr& block : blocks) {
         outstanding_bytes_ -= block->memory_bytes();
@@ -175,8 +175,10 @@ void Staging::settle(std::deque<BlockPtr> blocks, bool acknowledged) {
         generation->second -= block->events();
         if (generation->second == 0 && block->generation != generation_) unsettled_.erase(generation);
         // The connection's send queue may still hold the block if it was being resent when the acknowledgement arrived.
-        if (block.use_count() == 1 && spare_.size() < kSparesMax && block->capacity() <= kSpareBytesMax) {
+        const bool has_room = spare_.size() < kSparesMax && spare_bytes_ < kAllSparesBytesMax;
+        if (block.use_count() == 1 && has_room && block->capacity() <= kSpareBytesMax) {
             block->clear();
+            spare_bytes_ += block->capacity();
             spare_.push_back(std::move(block));
         }
     }
@@ -184,7 +186,7 @@ void Staging::settle(std::deque<BlockPtr> blocks, bool acknowledged) {
     if (waiting_for_flush_ > 0) settled_.notify_all();
 }
 
-std::vector<SegmentRange> Staging::replace(SegmentId sealed, std::deque<BlockPtr> unacknowledged,
+std::vector<SegmentRange> Staging::replace(SegmentId sealed, Blocks unacknowledged,
                                            const std::vector<SegmentRange>& successors) {
     const MutexLock lock{mutex_};
     Slot& old = slot_of(sealed);
@@ -244,7 +246,7 @@ void Staging::fail(Error error) {
     settled_.notify_all();
 }
 
-std::deque<BlockPtr> Staging::surrender(SegmentId segment) {
+Blocks Staging::surrender(SegmentId segment) {
     const MutexLock lock{mutex_};
     Slot& slot = slot_of(segment);
     slot.staged_bytes = 0;

@@ -7,11 +7,11 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "client/bridge/mutex.h"
@@ -24,6 +24,8 @@
 namespace millrace::client {
 
 using BlockPtr = std::shared_ptr<Block>;
+// Not a deque, which takes 600 bytes even when it is empty. These lists are short, and each segment has two.
+using Blocks = std::vector<BlockPtr>;
 
 class Staging {
 public:
@@ -79,12 +81,12 @@ public:
     bool not_ready(SegmentId segment, bool wake);
 
     // Marks the blocks' events as stored or failed. Their callbacks have already been called.
-    void settle(std::deque<BlockPtr> blocks, bool acknowledged);
+    void settle(Blocks blocks, bool acknowledged);
 
     // Atomically replaces a sealed segment with its successors. Reroutes `unacknowledged` and then the staged events,
     // in order and ahead of any new event. Returns the successors that took any of its keys.
     // REQUIRES: the successors cover its keys.
-    std::vector<SegmentRange> replace(SegmentId sealed, std::deque<BlockPtr> unacknowledged,
+    std::vector<SegmentRange> replace(SegmentId sealed, Blocks unacknowledged,
                                       const std::vector<SegmentRange>& successors);
 
     // Makes write() fail from now on. Staged events are still sent. The first error wins.
@@ -92,11 +94,11 @@ public:
     // Makes write() and every flush fail from now on. The first error wins.
     void fail(Error error);
     // Removes and returns the segment's staged blocks. The caller must fail them.
-    std::deque<BlockPtr> surrender(SegmentId segment);
+    Blocks surrender(SegmentId segment);
 
 private:
     struct Slot {
-        std::deque<BlockPtr> staged;
+        Blocks staged;
         std::size_t staged_bytes = 0;
         std::size_t wake_at = 0;  // write() wakes the executor once this many bytes are staged
         bool woken = false;
@@ -122,7 +124,7 @@ private:
     // The routing table, sorted by the upper bound of each key range. A key belongs to the first entry whose bound is
     // not below it.
     std::vector<Entry> table_ MR_GUARDED_BY(mutex_);
-    std::map<SegmentId, std::unique_ptr<Slot>> slots_ MR_GUARDED_BY(mutex_);
+    std::unordered_map<SegmentId, Slot> slots_ MR_GUARDED_BY(mutex_);
     std::vector<SegmentId> woken_ MR_GUARDED_BY(mutex_);
     bool wake_posted_ MR_GUARDED_BY(mutex_) = false;
     SeededRandom random_ MR_GUARDED_BY(mutex_);
@@ -136,7 +138,8 @@ private:
     std::optional<Error> refusal_ MR_GUARDED_BY(mutex_);      // rejects new writes without failing the writer
     std::optional<Error> failure_ MR_GUARDED_BY(mutex_);
     // Empty blocks, kept to reuse their memory.
-    std::vector<BlockPtr> spare_ MR_GUARDED_BY(mutex_);
+    Blocks spare_ MR_GUARDED_BY(mutex_);
+    std::size_t spare_bytes_ MR_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace millrace::client

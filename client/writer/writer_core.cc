@@ -132,8 +132,12 @@ void WriterCore::drain() {
     const std::vector<SegmentId> woken = staging_.take_woken();
     if (stopping_) return;
     for (const SegmentId segment : woken) {
-        // A segment that was replaced meanwhile has nothing staged any more.
-        if (const auto range = ranges_.find(segment); range != ranges_.end()) segment_writer(range->second).work();
+        // A segment that was replaced meanwhile is in neither map, and has nothing staged any more.
+        if (const auto writer = segments_.find(segment); writer != segments_.end()) {
+            writer->second->work();
+        } else if (const auto range = ranges_.find(segment); range != ranges_.end()) {
+            segment_writer(range->second).work();
+        }
     }
 }
 
@@ -145,7 +149,7 @@ Task<bool> WriterCore::pause(std::chrono::nanoseconds duration) {
     co_return !stopping_;
 }
 
-void WriterCore::finish(std::deque<BlockPtr> blocks, const Result<void>& outcome) {
+void WriterCore::finish(Blocks blocks, const Result<void>& outcome) {
     // Run the callbacks first, so that they have all been called when flush() returns.
     for (const BlockPtr& block : blocks) block->notify(outcome);
     staging_.settle(std::move(blocks), outcome.ok());
@@ -184,7 +188,7 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
         // The stream is sealed. Its other segments may still have stored their in-flight events.
         const Error error = sealed_stream_error(stream_);
         staging_.fail(error);
-        std::deque<BlockPtr> lost = sealed.surrender();
+        Blocks lost = sealed.surrender();
         for (BlockPtr& block : staging_.surrender(segment.id)) lost.push_back(std::move(block));
         finish(std::move(lost), error);
         co_return ok();
@@ -201,7 +205,7 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     retired_.push_back(std::move(place->second));
     segments_.erase(place);
     ranges_.erase(segment.id);
-    std::deque<BlockPtr> unacknowledged = sealed.surrender();
+    Blocks unacknowledged = sealed.surrender();
     if (MR_MUTANT("client.forget_order_on_split")) std::reverse(unacknowledged.begin(), unacknowledged.end());
     for (const SegmentRange& heir : staging_.replace(segment.id, std::move(unacknowledged), successors)) {
         ranges_.emplace(heir.id, heir);
@@ -217,8 +221,8 @@ void WriterCore::fail(Error error) {
 
 void WriterCore::end(const Error& error) {
     stopping_ = true;
-    std::deque<BlockPtr> sent;  // their fate is unknown
-    std::deque<BlockPtr> lost;
+    Blocks sent;  // their fate is unknown
+    Blocks lost;
     for (const auto& [id, range] : ranges_) {
         if (const auto found = segments_.find(id); found != segments_.end()) {
             for (BlockPtr& block : found->second->surrender()) sent.push_back(std::move(block));

@@ -74,7 +74,7 @@ private:
     // Sleeps for `duration`. Returns false early if the writer stops.
     Task<bool> pause(std::chrono::nanoseconds duration);
     // Calls the blocks' callbacks and removes the blocks from the outstanding totals.
-    void finish(std::deque<BlockPtr> blocks, const Result<void>& outcome);
+    void finish(Blocks blocks, const Result<void>& outcome);
     // Moves the unstored events of a sealed segment to its successors, or fails them if it has none. A returned error
     // ends the writer. `gone`: the segment was also deleted, so the writer cannot learn which events it stored.
     Task<Result<void>> hand_over(SegmentWriter& sealed, bool gone);
