@@ -21,6 +21,7 @@ millrace_library(controller
     store/buckets.cc tables/jobs.cc tables/lifecycle.cc tables/scope_deletion.cc tables/table_service.cc
     tables/table_store.cc
     server/controller.cc server/cluster_share.cc cluster/changes.cc server/overview.cc
+    store/large_streams.cc
   USES cluster proto rpc metadata transport wire model telemetry runtime base)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc

@@ -25,11 +25,17 @@ bool is_published_only(const StreamRecord& record, std::int32_t epoch) {
 }  // namespace
 
 Task<Result<std::shared_ptr<const store::StoredStream>>> Service::visible(StreamName name) {
-    MR_CO_TRY(store::StoredStream stream, co_await existing(name));
-    if (stream.record.state() == StreamRecord::CREATING) {
+    store::SharedStream stream;
+    if (stream::marked_by(name)) {
+        MR_CO_TRY(store::StoredStream marks, co_await existing(name));
+        stream = std::make_shared<const store::StoredStream>(std::move(marks));
+    } else {
+        MR_CO_TRY(stream, co_await store_.load_shared(name));
+    }
+    if (stream->record.state() == StreamRecord::CREATING) {
         co_return Error{ErrorCode::kInternal, "stream '" + name.to_string() + "' is still being created: try again"};
     }
-    co_return std::make_shared<const store::StoredStream>(std::move(stream));
+    co_return stream;
 }
 
 Task<Result<pb::SegmentRanges>> Service::get_current_segments(pb::StreamInfo request) {
@@ -112,13 +118,13 @@ Task<Result<pb::SuccessorResponse>> Service::get_successors(pb::SegmentId reques
 
     std::vector<stream::Successor> found;
     if (sealed) {
-        MR_CO_TRY(const stream::Epoch before, co_await store_.epoch(name, stream, *sealed - 1));
-        MR_CO_TRY(const stream::Epoch after, co_await store_.epoch(name, stream, *sealed));
-        if (before.find(segment) == nullptr) {
-            co_return Error{ErrorCode::kCorrupt, "epoch " + to_string(before.epoch) + " of '" + name.to_string() +
+        MR_CO_TRY(const auto before, co_await store_.shared_epoch(name, stream, *sealed - 1));
+        MR_CO_TRY(const auto after, co_await store_.shared_epoch(name, stream, *sealed));
+        if (before->find(segment) == nullptr) {
+            co_return Error{ErrorCode::kCorrupt, "epoch " + to_string(before->epoch) + " of '" + name.to_string() +
                                                      "' lacks segment " + std::to_string(segment.value)};
         }
-        found = stream::successors(before, after, segment);
+        found = stream::successors(*before, *after, segment);
     } else if (stream->record.has_scale() && stream->record.scale().published()) {
         // The segment store may report the segment as sealed at any moment, so announce its successors now.
         const std::vector<SegmentId> going = store::to_ids(stream->record.scale().sealed());

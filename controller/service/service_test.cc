@@ -526,6 +526,25 @@ TEST(Successors, AreFoundFromTheMomentOldSegmentsMayBeSealed) {
     EXPECT_EQ(cluster.successors({"s", "none"}, 0), "not found");
 }
 
+TEST(Successors, OfALargeStreamFollowItsScalesAndItsRecreation) {
+    Cluster cluster;
+    cluster.make_scope("s");
+    // The controller remembers the record and the epochs of a stream of this size.
+    constexpr std::int32_t kSegments = 128;
+    for (const std::int32_t first : {0, kSegments + 1}) {
+        ASSERT_EQ(cluster.create(kName, kSegments), pb::CreateStreamStatus::SUCCESS);
+        EXPECT_EQ(cluster.successors(kName, first), "") << "still current";
+        ASSERT_EQ(cluster.scale(kName, {first}, {{0.0, 1.0 / kSegments}})->status(), pb::ScaleResponse::STARTED);
+        ASSERT_TRUE(cluster.settle());
+        const std::string expected = std::to_string(id(first + kSegments, 1)) + "<-" + std::to_string(first);
+        EXPECT_EQ(cluster.successors(kName, first), expected);
+        EXPECT_EQ(cluster.successors(kName, first), expected) << "from memory";
+        ASSERT_EQ(cluster.seal(kName), pb::UpdateStreamStatus::SUCCESS);
+        ASSERT_EQ(cluster.remove(kName), pb::DeleteStreamStatus::SUCCESS);
+        EXPECT_EQ(cluster.successors(kName, first), "not found");
+    }
+}
+
 TEST(History, AnswersEveryEpochAcrossChunks) {
     Cluster cluster;
     cluster.make_scope("s");

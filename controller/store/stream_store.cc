@@ -192,19 +192,25 @@ Task<Result<Page>> StreamStore::list(std::string parent, std::string token) {
 
 // ---- Streams ----
 
-Task<Result<StoredStream>> StreamStore::load(StreamName name) {
+Task<Result<metadata::Node>> StreamStore::stream_node(StreamName name) {
     const BucketedPath path = stream_path(name);
     Result<metadata::Node> node = co_await metadata_.get(path.node, Freshness::kLatest);
-    if (!node) {
-        if (node.error().is(ErrorCode::kNotFound)) {
-            co_return Error{ErrorCode::kNotFound, "no stream '" + name.to_string() + "'"};
-        }
-        co_return std::move(node).error();
+    if (!node && node.error().is(ErrorCode::kNotFound)) {
+        co_return Error{ErrorCode::kNotFound, "no stream '" + name.to_string() + "'"};
     }
-    MR_CO_TRY(records::StreamRecord record, parsed<records::StreamRecord>(path.node, node->value));
-    if (auto sound = check_sound(record); !sound)
-        co_return std::move(sound).error().while_doing("the record at " + path.node);
-    co_return StoredStream{std::move(record), node->stat.version, node->stat.created};
+    co_return node;
+}
+
+Result<StoredStream> StreamStore::to_stream(const StreamName& name, const metadata::Node& node) {
+    const std::string path = stream_path(name).node;
+    MR_TRY(records::StreamRecord record, parsed<records::StreamRecord>(path, node.value));
+    if (auto sound = check_sound(record); !sound) return std::move(sound).error().while_doing("the record at " + path);
+    return StoredStream{std::move(record), node.stat.version, node.stat.created};
+}
+
+Task<Result<StoredStream>> StreamStore::load(StreamName name) {
+    MR_CO_TRY(const metadata::Node node, co_await stream_node(name));
+    co_return to_stream(name, node);
 }
 
 Task<Result<void>> StreamStore::create(StreamName name, records::StreamRecord record, std::size_t segments) {

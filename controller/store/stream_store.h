@@ -81,6 +81,8 @@ public:
 
     // Errors: kNotFound if the stream or its scope does not exist.
     Task<Result<StoredStream>> load(StreamName name);
+    // Like load(), for callers that only read. It does not parse a large record again while that stays the same.
+    Task<Result<std::shared_ptr<const StoredStream>>> load_shared(StreamName name);
     // Registers a new stream and the intent to create it. Fills in `record.current`, continuing the segment numbers of
     // a deleted stream of the same name.
     // Errors: kNotFound (no such scope), kAlreadyExists.
@@ -106,6 +108,10 @@ public:
                                                                            std::int32_t epoch);
     // Returns the epoch with all its segments. kNotFound: the stream never had this epoch.
     Task<Result<stream::Epoch>> epoch(StreamName name, std::shared_ptr<const StoredStream> stream, std::int32_t epoch);
+    // Like epoch(), but remembers the last few large epochs.
+    Task<Result<std::shared_ptr<const stream::Epoch>>> shared_epoch(StreamName name,
+                                                                    std::shared_ptr<const StoredStream> stream,
+                                                                    std::int32_t epoch);
 
     // Removes the history of a stream that is being deleted.
     Task<Result<void>> remove_history(StreamName name, metadata::ChangeId created);
@@ -201,12 +207,22 @@ private:
     std::shared_ptr<const records::EpochRecord> cached(const EpochKey& key);
     void remember(const EpochKey& key, std::shared_ptr<const records::EpochRecord> record);
 
+    Task<Result<metadata::Node>> stream_node(StreamName name);
+    static Result<StoredStream> to_stream(const StreamName& name, const metadata::Node& node);
+    struct ParsedStream {
+        std::string bytes;
+        std::shared_ptr<const StoredStream> stream;
+    };
+
     metadata::SettledStore metadata_;
     std::shared_ptr<const Subscribers> subscribers_;  // the cached result; null before the first read
     Permits reading_subscribers_{1};
     std::list<CachedEpoch> epochs_;  // most recently used first
     std::map<EpochKey, std::list<CachedEpoch>::iterator> epochs_by_key_;
     std::size_t cached_entries_ = 0;  // total segments in the cached epochs
+    // Clients ask about each segment of a stream, so no answer may cost a pass over all of them. Newest first.
+    std::list<ParsedStream> large_streams_;
+    std::list<std::pair<EpochKey, std::shared_ptr<const stream::Epoch>>> large_epochs_;
 };
 
 }  // namespace millrace::controller::store
