@@ -103,15 +103,21 @@ BenchLoad make_load(const BenchArguments& arguments) {
 }
 
 int open_writers(const CommandLine& line, const BenchArguments& arguments, BenchWriters& writers) {
-    const auto name = StreamName::parse(arguments.stream);
-    if (!name) return fail_usage(line, name.error());
+    std::vector<std::string> texts{arguments.stream};
+    texts.insert(texts.end(), arguments.more_streams.begin(), arguments.more_streams.end());
+    std::vector<StreamName> names;
+    for (const std::string& text : texts) {
+        auto name = StreamName::parse(text);
+        if (!name) return fail_usage(line, name.error());
+        names.push_back(std::move(name).value());
+    }
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
     writers.client = std::move(client).value();
-    const std::size_t memory =
-        std::clamp<std::size_t>(kWriterMemoryBytes / arguments.writers, 1024 * 1024, kWriterMemoryBytes / 4);
-    for (std::uint32_t i = 0; i < arguments.writers; ++i) {
-        auto writer = writers.client->create_writer(*name, {.memory_bytes = memory});
+    const std::size_t count = arguments.writers * names.size();
+    const std::size_t memory = std::clamp<std::size_t>(kWriterMemoryBytes / count, 1024 * 1024, kWriterMemoryBytes / 4);
+    for (std::size_t i = 0; i < count; ++i) {
+        auto writer = writers.client->create_writer(names[i % names.size()], {.memory_bytes = memory});
         if (!writer) return fail(line, writer.error());
         writers.writers.push_back(std::move(writer).value());
     }

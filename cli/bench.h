@@ -16,6 +16,7 @@ namespace millrace::cli {
 
 struct BenchArguments {
     std::string stream;
+    std::vector<std::string> more_streams;
     std::uint64_t events = 100'000;
     std::uint32_t size = 100;
     std::uint32_t writers = 1;
@@ -60,7 +61,7 @@ int print_report(const CommandLine& line, const BenchReport& report);
 // latency_us{p50, ...}}. `seconds` counts from the start of the run to the end of the interval.
 int print_interval(const CommandLine& line, double seconds, const Histogram& latency_ns);
 
-// A client with as many writers as --writers requests.
+// A client with as many writers for each stream as --writers requests.
 struct BenchWriters {
     std::unique_ptr<Client> client;
     std::vector<std::unique_ptr<EventWriter>> writers;  // destroyed before the client

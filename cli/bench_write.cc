@@ -22,6 +22,7 @@ constexpr std::chrono::milliseconds kEveryMin{1};
 
 struct BenchWriteArguments : BenchArguments {
     std::string every;  // a duration; empty disables interval reports
+    std::uint64_t warm_up = 0;
 };
 
 // The client's thread records latencies, and the main thread reads them after closing the writers. The lock is taken
@@ -68,6 +69,26 @@ private:
     std::atomic<bool> print_failed_ = false;
 };
 
+Result<void> write_event(const BenchLoad& load, BenchWriters& writers, std::uint64_t number, std::string_view payload,
+                         EventWriter::Acknowledged acknowledged) {
+    EventWriter& writer = *writers.writers[number % writers.writers.size()];
+    if (load.keys.empty()) return writer.write_unkeyed(payload, std::move(acknowledged));
+    // A multiplicative hash sends consecutive events to different keys, identically in every run.
+    const std::size_t key = (number * 0x9E3779B97F4A7C15ull >> 16) % load.keys.size();
+    return writer.write(load.keys[key], payload, std::move(acknowledged));
+}
+
+Result<void> flush_writers(BenchWriters& writers) {
+    for (const auto& writer : writers.writers) MR_TRY_VOID(writer->flush());
+    return ok();
+}
+
+// A writer sets itself up on a segment when it first writes to it. Empty events cause that, and leave little data.
+Result<void> warm_up(std::uint64_t events, const BenchLoad& load, BenchWriters& writers) {
+    for (std::uint64_t i = 0; i < events; ++i) MR_TRY_VOID(write_event(load, writers, i, {}, {}));
+    return flush_writers(writers);
+}
+
 Result<void> write_load(const BenchArguments& arguments, const BenchLoad& load, BenchWriters& writers,
                         WriteLatencies& latencies, std::int64_t begin) {
     const bool paced = arguments.rate > 0;
@@ -87,14 +108,7 @@ Result<void> write_load(const BenchArguments& arguments, const BenchLoad& load, 
                 if (result) latencies.record(from);
             };
         }
-        EventWriter& writer = *writers.writers[i % writers.writers.size()];
-        if (load.keys.empty()) {
-            MR_TRY_VOID(writer.write_unkeyed(load.payload, std::move(acknowledged)));
-        } else {
-            // A multiplicative hash sends consecutive events to different keys, identically in every run.
-            const std::size_t key = (i * 0x9E3779B97F4A7C15ull >> 16) % load.keys.size();
-            MR_TRY_VOID(writer.write(load.keys[key], load.payload, std::move(acknowledged)));
-        }
+        MR_TRY_VOID(write_event(load, writers, i, load.payload, std::move(acknowledged)));
     }
     return ok();
 }
@@ -116,15 +130,14 @@ int bench_write(const CommandLine& line, const BenchWriteArguments& arguments) {
     WriteLatencies latencies{line, every_ns};
     BenchWriters writers;
     if (const int code = open_writers(line, arguments, writers); code != kDone) return code;
+    if (auto warm = warm_up(arguments.warm_up, load, writers); !warm) return fail(line, warm.error());
 
     BenchReport report{.events = arguments.events, .bytes = arguments.events * arguments.size};
     const BenchTimer timer;
     latencies.begin(timer.begin_ns());
     if (auto written = write_load(arguments, load, writers, latencies, timer.begin_ns()); !written)
         return fail(line, written.error());
-    for (const auto& writer : writers.writers) {
-        if (auto flushed = writer->flush(); !flushed) return fail(line, flushed.error());
-    }
+    if (auto flushed = flush_writers(writers); !flushed) return fail(line, flushed.error());
     timer.stop(report);
     for (const auto& writer : writers.writers) {
         if (auto closed = writer->close(); !closed) return fail(line, closed.error());
@@ -143,6 +156,12 @@ void add_bench_write_command(CLI::App& bench, CommandLine& line) {
         ->add_option("--every", arguments->every,
                      "With --rate: also report acknowledged events and their latency at this interval")
         ->type_name("TIME");
+    write->add_option("--warm-up", arguments->warm_up, "Number of empty events to write before the measurement begins")
+        ->check(CLI::Range(std::uint64_t{0}, std::uint64_t{1} << 40))
+        ->type_name("N")
+        ->capture_default_str();
+    write->add_option("MORE-STREAMS", arguments->more_streams,
+                      "More streams that share the load; each gets its own writers");
     write->footer(
         "With --rate, events follow a fixed schedule regardless of earlier ones, and each event's latency\n"
         "counts from its scheduled time; --every shows the results over time. Without --rate, the command\n"

@@ -155,3 +155,40 @@ plot $times using 1:5:6:7 with yerrorlines title "p99" pt 7 lw 1.5 lc rgb "{COLO
 """
     )
     gnuplot(os.path.join(directory, "connections.svg"), script)
+
+
+def plot_segments(path, counts, rates, spread):
+    """B5: throughput and latency by number of segments. False when there is no gnuplot.
+
+    spread(what, rate, segments) returns the median, the lowest and the highest round of a figure.
+    """
+    data = ""
+    throughputs, latencies = [], []
+    for i, rate in enumerate(rates):
+        cells = [[cell for what in ("e/s", "p50, ms", "p99, ms") for cell in spread(what, rate, n)] for n in counts]
+        data += block(f"rate{i}", [[n, *row] for n, row in zip(counts, cells, strict=True)])
+        line = f'lw 2 ps 0.7 lc rgb "{COLOURS[i % len(COLOURS)]}"'
+        throughputs.append(f'$rate{i} using 1:2:3:4 with yerrorlines pt 7 {line} title "{rate:,} offered"')
+        latencies.append(f'$rate{i} using 1:8:9:10 with yerrorlines pt 7 {line} title "p99 at {rate:,}"')
+        latencies.append(f'$rate{i} using 1:5 with linespoints pt 6 dt 2 {line} title "p50 at {rate:,}"')
+    rate_tics = ", ".join(f'"{max(rates) * step // 5:,}" {max(rates) * step // 5}' for step in range(6))
+    script = f"""{data}
+set multiplot layout 1,2 title "The same load over more and more segments: events of 1 KB, synced to disk"
+set xlabel "segments (median and range of the rounds)"
+set logscale x
+set xrange [{counts[0] / 2}:{counts[-1] * 2}]
+set xtics ({", ".join(f'"{n:,}" {n}' for n in counts)})
+set key below maxrows 2 samplen 2
+set bmargin 7
+set title "Events acknowledged per second"
+set yrange [0:{max(rates) * 1.15}]
+set ytics ({rate_tics})
+plot {", ".join(throughputs)}
+set title "Write latency in ms"
+set logscale y
+set yrange [*:*]
+set ytics autofreq
+plot {", ".join(latencies)}
+unset multiplot
+"""
+    return gnuplot(path, script, height=420)

@@ -187,6 +187,13 @@ class DataTest(SystemTest):
         self.assertGreaterEqual(report["seconds"], 0.49)
         self.assertIn(b"events/s", self.done(self.cli("bench", "write", "s/t", "--events", "100", "--keys", "0")).out)
 
+    def test_bench_write_shares_the_load_among_streams_and_does_not_count_its_warm_up(self):
+        self.done(self.cli("stream", "create", "s/other"))
+        options = ("--events", "100", "--size", "10", "--warm-up", "20", "--output", "json")
+        self.check_report(self.cli("bench", "write", "s/t", "s/other", *options), 100, 10)
+        self.assertEqual(sorted(len(line) for line in self.read().splitlines()), [0] * 10 + [10] * 50)
+        self.assertIn("s/none", self.cli("bench", "write", "s/t", "s/none").err)
+
     def test_bench_write_tells_of_each_interval(self):
         *intervals, report = self.done(
             self.cli(

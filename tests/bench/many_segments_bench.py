@@ -1,0 +1,126 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""many_segments_bench.py DIRECTORY SCENARIO: what up to a million segments cost a standalone server and the C++ writer.
+
+MILLRACE names the executable, and the servers keep their data below DIRECTORY. A stream has at most 10,000 segments, so
+larger counts use several streams.
+
+    curve   the same load over 10, 1,000, 10,000 and 100,000 segments: events of 1 KB with random keys, on a fixed
+            schedule. Each count has its own server for the whole run, so later rounds include tiering and snapshots.
+            The counts take turns. Five minutes and 6 GB of disk.
+    idle    the memory of 1,000,000 idle segments, and the time to open them. One minute.
+"""
+
+import argparse
+import contextlib
+import statistics
+import tempfile
+import time
+from pathlib import Path
+
+import plots
+import process
+from bench_server import BenchServer, measured
+from figures import Figures
+
+STREAM_SEGMENTS_MAX = 10_000
+# With this many random events for each segment, the writer has met 99 % of the segments before the measurement.
+WARM_UP_EVENTS_PER_SEGMENT = 5
+WARM_UP_EVENTS_MIN = 5_000
+KEYS = 200_000
+
+
+def create_segments(server: BenchServer, segments: int) -> list[str]:
+    """Creates as few streams as possible, and returns their names."""
+    firsts = range(0, segments, STREAM_SEGMENTS_MAX)
+    return [server.stream(f"from{first}", min(STREAM_SEGMENTS_MAX, segments - first)) for first in firsts]
+
+
+def tiered_megabytes(server: BenchServer) -> float:
+    lines = server.get("/metrics")[1].splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith("millrace_segmentstore_tiered_bytes")) / 1e6
+
+
+def write(server: BenchServer, streams: list[str], segments: int, rate: int, arguments: argparse.Namespace) -> dict:
+    warm_up = 0 if arguments.cold else max(WARM_UP_EVENTS_MIN, WARM_UP_EVENTS_PER_SEGMENT * segments)
+    load = {"size": 1000, "keys": KEYS, "rate": rate, "events": int(rate * arguments.seconds), "warm-up": warm_up}
+    options = [word for name, value in load.items() for word in (f"--{name}", str(value))]
+    report = measured("bench", "write", *streams, *options, controller=server.controller)
+    latency_us = report["latency_us"]
+    return {"e/s": report["events_per_second"], "p50, ms": latency_us["p50"] / 1e3, "p99, ms": latency_us["p99"] / 1e3}
+
+
+def figure_name(what: str, rate: int, segments: int) -> str:
+    return f"{what}, {rate:,} e/s over {segments:,} segments"
+
+
+def curve(directory: Path, arguments: argparse.Namespace, figures: Figures) -> None:
+    counts = sorted(set(arguments.segments or (10, 1_000, 10_000, 100_000)))
+    few, many = counts[0], counts[-1]
+    with contextlib.ExitStack() as stack:
+        servers = {n: stack.enter_context(contextlib.closing(BenchServer(str(directory / str(n))))) for n in counts}
+        streams = {n: create_segments(server.start(), n) for n, server in servers.items()}
+        for number in range(1, arguments.rounds + 1):
+            print(f"round {number}", flush=True)
+            for rate in arguments.rates:
+                results = {n: write(servers[n], streams[n], n, rate, arguments) for n in counts}
+                for n, result in results.items():
+                    for what, value in result.items():
+                        figures.add("B5", figure_name(what, rate, n), value)
+                for what, target in (("e/s", {"at_least": 0.85}), ("p50, ms", {}), ("p99, ms", {"at_most": 3})):
+                    name = f"{what.removesuffix(', ms')} over {many:,} segments, times that over {few:,}, {rate:,} e/s"
+                    figures.add("B5", name, results[many][what] / results[few][what], **target)
+        for n, server in servers.items():
+            figures.add("B5", f"MB moved to long-term storage, {n:,} segments", tiered_megabytes(server))
+    if arguments.plot:
+
+        def spread(what: str, rate: int, segments: int) -> tuple[float, float, float]:
+            samples = figures.samples["B5", figure_name(what, rate, segments)]
+            return statistics.median(samples), min(samples), max(samples)
+
+        if not plots.plot_segments(arguments.plot, counts, arguments.rates, spread):
+            print("no plot, because gnuplot is not installed")
+
+
+def idle(directory: Path, arguments: argparse.Namespace, figures: Figures) -> None:
+    segments = max(arguments.segments or (1_000_000,))
+    with contextlib.closing(BenchServer(str(directory / "data"))) as server:
+
+        def bytes_per_segment() -> float:
+            return (process.status(server.process.pid)["resident_bytes"] - empty) / segments
+
+        empty = process.status(server.start().process.pid)["resident_bytes"]
+        streams = create_segments(server, segments)
+        figures.add("B6", "resident bytes per idle segment, after creating them", bytes_per_segment(), at_most=1024)
+        for _ in range(arguments.rounds):
+            server.kill()
+            begin = time.monotonic()
+            server.start()
+            # These events have random keys, so every container must be open to acknowledge them.
+            measured("bench", "write", streams[-1], "--events", "200", controller=server.controller)
+            seconds = time.monotonic() - begin
+            figures.add("B6", f"s from the start to acknowledged events, {segments:,} segments", seconds, at_most=5)
+            figures.add("B6", "resident bytes per idle segment, after a start", bytes_per_segment(), at_most=1024)
+
+
+def main() -> None:
+    scenarios = {"curve": curve, "idle": idle}
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("directory")
+    parser.add_argument("scenario", choices=scenarios)
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--segments", type=int, nargs="+", metavar="N", help="other numbers of segments")
+    parser.add_argument("--rates", type=int, nargs="+", default=[10_000, 25_000], help="events a second, for curve")
+    parser.add_argument("--seconds", type=float, default=5, help="of each load, for curve")
+    parser.add_argument("--cold", action="store_true", help="also measure the writer's set-up on each segment")
+    parser.add_argument("--plot", metavar="FILE", help="draw the curve into this SVG file; needs gnuplot")
+    parser.add_argument("--json", metavar="FILE", help="append each figure to this file as a line of JSON")
+    arguments = parser.parse_args()
+    figures = Figures(arguments.json)
+    with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
+        scenarios[arguments.scenario](Path(directory), arguments, figures)
+    figures.summary()
+
+
+if __name__ == "__main__":
+    main()
