@@ -8,7 +8,7 @@ larger counts use several streams.
     curve   the same load over 10, 1,000, 10,000 and 100,000 segments: events of 1 KB with random keys, on a fixed
             schedule. Each count has its own server for the whole run, so later rounds include tiering and snapshots.
             The counts take turns. Five minutes and 6 GB of disk.
-    idle    the memory of 1,000,000 idle segments, and the time to open them. One minute.
+    idle    the memory of 1,000,000 idle segments, and the time to open them. Two minutes.
 """
 
 import argparse
@@ -22,12 +22,15 @@ import plots
 import process
 from bench_server import BenchServer, measured
 from figures import Figures
+from harness import wait_for
 
 STREAM_SEGMENTS_MAX = 10_000
 # With this many random events for each segment, the writer has met 99 % of the segments before the measurement.
 WARM_UP_EVENTS_PER_SEGMENT = 5
 WARM_UP_EVENTS_MIN = 5_000
 KEYS = 200_000
+# No metric shows when the snapshots that follow the last windows are done.
+SNAPSHOTS_S = 4
 
 
 def create_segments(server: BenchServer, segments: int) -> list[str]:
@@ -36,9 +39,9 @@ def create_segments(server: BenchServer, segments: int) -> list[str]:
     return [server.stream(f"from{first}", min(STREAM_SEGMENTS_MAX, segments - first)) for first in firsts]
 
 
-def tiered_megabytes(server: BenchServer) -> float:
+def metric_sum(server: BenchServer, name: str) -> float:
     lines = server.get("/metrics")[1].splitlines()
-    return sum(float(line.split()[-1]) for line in lines if line.startswith("millrace_segmentstore_tiered_bytes")) / 1e6
+    return sum(float(line.split()[-1]) for line in lines if line.startswith(f"millrace_segmentstore_{name}"))
 
 
 def write(server: BenchServer, streams: list[str], segments: int, rate: int, arguments: argparse.Namespace) -> dict:
@@ -71,7 +74,9 @@ def curve(directory: Path, arguments: argparse.Namespace, figures: Figures) -> N
                     name = f"{what.removesuffix(', ms')} over {many:,} segments, times that over {few:,}, {rate:,} e/s"
                     figures.add("B5", name, results[many][what] / results[few][what], **target)
         for n, server in servers.items():
-            figures.add("B5", f"MB moved to long-term storage, {n:,} segments", tiered_megabytes(server))
+            figures.add(
+                "B5", f"MB moved to long-term storage, {n:,} segments", metric_sum(server, "tiered_bytes") / 1e6
+            )
     if arguments.plot:
 
         def spread(what: str, rate: int, segments: int) -> tuple[float, float, float]:
@@ -92,14 +97,23 @@ def idle(directory: Path, arguments: argparse.Namespace, figures: Figures) -> No
         empty = process.status(server.start().process.pid)["resident_bytes"]
         streams = create_segments(server, segments)
         figures.add("B6", "resident bytes per idle segment, after creating them", bytes_per_segment(), at_most=1024)
-        for _ in range(arguments.rounds):
+
+        def restart() -> float:
             server.kill()
             begin = time.monotonic()
             server.start()
             # These events have random keys, so every container must be open to acknowledge them.
             measured("bench", "write", streams[-1], "--events", "200", controller=server.controller)
-            seconds = time.monotonic() - begin
-            figures.add("B6", f"s from the start to acknowledged events, {segments:,} segments", seconds, at_most=5)
+            return time.monotonic() - begin
+
+        # With this setting, the server takes in seconds the snapshots that it would take after five idle minutes.
+        server.options = ("--tiering-age-max-seconds", "1")
+        figures.add("B6", "s from the start to acknowledged events, right after creating the segments", restart())
+        wait_for(lambda: metric_sum(server, "untiered_bytes") == 0, "tiering", pause_s=0.2)
+        time.sleep(SNAPSHOTS_S)
+        server.options = ()
+        for _ in range(arguments.rounds):
+            figures.add("B6", f"s from the start to acknowledged events, {segments:,} segments", restart(), at_most=5)
             figures.add("B6", "resident bytes per idle segment, after a start", bytes_per_segment(), at_most=1024)
 
 
