@@ -79,7 +79,7 @@ TEST(OwnersWorkloadTest, ReachesEveryGapBetweenTheStepsOfTiering) {
 // The first seed that finds a violation, or 0.
 std::uint64_t owners_seed_that_catches(const char* mistake) {
     const sim::ScopedMutant mutant{mistake};
-    for (std::uint64_t seed = 1; seed <= 300; ++seed) {
+    for (std::uint64_t seed = 1; seed <= 1000; ++seed) {
         OwnersWorkload workload{seed};
         const std::string violation = workload.run();
         if (violation.empty()) continue;
