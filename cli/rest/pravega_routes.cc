@@ -200,7 +200,8 @@ Answer list_reader_groups(Call& call) {
 Answer get_reader_group(Call& call) {
     const GroupName name{call.scope(), call.path.at("group")};
     client::group::GroupAdmin admin{call.client};
-    MR_CO_TRY(const GroupDescription group, co_await admin.describe(name));
+    client::group::ReplayLimits limits;
+    MR_CO_TRY(const GroupDescription group, co_await admin.describe_within(name, limits));
     Json streams = Json::array();
     for (const GroupStream& one : group.config.streams) streams.push_back(one.stream.to_string());
     Json readers = Json::array();

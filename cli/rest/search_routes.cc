@@ -146,8 +146,9 @@ Answer search_groups(Call& call) {
     const std::span<const GroupName> page = paging.page_of(names);
     std::vector<std::string> groups(page.size());
     Json failed = Json::array();
+    client::group::ReplayLimits limits;
     const auto describe = [&](std::size_t i) -> Task<Result<void>> {
-        const Result<GroupDescription> group = co_await admin.describe(page[i]);
+        const Result<GroupDescription> group = co_await admin.describe_within(page[i], limits);
         if (group) {
             groups[i] = group_as_json(page[i], *group);
         } else {

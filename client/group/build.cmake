@@ -28,7 +28,8 @@ target_sources(millrace_client PRIVATE
   reader/segment_fetcher.cc
   reader/segment_graph.cc
   state/revisioned_segment.cc
-  state/state_log.cc)
+  state/state_log.cc
+  group/replay_limits.cc)
 millrace_test(client_reader
   SOURCES group/codec_test.cc group/decisions_test.cc reader/reader_test.cc reader/segment_graph_test.cc
   USES client client_testing sim)

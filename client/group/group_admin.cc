@@ -42,9 +42,10 @@ Result<Updates> plan_checkpoint(const State& state, const std::string& name) {
 
 }  // namespace
 
-Task<Result<State>> GroupAdmin::with_replica(GroupName group, std::function<Task<Result<void>>(Replica&)> work) {
+Task<Result<State>> GroupAdmin::with_replica(GroupName group, std::function<Task<Result<void>>(Replica&)> work,
+                                             ReplayLimits* limits) {
     MR_CO_TRY_VOID(check_group_name(group));
-    Replica replica{client_, std::move(group)};
+    Replica replica{client_, std::move(group), limits};
     auto done = co_await replica.refresh();
     if (done && work) done = co_await work(replica);
     co_await replica.close();
@@ -86,6 +87,15 @@ Task<Result<GroupConfig>> GroupAdmin::configuration(GroupName group) {
 
 Task<Result<GroupDescription>> GroupAdmin::describe(GroupName group) {
     MR_CO_TRY(State state, co_await with_replica(std::move(group)));
+    co_return co_await description_of(std::move(state));
+}
+
+Task<Result<GroupDescription>> GroupAdmin::describe_within(GroupName group, ReplayLimits& limits) {
+    MR_CO_TRY(State state, co_await with_replica(std::move(group), nullptr, &limits));
+    co_return co_await description_of(std::move(state));
+}
+
+Task<Result<GroupDescription>> GroupAdmin::description_of(State state) {
     if (!state.future.empty()) {
         MR_CO_TRY(const auto finished, co_await finished_before_start(client_, state.config));
         drop_predecessors(state, finished);

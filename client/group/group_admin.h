@@ -16,6 +16,8 @@ public:
     Task<Result<std::vector<std::string>>> list(std::string scope);
     Task<Result<GroupConfig>> configuration(GroupName group);
     Task<Result<GroupDescription>> describe(GroupName group);
+    // The same for a server, which cannot trust the group's log. `limits` outlives the call.
+    Task<Result<GroupDescription>> describe_within(GroupName group, ReplayLimits& limits);
     Task<Result<void>> remove(GroupName group);
     Task<Result<void>> reader_offline(GroupName group, std::string reader);
     Task<Result<Checkpoint>> checkpoint(GroupName group, std::string name, std::chrono::milliseconds timeout);
@@ -27,7 +29,9 @@ public:
 
 private:
     // Runs `work`, if given, on a fresh replica, and returns the resulting state.
-    Task<Result<State>> with_replica(GroupName group, std::function<Task<Result<void>>(Replica&)> work = {});
+    Task<Result<State>> with_replica(GroupName group, std::function<Task<Result<void>>(Replica&)> work = {},
+                                     ReplayLimits* limits = nullptr);
+    Task<Result<GroupDescription>> description_of(State state);
     Task<Result<Config>> stored_config(GroupName group);
     Task<Result<Checkpoint>> to_checkpoint(std::string name, Config config, Offsets offsets);
 

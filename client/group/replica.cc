@@ -16,9 +16,10 @@ constexpr std::int64_t kCompactAfterBytes = 256 * 1024;
 
 }  // namespace
 
-Replica::Replica(ClientCore& client, GroupName group)
+Replica::Replica(ClientCore& client, GroupName group, ReplayLimits* limits)
     : client_{client},
       group_{std::move(group)},
+      limits_{limits},
       log_{client, {group_.scope, std::string{kStateStreamPrefix} + group_.group}} {}
 
 Error Replica::explain(Error error) const {
@@ -28,9 +29,21 @@ Error Replica::explain(Error error) const {
     return {ErrorCode::kNotFound, "reader group " + group_.to_string() + " was deleted"};
 }
 
+Task<Result<void>> Replica::admit() {
+    const auto mark = co_await log_.segment().mark();
+    if (!mark) co_return explain(mark.error());
+    const auto bounds = co_await log_.segment().bounds();
+    if (!bounds) co_return explain(bounds.error());
+    co_return limits_->admit(bounds->end - std::max(mark->value_or(0), bounds->start));
+}
+
 Task<Result<void>> Replica::fetch() {
+    if (limits_ != nullptr) {
+        MR_CO_TRY_VOID(co_await admit());
+    }
     const auto records = co_await log_.fetch();
     if (!records) co_return explain(records.error());
+    if (limits_ != nullptr) co_return ReplayLimits::replay(state_, *records);
     for (const StateRecord& record : *records) {
         for (const Bytes& part : record.parts) {
             MR_CO_TRY(const Update update, decode_update(part));

@@ -6,6 +6,7 @@
 
 #include <functional>
 
+#include "client/group/replay_limits.h"
 #include "client/group/state.h"
 #include "client/state/state_log.h"
 #include "millrace/reader_group.h"
@@ -16,7 +17,8 @@ inline constexpr std::string_view kStateStreamPrefix = "_RG";
 
 class Replica {
 public:
-    Replica(ClientCore& client, GroupName group);
+    // With `limits`, which must outlive it, the replica serves for one refresh() and no writes.
+    Replica(ClientCore& client, GroupName group, ReplayLimits* limits = nullptr);
 
     // Applies the log's new records. It writes the first state if the group's creator has not done so. kNotFound: the
     // group was deleted. After kCorrupt the state must not be used.
@@ -36,10 +38,12 @@ public:
 
 private:
     Task<Result<void>> fetch();
+    Task<Result<void>> admit();
     Error explain(Error error) const;
 
     ClientCore& client_;
     const GroupName group_;
+    ReplayLimits* const limits_;
     StateLog log_;
     State state_;
 };
