@@ -141,6 +141,7 @@ private:
         std::shared_ptr<ByteStream> stream;
         MonotonicTime since;
         bool evicted = false;
+        bool answering = false;  // the service has the request, so closing the stream would not free the place
     };
 
     Task<void> accept_all() {
@@ -160,7 +161,12 @@ private:
 
     Task<void> wait_for_a_place() {
         while (!gate_.closed() && places_.size() >= options_.connections_max) {
-            Place& oldest = places_.begin()->second;
+            const auto found = std::ranges::find_if(places_, [](const auto& one) { return !one.second.answering; });
+            if (found == places_.end()) {
+                co_await changed_.wait();
+                continue;
+            }
+            Place& oldest = found->second;
             const MonotonicTime yields = oldest.since + options_.yield_after;
             if (runtime_.clock.now() < yields) {
                 co_await changed_.wait_until(runtime_.clock, yields);
@@ -179,20 +185,21 @@ private:
         const std::uint64_t id = ++last_id_;
         places_.emplace(id, Place{stream, runtime_.clock.now()});
         gate_.spawn(runtime_.executor, [this, id, stream]() -> Task<void> {
-            co_await serve(*stream);
+            co_await serve(places_.at(id));
             stream->close();
             places_.erase(id);
             changed_.notify_all();
         });
     }
 
-    // `stream` lives until the caller's coroutine has ended.
-    Task<void> serve(ByteStream& stream) {
+    // `place` lives until the caller's coroutine has ended.
+    Task<void> serve(Place& place) {
+        ByteStream& stream = *place.stream;
         // The timer is cancelled on its executor before `stream` is destroyed.
         Clock::TimerId limit = close_after(stream, options_.request_time);
         stream.allow_stall(options_.request_time);
         bool whole = false;
-        auto reply = co_await read_request(stream, whole, limit);
+        auto reply = co_await read_request(place, whole, limit);
         if (reply) {
             metrics_.count(reply->response.status);
             const std::string head = head_of(reply->response);
@@ -215,7 +222,8 @@ private:
 
     // Reads a request and returns the reply, or nothing if the client disconnected. Sets `whole` if the entire request
     // has arrived. May replace `limit`, the timer that closes the connection.
-    Task<std::optional<Reply>> read_request(ByteStream& stream, bool& whole, Clock::TimerId& limit) {
+    Task<std::optional<Reply>> read_request(Place& place, bool& whole, Clock::TimerId& limit) {
+        ByteStream& stream = *place.stream;
         const MonotonicTime ends_at = runtime_.clock.now() + options_.request_time;
         Incoming in{options_.request_bytes_max};
         while (!in.parser.is_header_done()) {
@@ -243,7 +251,8 @@ private:
                           .body = {},
                           .ends_at = ends_at};
             const Result<void> read = co_await read_body(stream, in);
-            if (gate_.closed() || (!read && read.error().is(ErrorCode::kClosed))) co_return std::nullopt;
+            if (gate_.closed() || place.evicted || (!read && read.error().is(ErrorCode::kClosed)))
+                co_return std::nullopt;
             if (!read) {
                 const int status = read.error().is(ErrorCode::kTooLarge) ? 413 : 400;
                 co_return Reply{options_.service->refusal(status, read.error().detail()), head_only};
@@ -252,7 +261,12 @@ private:
             call.body = std::move(in.parser.get().body());
             // The service keeps the time limit itself, and its reply must still get out.
             runtime_.clock.cancel(limit);
+            place.answering = true;
             HttpResponse response = co_await options_.service->answer(std::move(call));
+            place.answering = false;
+            // The client gets time to take its reply before it must yield.
+            place.since = runtime_.clock.now();
+            changed_.notify_all();
             limit = close_after(stream, std::max<std::chrono::nanoseconds>(ends_at - runtime_.clock.now(), 1s));
             co_return Reply{std::move(response), head_only};
         }
@@ -329,7 +343,7 @@ private:
     HttpMetrics metrics_;
     std::uint64_t last_id_ = 0;
     std::map<std::uint64_t, Place> places_;  // the oldest first; at most connections_max
-    Signal changed_;                         // notified when a connection ends or closing begins
+    Signal changed_;                         // notified when a connection or an answer ends, or closing begins
     Gate gate_;
 };
 
