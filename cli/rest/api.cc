@@ -27,6 +27,8 @@ struct Job {
     MonotonicTime reply_by;
 
     std::string user{};
+    bool awaits_login = false;
+    bool turned_away = false;  // has no place any more; the authenticator limits the checks that wait
     std::optional<HttpResponse> reply{};
     Signal replied{};
 
@@ -122,7 +124,8 @@ private:
             co_return error_reply(415, "the request needs the header Content-Type: application/json");
         }
         if (gate_.closed()) co_return error_reply(503, "the server stops");
-        if (jobs_.size() >= options_.requests_max) co_return too_many(options_.requests_max, "");
+        const auto placed = std::ranges::count_if(jobs_, [](const auto& other) { return !other->turned_away; });
+        if (static_cast<std::size_t>(placed) >= options_.requests_max) co_return too_many(options_.requests_max, "");
 
         const auto job = std::make_shared<Job>();
         job->match = std::move(match);
@@ -144,6 +147,20 @@ private:
                                     " at once; try again, or raise http-connections-max");
     }
 
+    // Strangers must not fill all places. The check of a token or of a known password does not wait, so this spares
+    // users who have logged in.
+    void limit_logins(Job& job) {
+        const std::size_t share = (options_.requests_max + 2) / 3;
+        if (logins_ < share) {
+            job.awaits_login = true;
+            ++logins_;
+            return;
+        }
+        job.turned_away = true;
+        job.body.reset();
+        job.end(too_many(share, " that wait for a password check"));
+    }
+
     // Replies in time. A controller call that is still running keeps the job's place until it ends.
     Task<void> run(Job& job) {
         const auto exhausted = [&job] {
@@ -161,6 +178,10 @@ private:
             Result<HttpResponse> response = co_await handle(job, client);
             job.end(response ? std::move(*response) : error_reply(response.error()));
         });
+        if (options_.authenticator != nullptr) {
+            co_await yield();
+            if (job.user.empty() && !job.reply) limit_logins(job);
+        }
         while (!job.reply) {
             if (co_await job.replied.wait_until(runtime_.clock, job.reply_by)) continue;
             job.end(error_reply(504,
@@ -177,6 +198,8 @@ private:
         // The guard checks each call again. This check makes a wrong password count as one failed attempt.
         if (options_.authenticator != nullptr) {
             Result<auth::Identity> caller = co_await options_.authenticator->authenticate(job.credentials);
+            if (std::exchange(job.awaits_login, false)) --logins_;
+            if (job.reply) co_return Error{ErrorCode::kClosed, "the HTTP request has ended"};
             if (!caller && caller.error().is(ErrorCode::kUnavailable))
                 co_return error_reply(429, caller.error().detail());
             MR_CO_TRY(call.caller, std::move(caller));
@@ -201,6 +224,7 @@ private:
     LocalCalls& calls_;
     const ApiOptions options_;
     std::set<std::shared_ptr<Job>> jobs_;
+    std::size_t logins_ = 0;  // the jobs that await a login
     Gate gate_;
 };
 
