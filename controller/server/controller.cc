@@ -90,7 +90,7 @@ public:
         add("/millrace.Cluster/getHistory",
             [this](rpc::Request call) { return stream_history(store_, std::move(call.body)); });
         add(cluster::kRatesMethod, [this, &rpc](rpc::Request call) {
-            return gather_rates(runtime_, rpc, other_controllers(), scaler_.rates(), std::move(call.body));
+            return rates_.gather(runtime_, rpc, other_controllers(), scaler_.rates(), std::move(call.body));
         });
         add("/millrace.Cluster/shareUsage", [this](rpc::Request call) { return share_usage(std::move(call.body)); });
         // Checked with security off too, so that every test finds a handler that was added without proto::Listed.
@@ -211,6 +211,7 @@ private:
     const std::unique_ptr<workflow::Share> share_;
     retention::Retention retention_;
     scaling::Scaler scaler_;
+    RatesGatherer rates_;
     time::Watermarks watermarks_;
     service::Service service_;
     transactions::Transactions transactions_;

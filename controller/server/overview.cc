@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <utility>
 
 #include "common/runtime/gate.h"
 #include "proto/records/overview.pb.h"
@@ -15,6 +16,7 @@ namespace {
 // This many fill less than half of a message.
 constexpr std::size_t kHistorySegmentsMax = 40'000;
 constexpr std::chrono::seconds kOtherRatesTime{1};
+constexpr std::chrono::milliseconds kOtherRatesAgeMax{500};
 
 // Looks up when the epochs of one stream began.
 struct EpochTimes {
@@ -94,19 +96,37 @@ Task<Result<std::string>> stream_history(store::StreamStore& store, std::string 
     co_return history.SerializeAsString();
 }
 
-Task<Result<std::string>> gather_rates(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others,
-                                       cluster::Rates rates, std::string body) {
-    MR_CO_TRY(const cluster::RatesRequest request, cluster::decode_rates_request(body));
-    if (request.forwarded) others.clear();
+Task<void> RatesGatherer::refresh(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others) {
+    if (fresh_until_ && runtime.clock.now() < *fresh_until_) co_return;
+    if (std::exchange(asking_, true)) {
+        co_await answered_.wait();
+        co_return;
+    }
+    cluster::Rates all;
     Gate calls;
     for (const Endpoint& other : others) {
         calls.spawn(runtime.executor, [&, other]() -> Task<void> {
             const Result<cluster::Rates> theirs = co_await rates_of_other(runtime.clock, rpc, other);
-            if (!theirs || !theirs->complete) rates.complete = false;
-            if (theirs) rates.streams.insert(rates.streams.end(), theirs->streams.begin(), theirs->streams.end());
+            if (!theirs || !theirs->complete) all.complete = false;
+            if (theirs) all.streams.insert(all.streams.end(), theirs->streams.begin(), theirs->streams.end());
         });
     }
     co_await calls.close();
+    theirs_ = std::move(all);
+    fresh_until_ = runtime.clock.now() + kOtherRatesAgeMax;
+    asking_ = false;
+    answered_.notify_all();
+}
+
+Task<Result<std::string>> RatesGatherer::gather(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others,
+                                                cluster::Rates rates, std::string body) {
+    MR_CO_TRY(const cluster::RatesRequest request, cluster::decode_rates_request(body));
+    if (request.forwarded) others.clear();
+    if (!others.empty()) {
+        co_await refresh(runtime, rpc, others);
+        if (!theirs_.complete) rates.complete = false;
+        rates.streams.insert(rates.streams.end(), theirs_.streams.begin(), theirs_.streams.end());
+    }
     cluster::sort_by_rate(rates.streams);
     if (!others.empty()) {
         // For a moment after a stream has moved, two controllers report it.
