@@ -3,6 +3,10 @@
 # tests/system: the real executable, from outside: usage, servers' lives, data, kill -9.
 # Not in ctest, because they take long or need root: kill_loop.py 30, raw_kill_loop.py 200, cluster_kill_loop.py 50, CONTROLLER_KILLS=200 millrace_controller_kills_test, fresh_machine.sh.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
+# Only Debian's Python sees the modules that scripts/install-tests.sh installs, and another may come first in PATH.
+if(EXISTS /etc/debian_version AND EXISTS /usr/bin/python3)
+  set(Python3_EXECUTABLE /usr/bin/python3)
+endif()
 
 # Tests preload these into a server to slow its disk or shift its wall clock. That fails in sanitizer builds, whose
 # runtime must load first.
