@@ -69,13 +69,15 @@ Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Security& secur
     auto pages = health_pages(health);
     telemetry::HttpServerOptions options = settings.http();
     // Password checks for pages may take half of the connections, so an eighth remains for probes.
-    options.service =
-        rest::make_api(security.controller_runtime(), calls,
-                       {.authenticator = security.auth() != nullptr ? &security.auth()->authenticator() : nullptr,
-                        .uses_tls = security.certificate() != nullptr,
-                        .advertised = settings.advertised(),
-                        .inside = std::move(inside),
-                        .requests_max = std::max<std::size_t>(1, options.connections_max * 3 / 8)});
+    if (settings.http_api->word == "on") {
+        options.service =
+            rest::make_api(security.controller_runtime(), calls,
+                           {.authenticator = security.auth() != nullptr ? &security.auth()->authenticator() : nullptr,
+                            .uses_tls = security.certificate() != nullptr,
+                            .advertised = settings.advertised(),
+                            .inside = std::move(inside),
+                            .requests_max = std::max<std::size_t>(1, options.connections_max * 3 / 8)});
+    }
     if (security.auth() != nullptr) {
         options.hook =
             guard_pages(security.auth()->authenticator(), std::move(pages), (options.connections_max + 1) / 2);

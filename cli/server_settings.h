@@ -74,6 +74,13 @@ struct ServerSettings : config::SettingsSet {
                      10080,
                      "HTTP port for the console, REST, /health and /metrics; 0 picks a free port",
                      {.max = kPortMax, .placeholder = "PORT"}};
+    config::Setting<config::Choice> http_api{
+        *this,
+        "http-api",
+        config::Choice{"on"},
+        "Whether the HTTP port serves the REST API and the console, which can read and delete streams; with off it "
+        "serves only health and metrics",
+        {.words = {"on", "off"}}};
     Number connections_max =
         number_setting("connections-max", Store::kConnectionsMax,
                        "Maximum number of connections on the data port; the server refuses any more");
