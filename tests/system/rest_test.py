@@ -9,7 +9,7 @@ import signal
 import struct
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 from harness import StoreNode, SystemTest, connect, run, wait_for
@@ -27,6 +27,21 @@ BROWSER = {"User-Agent": "Mozilla/5.0", "Accept-Language": "en"}
 
 def data_of(sample):
     return [base64.b64decode(event["data"]) for event in sample["events"]]
+
+
+def update(kind, fields=b""):
+    """An update in a reader group's log (docs/formats/reader-group.md)."""
+    body = struct.pack(">BBBBBI", 0, kind, 0, 1, 0, len(fields)) + fields
+    return struct.pack(">I", len(body)) + body
+
+
+def named(kind, prefix, count, more=b""):
+    names = (f"{prefix}{number}".encode() for number in range(count))
+    return [update(kind, struct.pack(">H", len(name)) + name + more) for name in names]
+
+
+def record(*updates):
+    return struct.pack(">I", 2) + b"".join(updates)
 
 
 class RestCase(SystemTest):
@@ -324,15 +339,38 @@ class RefusalsTest(RestCase):
                 self.assertIn(rest.ask(name, data, **ORDERS).status, (200, 204, 400, 412), data)
         self.assertEqual(self.running.terminate(), 0)
 
-    def test_a_group_with_a_huge_state_is_refused(self):
+    def test_a_costly_group_is_refused_and_hides_no_other(self):
         self.start()
-        self.cli("group", "create", "shop/huge", "orders")
-        with closing(Connection(self.running.segmentstore)) as store:
-            store.set_up("shop/_RGhuge/0.#epoch.0", WRITER)
-            for number in range(1, 25):
-                store.append(WRITER, number, bytes(900_000))
-        self.assertIn("over 20 MiB", self.refusal(400, "getReaderGroup", scope="shop", group="huge"))
+        join, leave, begin, cancel = 2, 3, 9, 13
+        logs = {
+            "huge": [bytes(900_000)] * 24,
+            "copies": [record(*named(join, "r", 2000), *named(begin, "c", 2000))],
+            "cancels": [record(*named(begin, "c", 3000), *[update(cancel)] * 3000)],
+            "leaves": [record(*named(join, "r", 1), *named(begin, "c", 3000), *named(leave, "r", 1, b"\0"))],
+            "usual": [record(*named(join, "r", 3), *named(begin, "c", 2))],
+        }
+        for group, events in logs.items():
+            self.cli("group", "create", f"shop/{group}", "orders")
+            with closing(Connection(self.running.segmentstore)) as store:
+                store.set_up(f"shop/_RG{group}/0.#epoch.0", WRITER)
+                for number, event in enumerate(events, 1):
+                    store.append(WRITER, number, event)
+        page = self.rest("searchGroups")
+        self.assertEqual(page["groups"], [self.json("group", "describe", "shop/usual")])
+        self.assertEqual(page["groups"][0]["pending_checkpoints"], ["c0", "c1"])
+        self.assertCountEqual([each["group"] for each in page["failed"]], logs.keys() - {"usual"})
+        for each in page["failed"]:
+            self.assertIn("over 4 MiB" if each["group"] == "huge" else "more memory or work", each["message"])
+            self.assertIn(each["message"], self.refusal(400, "getReaderGroup", scope="shop", group=each["group"]))
         self.assertEqual(self.running.terminate(), 0)
+
+    def test_the_api_and_the_console_can_be_turned_off(self):
+        rest = Rest(self.server("--http-api", "off").http)
+        for path in ("/v1/scopes", "/api/v1/streams", "/console/"):
+            self.assertEqual(rest.send("GET", path).status, 404, path)
+        self.assertEqual(rest.send("DELETE", "/v1/scopes/shop").status, 405)
+        for path in ("/health", "/v1/health/liveness", "/metrics"):
+            self.assertEqual(rest.send("GET", path).status, 200, path)
 
     def test_a_throttled_tenant_gets_an_answer_and_blocks_nothing(self):
         Path(self.path("limits")).write_text("slow read=1KB/s\n")
@@ -346,6 +384,16 @@ class RefusalsTest(RestCase):
             reads = [pool.submit(rest.ask, "getNewestEvents", scope="slow", stream="big") for _ in range(4)]
             self.assertEqual(rest("getHealth"), {"status": "serving"})
         self.assertEqual({read.result().status for read in reads}, {429, 504})
+        wait_for(lambda: rest.ask("listScopes").status == 200, "a free place")
+
+        # An idle connection yields to the probe, although the slow request is older.
+        with ExitStack() as stack:
+            slow = stack.enter_context(connect(self.running.http))
+            slow.sendall(b"GET /api/v1/streams/slow/big/events HTTP/1.1\r\n\r\n")
+            for _ in range(7):
+                stack.enter_context(connect(self.running.http))
+            self.assertEqual(rest("getHealth"), {"status": "serving"})
+            self.assertEqual(stack.enter_context(slow.makefile("rb")).read(12), b"HTTP/1.1 504")
         wait_for(lambda: rest.ask("listScopes").status == 200, "a free place")
 
         with connect(self.running.http) as connection:
@@ -363,12 +411,16 @@ class ClusterTest(SecureTest):
         store = nodes.add(3, kind=StoreNode).start()
         first, second = (Rest(nodes[number].http, secrets.tls(), secrets.basic("owner")) for number in (1, 2))
         admin = Rest(nodes[1].http, secrets.tls(), secrets.basic("admin"))
+        nodes.wait_until_shared_by(1, 2, 3)
         admin("createScope", {"scopeName": "shop"})
         self.assertEqual([node["id"] for node in admin("getCluster")["nodes"]], [1, 2, 3])
         refusal = Rest(store.http, secrets.tls(), secrets.basic("admin"))("listScopes", status=503)
         self.assertIn("ask a node that has a controller", refusal["message"])
 
-        nodes.wait_until_shared_by(1, 2, 3)
+        # A browser begins with six requests, which all wait for the first check of the password.
+        with ThreadPoolExecutor(6) as pool:
+            self.assertEqual(list(pool.map(lambda _: second.ask("whoAmI").status, range(6))), [200] * 6)
+
         first("createStream", {"streamName": "orders", "scalingPolicy": FIXED | {"minSegments": 6}}, scope="shop")
         # One controller gets the stream's load, and the other must ask it.
         for rest in (first, second):
