@@ -100,7 +100,7 @@ night_security() {
     scripts/build.sh release millrace
     export SECURITY_LONG=1 JAVA_CASES_BUILD=$root/build/release/java
     python3 -B "$system/secure_clients_test.py"
-    python3 -B "$system/compose_local_test.py"
+    /usr/bin/python3 -B "$system/compose_local_test.py"
     python3 -B "$system/cluster_script_test.py" -k security
 }
 night_console() {
@@ -121,7 +121,7 @@ night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/compose_test.py" -v; }
 night_kubernetes() {
     install_packages "packages that isolate pods" install-kubernetes.log bubblewrap
     scripts/build.sh release millrace
-    python3 -B "$system/kubernetes_pods_test.py" -v
+    /usr/bin/python3 -B "$system/kubernetes_pods_test.py" -v
 }
 night_machines() {
     install_packages "packages that make machines" install-machines.log debootstrap systemd-container
