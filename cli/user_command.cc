@@ -253,7 +253,9 @@ void add_password_options(CLI::App& command, UserArguments& arguments) {
                             ->type_name("FILE");
     CLI::Option* generate =
         command.add_flag("--generate", arguments.generate, "Make up a password and print it")->excludes(file);
-    command.add_flag("--no-password", arguments.no_password, "The user shows only bearer tokens or a certificate")
+    command
+        .add_flag("--no-password", arguments.no_password,
+                  "Set no password; the user logs in with a bearer token or a certificate")
         ->excludes(file)
         ->excludes(generate);
 }

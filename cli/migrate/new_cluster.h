@@ -44,7 +44,7 @@ public:
     Task<Result<void>> fill(controller::backup::Tree nodes, const std::vector<Bytes>& anchors, Generation generation);
     // Stores the first copy of the metadata, so that the storage alone can restore the cluster from the start.
     Task<Result<void>> store_first_copy(storage::LongTermStorage& storage, Generation generation);
-    // Replaces the note by its settings. REQUIRES: unfinished().
+    // Replaces the note of an unfinished attempt with the cluster's settings. REQUIRES: unfinished().
     Task<Result<void>> finish();
 
 private:

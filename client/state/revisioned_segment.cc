@@ -130,7 +130,7 @@ Task<Result<std::optional<std::int64_t>>> RevisionedSegment::append_at(std::int6
     const std::int64_t number = ++event_number_;
     int sent = 0;
     bool refused = false;
-    // The pool calls this when it has a connection. Every new connection or token needs a set-up first.
+    // The pool calls this when it has a connection. Send SetupAppend first after each new connection or token.
     const auto make = [&](wire::RequestId id) -> wire::Message {
         if (std::exchange(set_up_on_, pool_.setups_outdated()) != pool_.setups_outdated())
             return wire::SetupAppend{id, writer_, name_, ""};

@@ -43,7 +43,7 @@ Task<void> Ownership::check_loop() {
             continue;
         }
         if (!confirmed.error().is(ErrorCode::kUnavailable)) co_return events_.lost(confirmed.error());
-        // Retry with a new check, which also covers this one's waiters.
+        // Retry with a new check. It also answers the requests that waited for the failed one.
         asked_ = next(begun_);
         const MonotonicTime again = clock_.now() + kRetry;
         while (!closed_ && clock_.now() < again) co_await work_.wait_until(clock_, again);

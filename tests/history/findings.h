@@ -44,13 +44,14 @@ inline std::string place_text(const History& history, std::uint32_t segment, std
     return history.names.text(history.segments.tuple(segment).b) + "@" + std::to_string(offset);
 }
 
-// V1 to V7.
+// docs/formats/history.md defines the rules V1 to V12.
+// Checks the events that were written and read (V1 to V7).
 void check_events(const History& history, Findings& findings);
-// V8.
+// Checks reader groups (V8).
 void check_groups(const History& history, Findings& findings);
-// V9.
+// Checks the owners of containers (V9).
 void check_owners(const History& history, Findings& findings);
-// V10 to V12.
+// Checks the run as a whole (V10 to V12).
 void check_run(const History& history, Findings& findings);
 
 }  // namespace millrace::history

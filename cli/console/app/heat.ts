@@ -18,7 +18,7 @@ export interface Heat {
   columns: HeatColumn[];
 }
 
-// The server converts its monotonic times for each reply, so one border can differ a little between two replies.
+// The server converts its monotonic times for each reply, so a column's start can differ a little between replies.
 const JITTER_MS = 100;
 const RELOAD_AFTER = 120;
 const BANDS_MAX = 64;
