@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "cli/migrate/container_image.h"
+#include "common/runtime/runtime.h"
 #include "controller/backup/tree.h"
 #include "proto/records/cluster.pb.h"
 #include "segmentstore/storage/long_term_storage.h"
