@@ -84,7 +84,7 @@ public:
 
     ByteStream& stream() { return *stream_; }
 
-    // What try_write() has accepted and the stream has not. It only bounds memory, so it needs no ordering.
+    // Counts the bytes that try_write() accepted but has not sent. It only bounds memory, so it needs no ordering.
     std::atomic<std::size_t> held_bytes{0};
 
 private:

@@ -172,7 +172,7 @@ def markdown(report):
         ratio_table(everything, lambda results, peer: results.ratios(peer, OURS, "server_us")),
         "## Memory",
         memory_table(report["resident_bytes"]),
-        "## What limits Millrace",
+        "## Bottlenecks",
         "The null server acknowledges at once and stores nothing, so it shows what the client can do. The share of "
         "the disk is the rate of writes relative to the disk's highest; for a lone event, it is one sync relative to "
         f"the latency. The client or the disk counts as the bound when its figure is at least {BOUND_SHARE}.",

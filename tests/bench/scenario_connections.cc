@@ -45,7 +45,7 @@ void measure_connections(StoreBench& bench) {
     Figure cpu_ratio{bench.log, "B7", "server CPU per MB, 500 connections to 10", at_most(1.3)};
     // The latency that the load generator itself causes on the same processors.
     Figure null_p99{bench.log, "B7", "append p99 at the null server, us, 500 connections"};
-    // What the kernel charges for waking a server, and for receiving and acknowledging each event.
+    // The null server shows the kernel's cost of waking a server, and of receiving and acknowledging each event.
     Figure null_cpu{bench.log, "B7", "ms of CPU per MB at the null server, 500 connections"};
     for (int round = 0; round < bench.options.rounds; ++round) {
         std::printf("  %d:", round + 1);
