@@ -50,7 +50,9 @@ protected:
         set_.push_back(name);
     }
     std::string file(const std::string& contents) {
-        const std::string path = testing::TempDir() + "/millrace-settings-" + std::to_string(files_.size()) + ".conf";
+        // ctest runs each case in a process of its own, and several at once.
+        const std::string path = testing::TempDir() + "/millrace-settings-" + std::to_string(::getpid()) + "-" +
+                                 std::to_string(files_.size()) + ".conf";
         std::ofstream{path} << contents;
         files_.push_back(path);
         return path;
