@@ -161,6 +161,18 @@ class TableRecoveryTest(SystemTest):
             while True:
                 others.write(bytes(MIB))
 
+    def rebuild_until_refused(self, disk):
+        """A start frees old journal files and objects, which can be enough for a rebuild. But it frees them only once."""
+        for _ in range(5):
+            self.store.kill()
+            shutil.rmtree(self.local)
+            self.fill(disk)
+            try:
+                self.start().info()
+            except Refused as refusal:
+                return refusal
+        self.fail("each rebuild found room on the full disk")
+
     def test_a_full_disk_refuses_with_a_reason_and_loses_nothing(self):
         disk = self.path("disk")
         os.mkdir(disk)
@@ -174,14 +186,9 @@ class TableRecoveryTest(SystemTest):
         wait_for(lambda: bytes_below(f"{self.store.directory}/journal") <= 20 * MIB, "the log to be truncated")
         self.fill(disk)
         self.check()
-        self.store.kill()
-        # The rebuild needs more than the little space that a start frees.
-        shutil.rmtree(self.local)
-        self.fill(disk)
-        with self.assertRaises(Refused) as caught:
-            self.start().info()
-        self.assertEqual(caught.exception.kind, ERROR_MESSAGE)
-        self.assertIn(b"disk is full", caught.exception.payload)
+        refusal = self.rebuild_until_refused(disk)
+        self.assertEqual(refusal.kind, ERROR_MESSAGE)
+        self.assertIn(b"disk is full", refusal.payload)
         Table(self.table.connection, "s/other").delete()
         wait_for(lambda: "tables of container 0" in self.store.get("/health")[1], "health to name the tables")
         os.remove(f"{disk}/others")
