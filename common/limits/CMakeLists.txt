@@ -2,5 +2,5 @@
 #
 # limits: how many connections, requests and bytes each scope may use. segmentstore/server tests them.
 millrace_library(limits
-  SOURCES limits.cc limits_file.cc stored_bytes.cc tenants.cc usage.cc
+  SOURCES limits.cc limits_file.cc stored_bytes.cc tenant.cc tenants.cc usage.cc
   USES auth config telemetry model runtime base)

@@ -37,16 +37,16 @@ public:
     std::string trouble() const override { return watcher_.trouble(); }
 
     Task<Result<void>> admit_call(std::string scope) override {
-        if (scope.empty() || tenants_.file().of(scope)[Limit::kRequests] == kUnlimited) co_return ok();
+        if (scope.empty() || tenants_.file()->of(scope)[Limit::kRequests] == kUnlimited) co_return ok();
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
         const std::shared_ptr<Tenant> tenant = tenants_.of(scope_of(scope));
         const MonotonicTime now = clock_.now();
-        const MonotonicTime turn = tenant->calls.ready_at();
+        const MonotonicTime turn = tenant->calls.ready_at({}).first;
         const bool is_short_of_space =
             tenant->waiting_calls >= kWaitingCallsPerScope || waiting_calls_ >= kWaitingCallsMax;
         if (turn > now + kCallDelayMax || (turn > now && is_short_of_space))
             co_return Error{ErrorCode::kNoSpace, tenants_.note_refusal(*tenant, Limit::kRequests)};
-        tenant->calls.charge(1, now);
+        tenant->calls.take({}, now);
         if (turn <= now) co_return ok();
         tenants_.note_delay(*tenant, Limit::kRequests);
         ++tenant->waiting_calls;

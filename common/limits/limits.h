@@ -2,7 +2,7 @@
 //
 // The limits of all scopes in one process (docs/operate/limits.md). The process's segment store and controller share
 // one object, whether security is on or off.
-// Thread rule: the shard's executor. Lifetime: outlives the store and the controller; close() must have completed
+// Thread rule: the main loop. Lifetime: outlives the store and the controller; close() must have completed
 // before destruction.
 #pragma once
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Token buckets that can go into debt. A request may run whenever its bucket has no debt, whatever its size, so an
-// event that is larger than a second's budget passes and delays the requests after it. Values.
+// event that is larger than a second's budget passes and delays the requests after it.
 #pragma once
 
 #include <algorithm>
@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <utility>
 
+#include "common/base/mutex.h"
 #include "common/limits/limits_file.h"
 #include "common/runtime/clock.h"
 
@@ -55,29 +56,60 @@ struct Cost {
     std::uint64_t read = 0;
 };
 
-struct Budget {
-    Rate requests;
-    Rate written;
-    Rate read;
+// The rates that one kind of request must keep. Any thread.
+class Budget {
+public:
+    void set(const ScopeLimits& limits) {
+        const MutexLock lock{mutex_};
+        requests_.set(limits[Limit::kRequests]);
+        written_.set(limits[Limit::kWrite]);
+        read_.set(limits[Limit::kRead]);
+    }
+    std::uint64_t read_per_second() const {
+        const MutexLock lock{mutex_};
+        return read_.per_second();
+    }
 
     // When a request may run, and the limit that decides this.
     std::pair<MonotonicTime, Limit> ready_at(const Cost& cost) const {
-        std::pair ready{requests.ready_at(), Limit::kRequests};
-        if (cost.written > 0) ready = std::max(ready, std::pair{written.ready_at(), Limit::kWrite});
-        if (cost.read > 0) ready = std::max(ready, std::pair{read.ready_at(), Limit::kRead});
-        return ready;
+        const MutexLock lock{mutex_};
+        return latest_rate(cost);
     }
     // Charges for the request if it may run now.
     bool try_take(const Cost& cost, MonotonicTime now) {
-        if (ready_at(cost).first > now) return false;
-        take(cost, now);
+        const MutexLock lock{mutex_};
+        if (latest_rate(cost).first > now) return false;
+        charge(cost, now);
         return true;
     }
     void take(const Cost& cost, MonotonicTime now) {
-        requests.charge(1, now);
-        if (cost.written > 0) written.charge(cost.written, now);
-        if (cost.read > 0) read.charge(cost.read, now);
+        const MutexLock lock{mutex_};
+        charge(cost, now);
     }
+    // Replaces the charge for a read with the bytes that the read has delivered.
+    void settle_read(std::uint64_t charged, std::uint64_t delivered, MonotonicTime now) {
+        const MutexLock lock{mutex_};
+        read_.refund(charged);
+        read_.charge(delivered, now);
+    }
+
+private:
+    std::pair<MonotonicTime, Limit> latest_rate(const Cost& cost) const MR_REQUIRES(mutex_) {
+        std::pair ready{requests_.ready_at(), Limit::kRequests};
+        if (cost.written > 0) ready = std::max(ready, std::pair{written_.ready_at(), Limit::kWrite});
+        if (cost.read > 0) ready = std::max(ready, std::pair{read_.ready_at(), Limit::kRead});
+        return ready;
+    }
+    void charge(const Cost& cost, MonotonicTime now) MR_REQUIRES(mutex_) {
+        requests_.charge(1, now);
+        if (cost.written > 0) written_.charge(cost.written, now);
+        if (cost.read > 0) read_.charge(cost.read, now);
+    }
+
+    mutable Mutex mutex_;
+    Rate requests_ MR_GUARDED_BY(mutex_);
+    Rate written_ MR_GUARDED_BY(mutex_);
+    Rate read_ MR_GUARDED_BY(mutex_);
 };
 
 }  // namespace millrace::limits

@@ -3,13 +3,14 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "common/telemetry/log.h"
 
 namespace millrace::limits {
 
 void StoredBytes::begin_round() {
-    tenants_.for_each([](Tenant& tenant) { tenant.added_earlier += std::exchange(tenant.added, {}); });
+    tenants_.for_each([](Tenant& tenant) { tenant.begin_round(); });
 }
 
 Task<Result<Usage>> StoredBytes::ask_others(const Usage& here) {
@@ -43,31 +44,32 @@ Task<void> StoredBytes::end_round(Usage here, std::uint32_t containers) {
             {"reason", trouble.empty() ? "some containers are down, or their node has no such limit" : trouble});
     }
 
-    tenants_.for_each([waits](Tenant& tenant) {
-        tenant.measured += std::exchange(tenant.added_earlier, {});
-        if (!waits) tenant.measured = {};
+    // Holding the tenants keeps them from being forgotten before they know their bytes.
+    std::vector<std::shared_ptr<Tenant>> storing;
+    storing.reserve(all.scopes.size());
+    for (const auto& [scope, stored] : all.scopes) storing.push_back(tenants_.of(scope));
+    tenants_.for_each([&all, waits](Tenant& tenant) {
+        const auto found = all.scopes.find(tenant.scope);
+        tenant.end_round(found == all.scopes.end() ? Stored{} : found->second, !waits);
     });
-    for (const auto& [scope, stored] : all.scopes) {
-        Stored& measured = tenants_.of(scope)->measured;
-        if (stored.bytes > measured.bytes) measured = stored;
-    }
     publish();
 }
 
 void StoredBytes::skip_round() {
-    tenants_.for_each([](Tenant& tenant) { tenant.measured = tenant.added = tenant.added_earlier = {}; });
+    tenants_.for_each([](Tenant& tenant) { tenant.forget_stored(); });
     for (const auto& [scope, gauge] : gauges_) gauge->set(telemetry::Gauge::kNotKnown);
 }
 
 void StoredBytes::publish() {
-    const auto& lines = tenants_.file().scopes;
+    const std::shared_ptr<const LimitsFile> file = tenants_.file();
+    const auto& lines = file->scopes;
     for (const auto& [scope, gauge] : gauges_) {
         if (!lines.contains(scope)) gauge->set(telemetry::Gauge::kNotKnown);
     }
     for (const auto& [scope, limits] : lines) {
         telemetry::Gauge*& gauge = gauges_[scope];
         if (gauge == nullptr) gauge = &LimitsMetrics::stored_bytes(scope);
-        gauge->set(static_cast<double>(tenants_.of(scope)->measured.bytes));
+        gauge->set(static_cast<double>(tenants_.of(scope)->measured_bytes()));
     }
 }
 

@@ -3,7 +3,7 @@
 // Keeps each tenant's stored bytes up to date, in rounds. A round measures the containers of this store, and in a
 // cluster adds what the other stores have measured. Nothing is saved: the sums follow from the segments' lengths, so
 // they survive restarts and moves.
-// Thread rule: the tenants' executor. Only one round may run at a time.
+// Thread rule: the main loop. Only one round may run at a time.
 #pragma once
 
 #include <chrono>

@@ -27,7 +27,7 @@ std::string size_text(std::uint64_t bytes) {
 }
 
 std::string what_it_allows(const Tenant& tenant, Limit limit) {
-    const std::uint64_t value = tenant.limits[limit];
+    const std::uint64_t value = tenant.limit(limit);
     if (limit == Limit::kConnections) return "have " + std::to_string(value) + " connections to each segment store";
     if (limit == Limit::kRequests) return "make " + std::to_string(value) + " requests per second";
     const std::string size = size_text(value);
@@ -50,44 +50,43 @@ bool holds_state(std::string_view segment) {
 }
 
 void Tenants::set(LimitsFile file) {
-    file_ = std::move(file);
     const auto limits_it = [](const ScopeLimits& limits) { return limits[Limit::kStored] != kUnlimited; };
-    limits_stored_bytes_ = limits_it(file_.others) ||
-                           std::ranges::any_of(file_.scopes, [&](const auto& line) { return limits_it(line.second); });
-    for_each([this](Tenant& tenant) { apply_file(tenant); });
+    const MutexLock lock{mutex_};
+    limits_stored_bytes_ = limits_it(file.others) ||
+                           std::ranges::any_of(file.scopes, [&](const auto& line) { return limits_it(line.second); });
+    for (const auto& [scope, tenant] : tenants_) tenant->set_limits(file.of(scope));
+    file_ = std::make_shared<const LimitsFile>(std::move(file));
 }
 
-void Tenants::apply_file(Tenant& tenant) const {
-    tenant.limits = file_.of(tenant.scope);
-    tenant.calls.set(tenant.limits[Limit::kRequests]);
-    for (Budget* const budget : {&tenant.data, &tenant.state}) {
-        budget->requests.set(tenant.limits[Limit::kRequests]);
-        budget->written.set(tenant.limits[Limit::kWrite]);
-        budget->read.set(tenant.limits[Limit::kRead]);
-    }
+std::shared_ptr<const LimitsFile> Tenants::file() const {
+    const MutexLock lock{mutex_};
+    return file_;
+}
+
+bool Tenants::limits_stored_bytes() const {
+    const MutexLock lock{mutex_};
+    return limits_stored_bytes_;
+}
+
+std::size_t Tenants::size() const {
+    const MutexLock lock{mutex_};
+    return tenants_.size();
 }
 
 std::shared_ptr<Tenant> Tenants::of(std::string_view scope) {
+    const MutexLock lock{mutex_};
     if (const auto found = tenants_.find(scope); found != tenants_.end()) return found->second;
     if (tenants_.size() >= forget_at_) forget_idle();
-    auto tenant = std::make_shared<Tenant>();
-    tenant->scope = scope;
-    apply_file(*tenant);
+    auto tenant = std::make_shared<Tenant>(scope);
+    tenant->set_limits(file_->of(scope));
     tenants_.emplace(scope, tenant);
     return tenant;
 }
 
 void Tenants::forget_idle() {
-    const MonotonicTime rested = clock_.now() - Rate::kBurst;
-    std::erase_if(tenants_, [rested](const auto& entry) {
-        const Tenant& tenant = *entry.second;
-        const Cost any{1, 1};
-        const MonotonicTime ready =
-            std::max({tenant.data.ready_at(any).first, tenant.state.ready_at(any).first, tenant.calls.ready_at()});
-        const bool stores = tenant.limits[Limit::kStored] != kUnlimited &&
-                            tenant.measured.bytes + tenant.added.bytes + tenant.added_earlier.bytes > 0;
-        return entry.second.use_count() == 1 && ready <= rested && !stores;
-    });
+    const MonotonicTime now = clock_.now();
+    std::erase_if(tenants_,
+                  [now](const auto& entry) { return entry.second.use_count() == 1 && entry.second->is_idle(now); });
     forget_at_ = std::max(kKeptAlways, 2 * tenants_.size());
 }
 
@@ -104,6 +103,7 @@ std::string Tenants::note_refusal(Tenant& tenant, Limit limit) {
 
 void Tenants::log(Tenant& tenant, Limit limit) {
     const MonotonicTime now = clock_.now();
+    const MutexLock lock{mutex_};
     if (now < tenant.quiet_until || now < quiet_until_) return;
     tenant.quiet_until = now + kLogEvery;
     quiet_until_ = now + kLogGap;

@@ -74,7 +74,7 @@ void ConnectionAccess::look() {
 }
 
 void ConnectionAccess::end_large_merge() {
-    if (std::exchange(sends_large_merge_, false)) --shared_.access.large_merges;
+    if (std::exchange(sends_large_merge_, false)) --shared_.store->large_merges;
 }
 
 Result<ConnectionAccess::Granted> ConnectionAccess::check(wire::FrameType type, std::string_view segment,
@@ -149,8 +149,8 @@ bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
     }
     // The token is this frame's last field. Without nodes' certificates, nothing else shows that a controller sends it.
     if (head.type == kMergeSegmentsBatch && !shared_.is_node &&
-        (sends_large_merge_ || shared_.access.large_merges < kLargeMergesMax)) {
-        if (!std::exchange(sends_large_merge_, true)) ++shared_.access.large_merges;
+        (sends_large_merge_ || shared_.store->large_merges < kLargeMergesMax)) {
+        if (!std::exchange(sends_large_merge_, true)) ++shared_.store->large_merges;
         ends_at_ = std::min(ends_at_, shared_.runtime.clock.now() + kStrangerLife);
         return true;
     }

@@ -31,7 +31,6 @@ struct SharedAccess {
     RateLimit log;
     // Sorted by when their last token expires. Strangers come first, in the order of their arrival.
     std::multimap<MonotonicTime, transport::Connection*> connections{};
-    std::size_t large_merges = 0;  // that strangers are sending
 };
 
 // What ConnectionAccess needs from its session.

@@ -17,7 +17,7 @@ std::chrono::nanoseconds head_start_of_others(std::chrono::duration<double> wait
 }  // namespace
 
 ConnectionLimits::~ConnectionLimits() {
-    for (const auto& [scope, joined] : joined_) --joined.tenant->connections;
+    for (const auto& [scope, joined] : joined_) joined.tenant->disconnect();
 }
 
 Result<std::shared_ptr<limits::Tenant>> ConnectionLimits::join(std::string_view segment, MonotonicTime until) {
@@ -27,10 +27,9 @@ Result<std::shared_ptr<limits::Tenant>> ConnectionLimits::join(std::string_view 
         return found->second.tenant;
     }
     std::shared_ptr<limits::Tenant> tenant = shared_.tenants->of(scope);
-    if (tenant->connections >= tenant->limits[limits::Limit::kConnections])
+    if (!tenant->try_connect())
         return Error{ErrorCode::kNoSpace, shared_.tenants->note_refusal(*tenant, limits::Limit::kConnections)};
-    if (joined_.size() == kScopesMax) --joined_.extract(joined_.begin()).mapped().tenant->connections;
-    ++tenant->connections;
+    if (joined_.size() == kScopesMax) joined_.extract(joined_.begin()).mapped().tenant->disconnect();
     joined_.emplace(tenant->scope, Joined{tenant, until});
     return tenant;
 }
@@ -38,7 +37,7 @@ Result<std::shared_ptr<limits::Tenant>> ConnectionLimits::join(std::string_view 
 void ConnectionLimits::leave_expired(MonotonicTime time) {
     for (auto next = joined_.begin(); next != joined_.end();) {
         const auto one = next++;
-        if (one->second.until <= time) --joined_.extract(one).mapped().tenant->connections;
+        if (one->second.until <= time) joined_.extract(one).mapped().tenant->disconnect();
     }
 }
 

@@ -213,7 +213,7 @@ TEST_F(LimitsTest, AFullScopeCanReadAndMakeRoomAlsoAfterARestart) {
     open_limits(file);
     start();
     world_.run_for(2s);
-    EXPECT_EQ(limits_->tenants().of("greedy")->measured.bytes, 3 * kBlock + 1);
+    EXPECT_EQ(limits_->tenants().of("greedy")->measured_bytes(), 3 * kBlock + 1);
     Peer& again = connect();
     call<wire::ErrorMessage>(again, put(table, "", "l", 1));
     call<wire::ErrorMessage>(again, wire::CreateTransientSegment{1, test_writer(5), greedy_, ""});
@@ -229,7 +229,7 @@ TEST_F(LimitsTest, AFullScopeCanReadAndMakeRoomAlsoAfterARestart) {
     call<wire::TableKeysRemoved>(again, wire::RemoveTableKeys{1, table, "", {{Bytes::copy_of("k")}}});
     call<wire::SegmentTruncated>(again, wire::TruncateSegment{1, greedy_, kBlock, ""});
     world_.run_for(2s);
-    EXPECT_EQ(limits_->tenants().of("greedy")->measured.bytes, kBlock + 5);
+    EXPECT_EQ(limits_->tenants().of("greedy")->measured_bytes(), kBlock + 5);
     call<wire::DataAppended>(again, block(test_writer(2), 2, 1, bytes_));
 }
 
@@ -251,7 +251,7 @@ TEST_F(LimitsTest, ABadFileLeavesTheLastGoodOneInForce) {
     write_limits("greedy connections=many");
     world_.run_for(3s);
     EXPECT_THAT(limits_->trouble(), ::testing::HasSubstr("line 1: connections: expected a whole number"));
-    EXPECT_EQ(limits_->tenants().of("greedy")->limits[Limit::kConnections], 0u);
+    EXPECT_EQ(limits_->tenants().of("greedy")->limit(Limit::kConnections), 0u);
 }
 
 TEST_F(LimitsTest, TenThousandScopesHaveTheirOwnLimits) {
@@ -301,7 +301,7 @@ TEST_F(LimitsTest, TheSumOfAClusterSurvivesMovesAndANewController) {
         world_.run_for(500ms);
         store.stored.begin_round();
         world_.run([&] { return store.stored.end_round({containers, {{"s", {bytes, 0}}}}, 3); });
-        return store.tenants.of("s")->measured.bytes;
+        return store.tenants.of("s")->measured_bytes();
     };
     EXPECT_EQ(round(a, {0, 1}, 30), 30u);
     EXPECT_EQ(round(b, {2}, 400), 430u);

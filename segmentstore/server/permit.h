@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // What a request or a writer keeps once its token was checked: how long it may act, and whose limits it counts against.
-// The default permits everything. Thread rule: the shard's executor.
+// The default permits everything. A value; any thread.
 #pragma once
 
 #include <memory>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The identity behind a request's delegation token.
-// Thread rule: the store's executor.
+// Any thread.
 #pragma once
 
 #include <memory>

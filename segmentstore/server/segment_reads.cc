@@ -74,9 +74,7 @@ bool SegmentReads::answer(const Read& read, container::ReadOutcome& outcome) {
 
 void SegmentReads::settle(const Permit& permit, std::size_t& charged, const container::ReadOutcome& outcome) {
     if (!permit.tenant || outcome.status == container::ReadStatus::kNotCached) return;
-    limits::Rate& rate = permit.budget().read;
-    rate.refund(std::exchange(charged, 0));
-    rate.charge(size_of(outcome), shared_.runtime.clock.now());
+    permit.budget().settle_read(std::exchange(charged, 0), size_of(outcome), shared_.runtime.clock.now());
 }
 
 void SegmentReads::answer_soon() {

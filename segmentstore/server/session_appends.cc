@@ -231,7 +231,7 @@ void Session::store(const std::shared_ptr<SessionWriter>& writer, const Stored& 
     }
     if (outcome.status != container::Status::kOk) return refuse(writer, stored, outcome);
     if (permit.tenant) {
-        for (const Bytes& piece : stored.pieces) permit.tenant->added.add(piece.size(), permit.is_state);
+        for (const Bytes& piece : stored.pieces) permit.tenant->add_stored(piece.size(), permit.is_state);
     }
     writer->queue->add_ack(outcome.depends_on, writer, stored.events.last, outcome.length_after, stored.last_request,
                            stored.expected_offset.has_value());

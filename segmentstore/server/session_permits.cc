@@ -94,7 +94,7 @@ Error Session::full_error(const Permit& permit) {
 bool Session::permit_writer(SessionWriter& writer, const wire::SetupAppend& message) {
     Result<Permit> permit = permit_for(wire::SetupAppend::kType, message.segment, message.delegation_token);
     // A new Rust writer panics if its set-up fails, so only an append makes a writer known as one without room.
-    if (permit && permit->is_full() && shared_.writers_without_room.contains(as_text(message.writer_id.bytes)))
+    if (permit && permit->is_full() && shared_.store->writers_without_room.contains(as_text(message.writer_id.bytes)))
         permit = full_error(*permit);
     if (permit) {
         writer.permit = std::move(permit).value();
@@ -104,7 +104,7 @@ bool Session::permit_writer(SessionWriter& writer, const wire::SetupAppend& mess
     const std::string frame =
         message.writer_id.to_string() + std::to_string(message.request_id) + message.segment + message.delegation_token;
     const bool is_stuck =
-        permit.error().is(ErrorCode::kTimedOut) && shared_.expired_set_ups.add(frame) > kExpiredSetUpsMax;
+        permit.error().is(ErrorCode::kTimedOut) && shared_.store->expired_set_ups.add(frame) > kExpiredSetUpsMax;
     if (is_stuck) {
         late_.add([this, segment = message.segment, request = message.request_id, why = permit.error().detail()] {
             send_wrong_host(segment, request, why.c_str());
@@ -135,7 +135,7 @@ void Session::refuse_append(const std::shared_ptr<SessionWriter>& writer, const 
         refuse_request({request, segment}, error);
         return abandon_transient(segment);
     } else {
-        shared_.writers_without_room.add(as_text(writer->set_up->id.bytes));
+        shared_.store->writers_without_room.add(as_text(writer->set_up->id.bytes));
     }
     if (!is_single_request) wire::encode(wire::WrongHost{request, segment, "", error.detail()}, frames);
     writer->failed = true;
@@ -157,7 +157,7 @@ void Session::wait(Waiting request, HeldRequests::Answer answer) {
 std::size_t Session::read_limit(const wire::ReadSegment& message, const Permit& permit) {
     std::uint64_t most = kMaxReadBytes;
     // Small replies let the readers of a scope take turns.
-    if (permit.tenant) most = std::clamp<std::uint64_t>(permit.budget().read.per_second() / 8, 1024, most);
+    if (permit.tenant) most = std::clamp<std::uint64_t>(permit.budget().read_per_second() / 8, 1024, most);
     return static_cast<std::size_t>(
         std::clamp<std::int64_t>(message.suggested_length, kMinReadBytes, static_cast<std::int64_t>(most)));
 }

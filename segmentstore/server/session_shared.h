@@ -4,9 +4,11 @@
 // Thread rule: the shard's executor. Lifetime: outlives the sessions.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -25,6 +27,13 @@
 #include "segmentstore/server/throttle.h"
 
 namespace millrace::segmentstore {
+
+// What the sessions of all loops share. Any thread.
+struct StoreShared {
+    RecentKeys expired_set_ups;
+    RecentKeys writers_without_room;           // writers whose append exceeded their scope's limit on stored bytes
+    std::atomic<std::size_t> large_merges{0};  // that strangers are sending
+};
 
 struct SessionShared {
     Runtime runtime;
@@ -53,8 +62,7 @@ struct SessionShared {
     limits::Tenants* tenants = nullptr;  // null if scopes have no limits
 
     SharedAccess access{RateLimit{runtime.clock}};
-    RecentKeys expired_set_ups{};
-    RecentKeys writers_without_room{};  // writers whose append exceeded their scope's limit on stored bytes
+    std::shared_ptr<StoreShared> store = std::make_shared<StoreShared>();
     std::size_t delayed_bytes = 0;      // the size of the requests of all connections that wait for a rate
 
     // The store-wide limit on waiting reads; see SegmentReads::kWaitingAlways. Each read takes about 200 bytes.

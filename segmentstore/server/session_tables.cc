@@ -28,7 +28,7 @@ Session::Next Session::on_table(tables::Request request, const Permit& permit) {
     const ContainerHandle& container = container_for(segment);
     // This also counts replaced values, until the store next measures the table.
     if (permit.tenant && std::holds_alternative<wire::UpdateTableEntries>(request))
-        permit.tenant->added.add(tables::data_bytes(request), permit.is_state);
+        permit.tenant->add_stored(tables::data_bytes(request), permit.is_state);
     tables::Tables* const its_tables = shared_.containers.tables_of(container->id());
     if (its_tables == nullptr) {
         wire::OperationUnsupported refusal;
@@ -61,7 +61,7 @@ void Session::send_table_answer(const ContainerHandle& container, const tables::
         answer.frame = error_frame(answer.status, asked);
     }
     if (permit.tenant && !tables::changes_keys(request))
-        permit.budget().read.charge(answer.frame.size(), shared_.runtime.clock.now());
+        permit.budget().settle_read(0, answer.frame.size(), shared_.runtime.clock.now());
     reply_frame(container, answer.depends_on, std::move(answer.frame), asked);
 }
 

@@ -34,20 +34,28 @@ public:
     SignedTokens(const auth::TokenAuthority& authority, const Clock& clock) : authority_{authority}, clock_{clock} {}
 
     Result<std::shared_ptr<const Principal>> verify(std::string_view token) const override {
-        if (const MonotonicTime now = clock_.now(); now >= forget_at_ || bytes_ > kRememberedBytesMax) {
-            known_.clear();
-            bytes_ = 0;
-            forget_at_ = now + kRememberFor;
-        }
-        if (const auto found = known_.find(token); found != known_.end()) return found->second;
+        if (std::shared_ptr<const Principal> known = recall(token)) return known;
         MR_TRY(auth::VerifiedToken verified, authority_.verify(token));
         std::shared_ptr<const Principal> holder = std::make_shared<TokenHolder>(std::move(verified), clock_.wall_now());
+        const MutexLock lock{mutex_};
         known_.emplace(token, holder);
         bytes_ += token.size();
         return holder;
     }
 
 private:
+    std::shared_ptr<const Principal> recall(std::string_view token) const {
+        const MonotonicTime now = clock_.now();
+        const MutexLock lock{mutex_};
+        if (now >= forget_at_ || bytes_ > kRememberedBytesMax) {
+            known_.clear();
+            bytes_ = 0;
+            forget_at_ = now + kRememberFor;
+        }
+        const auto found = known_.find(token);
+        return found == known_.end() ? nullptr : found->second;
+    }
+
     struct Hash {
         using is_transparent = void;
         std::size_t operator()(std::string_view token) const { return std::hash<std::string_view>{}(token); }
@@ -65,9 +73,10 @@ private:
 
     const auth::TokenAuthority& authority_;
     const Clock& clock_;
-    mutable std::unordered_map<std::string, std::shared_ptr<const Principal>, Hash, Equal> known_;
-    mutable std::size_t bytes_ = 0;
-    mutable MonotonicTime forget_at_{};
+    mutable Mutex mutex_;
+    mutable std::unordered_map<std::string, std::shared_ptr<const Principal>, Hash, Equal> known_ MR_GUARDED_BY(mutex_);
+    mutable std::size_t bytes_ MR_GUARDED_BY(mutex_) = 0;
+    mutable MonotonicTime forget_at_ MR_GUARDED_BY(mutex_){};
 };
 
 }  // namespace

@@ -49,7 +49,7 @@ Task<std::chrono::nanoseconds> measure_stored_bytes(Clock& clock, const Containe
     for (std::uint32_t number = 0; number < containers.size(); ++number) {
         const ContainerId id{number};
         if (const ContainerHandle& container = containers.find(id); container && !container->stopped())
-            segments += add_segments(*container, containers.tables_of(id), limits.tenants().file(), usage);
+            segments += add_segments(*container, containers.tables_of(id), *limits.tenants().file(), usage);
         if (segments < yield_at) continue;
         yield_at = segments + kSegmentsPerTurn;
         co_await sleep_for(clock, std::chrono::milliseconds{1});
