@@ -2,10 +2,11 @@
 //
 // Credits limit how many bytes are admitted and not yet committed, over all containers of a process. Sessions check
 // them before they hand over an append, so that only appends for which memory and the log have room get an offset.
-// Thread rule: one executor.
+// Thread rule: one executor. A store with several loops has one object on each; see share().
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -21,6 +22,13 @@ class AdmissionCredits {
 public:
     explicit AdmissionCredits(std::size_t bytes_max) : bytes_max_{bytes_max} {}
 
+    // Makes the limits count the credits of other loops too. All of them add their bytes to `total`. This loop may
+    // always take `own_bytes` of memory, so it never waits for another loop's commits, of which it gets no notice.
+    void share(std::atomic<std::size_t>& total, std::size_t own_bytes) {
+        total_ = &total;
+        own_bytes_ = own_bytes;
+    }
+
     // Adds a limit. `room()` is how many bytes the log can take now. Appends may not use the last `kept_back` of them,
     // because operations that free space need the log, too: truncations, deletions, and tiering after them. These
     // operations may also use `reserve()`. The caller must notify changed() when there is more room.
@@ -33,30 +41,33 @@ public:
     void throttle_while(std::function<bool()> condition) { throttle_condition_ = std::move(condition); }
 
     bool available() const {
-        return taken_ < bytes_max_ && log_takes(1) && !(throttle_condition_ && throttle_condition_());
+        return memory_takes(0) && log_takes(1) && !(throttle_condition_ && throttle_condition_());
     }
     // Extra credit that lets a throttled connection still send an occasional frame.
     static constexpr std::size_t kReserveBytes = 16 * 1024 * 1024;
-    bool reserve_available() const { return taken_ < bytes_max_ + kReserveBytes && log_takes(2); }
+    bool reserve_available() const { return memory_takes(kReserveBytes) && log_takes(2); }
     // Admits small operations that eventually free space, such as deletions. They may use all but the last part of the
     // log, which tiering needs in order to free anything.
     bool available_to_free() const {
-        return taken_ < bytes_max_ &&
-               std::all_of(
-                   limits_.begin(), limits_.end(),
-                   [this](const Limit& limit) {
-                       if (!limit.reserve) return limit.room() > taken_ + std::min(limit.kept_back / 4, kForTiering);
-                       return limit.room() + limit.reserve() > taken_ + kForTiering;
-                   });
+        const auto has_room = [all = all_taken()](const Limit& limit) {
+            if (!limit.reserve) return limit.room() > all + std::min(limit.kept_back / 4, kForTiering);
+            return limit.room() + limit.reserve() > all + kForTiering;
+        };
+        return memory_takes(0) && std::all_of(limits_.begin(), limits_.end(), has_room);
     }
     bool log_short() const { return !log_takes(1); }
 
-    void take(std::size_t bytes) { taken_ += bytes; }
+    void take(std::size_t bytes) {
+        taken_ += bytes;
+        publish();
+    }
     void give_back(std::size_t bytes) {
         MR_CHECK(bytes <= taken_);
         taken_ -= bytes;
+        publish();
         if (available()) changed_.notify_all();
     }
+    // The bytes that this loop has taken.
     std::size_t taken() const { return taken_; }
     std::size_t bytes_max() const { return bytes_max_; }
 
@@ -79,16 +90,34 @@ private:
 
     static constexpr std::uint64_t kForTiering = 1024 * 1024;
 
+    // Writing the shared total for each small append would slow all loops down, so it moves in steps of this size.
+    static constexpr std::size_t kPublishStep = 64 * 1024;
+
+    void publish() {
+        if (total_ == nullptr) return;
+        const std::size_t rounded = taken_ / kPublishStep * kPublishStep;
+        // The difference may wrap around, which subtracts.
+        if (rounded != published_)
+            total_->fetch_add(rounded - std::exchange(published_, rounded), std::memory_order_relaxed);
+    }
+    std::size_t all_taken() const {
+        return total_ == nullptr ? taken_ : total_->load(std::memory_order_relaxed) - published_ + taken_;
+    }
+    bool memory_takes(std::size_t extra) const { return all_taken() < bytes_max_ + extra || taken_ < own_bytes_; }
+
     // Whether every log has room for the admitted bytes plus `kept_back / part`.
     bool log_takes(std::uint64_t part) const {
         return std::all_of(limits_.begin(), limits_.end(),
-                           [&](const Limit& limit) { return limit.room() > taken_ + limit.kept_back / part; });
+                           [&](const Limit& limit) { return limit.room() > all_taken() + limit.kept_back / part; });
     }
 
     const std::size_t bytes_max_;
     std::vector<Limit> limits_;
     std::function<bool()> throttle_condition_;
     std::size_t taken_ = 0;
+    std::atomic<std::size_t>* total_ = nullptr;
+    std::size_t published_ = 0;  // this loop's part of *total_
+    std::size_t own_bytes_ = 0;
     std::size_t troubled_ = 0;
     Signal changed_;
 };

@@ -189,6 +189,8 @@ public:
 
     // Frees log space: moves all untiered data to long-term storage soon, however little there is.
     void tier_now() { mover_.tier_now(); }
+    // Call this after the cache's budget has shrunk, which can make a window due.
+    void review_tiering() { mover_.wake(); }
     // Sets whether a disk is low on space. If so, the mover reclaims deleted data without waiting for the next window.
     void space_is_short(bool is_short) { mover_.set_space_short(is_short); }
     // Describes why tiering is stalled: the last attempt failed, or the current one has made no progress for

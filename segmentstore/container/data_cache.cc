@@ -16,10 +16,21 @@ std::size_t charge_for(std::size_t capacity) {
 
 }  // namespace
 
-DataCache::DataCache(std::size_t budget_bytes)
-    : budget_{budget_bytes}, entry_budget_{std::min<std::size_t>(budget_bytes / 4, 32 * 1024 * 1024)} {}
+DataCache::DataCache(std::size_t budget_bytes) { set_budget(budget_bytes); }
 
 DataCache::~DataCache() { MR_CHECK(blocks_.empty() && moved_.empty()); }
+
+void DataCache::set_budget(std::size_t bytes) {
+    budget_ = bytes;
+    entry_budget_ = std::min<std::size_t>(bytes / 4, 32 * 1024 * 1024);
+    pace_.set_cache_bytes(bytes);
+    while (block_bytes_ + entry_bytes_ > budget_ && !(entries_.empty() && moved_.empty())) evict_one();
+}
+
+void DataCache::count_filled(std::size_t bytes) {
+    if (!on_filled_) return;
+    for (filled_ += bytes; filled_ >= fill_step_; filled_ -= fill_step_) on_filled_();
+}
 
 std::optional<DataCache::AheadShare> DataCache::share_for_ahead(std::size_t bytes) {
     if (ahead_bytes_ + bytes > entry_budget_ / 2) return std::nullopt;
@@ -36,6 +47,7 @@ Bytes DataCache::find_read(const ReadKey& key) {
 }
 
 void DataCache::keep_read(const ReadKey& key, Bytes body, std::optional<AheadShare> ahead) {
+    count_filled(body.size());
     if (body.size() > entry_budget_ || entry_index_.contains(key)) return;
     while (entry_bytes_ + body.size() > entry_budget_) drop_oldest_read();
     make_room(body.size());
@@ -73,21 +85,22 @@ DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64
 }
 
 void DataCache::make_room(std::size_t bytes) {
-    while (block_bytes_ + entry_bytes_ + bytes > budget_ && !(entries_.empty() && moved_.empty() && blocks_.empty())) {
-        // Evict reads and moved blocks by age, so that a writer's moved blocks do not displace fresh read-ahead. Evict
-        // untiered blocks last, because tiering would have to read them from the log again.
-        if (!entries_.empty() && (moved_.empty() || entries_.front().used_at < moved_.front().moved_at)) {
-            drop_oldest_read();
-            continue;
-        }
-        const auto first = moved_.empty() ? blocks_.begin() : moved_.begin();
-        SegmentCache& owner = *first->owner;
-        // A segment's blocks are created and tiered in offset order, so its first block is the oldest.
-        MR_CHECK(owner.blocks_.front() == first);
-        owner.blocks_.erase(owner.blocks_.begin());
-        if (owner.blocks_.empty()) owner.blocks_.shrink_to_fit();
-        drop(first);
-    }
+    while (block_bytes_ + entry_bytes_ + bytes > budget_ && !(entries_.empty() && moved_.empty() && blocks_.empty()))
+        evict_one();
+}
+
+// Evicts reads and moved blocks by age, so that a writer's moved blocks do not displace fresh read-ahead. Evicts
+// untiered blocks last, because tiering would have to read them from the log again.
+void DataCache::evict_one() {
+    if (!entries_.empty() && (moved_.empty() || entries_.front().used_at < moved_.front().moved_at))
+        return drop_oldest_read();
+    const auto first = moved_.empty() ? blocks_.begin() : moved_.begin();
+    SegmentCache& owner = *first->owner;
+    // A segment's blocks are created and tiered in offset order, so its first block is the oldest.
+    MR_CHECK(owner.blocks_.front() == first);
+    owner.blocks_.erase(owner.blocks_.begin());
+    if (owner.blocks_.empty()) owner.blocks_.shrink_to_fit();
+    drop(first);
 }
 
 void DataCache::drop(Blocks::iterator block) {
@@ -119,6 +132,7 @@ void SegmentCache::count_unmoved(bool more) {
 }
 
 void SegmentCache::append(std::int64_t offset, const Bytes& bytes) {
+    cache_.count_filled(bytes.size());
     if (bytes.empty() || bytes.size() > cache_.budget() / 4) {
         // This append is too large to cache, and the older bytes are of little use without it.
         if (!bytes.empty()) clear();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Caches recently appended bytes and read-back data for all segments of a process, within one budget. The cache first
+// Caches recently appended bytes and read-back data for all segments of one event loop, within one budget. The cache first
 // evicts read-back data and tiered blocks, oldest first. It evicts untiered blocks last, because tiering must then read
 // them from the log again.
 // The cache copies appended bytes into per-segment blocks. A slice would pin the whole received frame, and frames count
@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -42,6 +43,13 @@ public:
     // The memory that blocks and entries actually occupy.
     std::size_t bytes() const { return block_bytes_ + entry_bytes_; }
     std::size_t budget() const { return budget_; }
+    // Changes the budget, and evicts down to it. Untiered blocks stay until the cache needs room for new data.
+    void set_budget(std::size_t bytes);
+    // Calls `filled` each time that another `bytes` have come into the cache.
+    void on_filled(std::size_t bytes, std::function<void()> filled) {
+        fill_step_ = bytes;
+        on_filled_ = std::move(filled);
+    }
 
     // Paces tiering so that containers move bytes to long-term storage before this cache must evict them.
     tiering::Pace& pace() { return pace_; }
@@ -101,13 +109,19 @@ private:
 
     Blocks::iterator new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity);
     void make_room(std::size_t bytes);
+    // REQUIRES: the cache is not empty.
+    void evict_one();
+    void count_filled(std::size_t bytes);
     void drop(Blocks::iterator block);
     void set_moved(Blocks::iterator block, bool moved);
     // The largest block that a segment should begin now, unless one append needs more.
     std::size_t fair_block_bytes() const;
 
-    const std::size_t budget_;
-    const std::size_t entry_budget_;
+    std::size_t budget_ = 0;
+    std::size_t entry_budget_ = 0;
+    std::size_t fill_step_ = 0;
+    std::size_t filled_ = 0;  // since the last call of on_filled_
+    std::function<void()> on_filled_;
     Blocks blocks_;  // oldest first
     Blocks moved_;   // blocks handed to long-term storage, oldest move first
     std::size_t block_bytes_ = 0;

@@ -56,7 +56,7 @@ public:
             index_.erase({oldest.table, oldest.key});
             nodes_.pop_front();
         }
-        shared_.metrics.hot_bytes.set(static_cast<double>(shared_.hot_bytes));
+        shared_.report_hot_bytes();
     }
 
     // The local store must have applied the changelog up to here before it may answer for a key that is not hot.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The resources and options that the tables of all containers of a store share.
+// The resources and options that the tables of all containers of one event loop share.
 // Thread rule: the shard's executor. Lifetime: outlives the tables.
 #pragma once
 
@@ -16,6 +16,12 @@
 namespace millrace::tables {
 
 struct Shared {
+    // The metric is the sum over all loops, so each adds its changes.
+    void report_hot_bytes() {
+        const std::size_t before = std::exchange(reported_hot_bytes, hot_bytes);
+        if (before != hot_bytes) metrics.hot_bytes.add(static_cast<double>(hot_bytes) - static_cast<double>(before));
+    }
+
     Runtime runtime;
     keyvalue::Engine& engine;
     container::AdmissionCredits& credits;
@@ -28,6 +34,7 @@ struct Shared {
     std::size_t hot_bytes_share = 0;
 
     std::size_t hot_bytes = 0;
+    std::size_t reported_hot_bytes = 0;
     TableMetrics metrics{};
     // Flushes and compactions block a thread for long, so only one container at a time may run them.
     std::unique_ptr<Permits> maintenance = std::make_unique<Permits>(1);

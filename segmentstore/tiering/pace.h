@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Paces tiering for all containers of a process. "Untiered" bytes are committed but not yet in long-term storage. They
+// Paces tiering for all containers that share a cache. "Untiered" bytes are committed but not yet in long-term storage. They
 // should move before the cache evicts them, or tiering must reread them from the log. They move in bursts, with pauses
 // that leave the disk to other work.
 // Thread rule: one executor. Lifetime: outlives its moves.
@@ -27,6 +27,7 @@ public:
     Pace(const Pace&) = delete;
     Pace& operator=(const Pace&) = delete;
 
+    void set_cache_bytes(std::size_t bytes) { cache_bytes_ = bytes; }
     // Updates one container's share of the untiered total.
     void change_untiered(std::uint64_t before, std::uint64_t now);
 
@@ -74,7 +75,7 @@ public:
     }
 
 private:
-    const std::size_t cache_bytes_;
+    std::size_t cache_bytes_;
     std::uint64_t untiered_bytes_ = 0;
     std::uint64_t untiered_containers_ = 0;  // the number of containers that have untiered bytes
     bool urgent_ = false;

@@ -223,6 +223,7 @@ Task<void> JournalImpl::commit_loop() {
                 may_block = co_await place_.may_commit_here(queue_.size(), queue_bytes_, was_idle);
             if (variant_.on_commit) committing_since_ = runtime_.clock.now();
             co_await commit_some(may_block);
+            if (options_.on_written) options_.on_written();
             committing_since_.reset();
             was_idle = queue_.empty();
         } else if (closing_) {

@@ -56,8 +56,10 @@ struct JournalOptions {
     // log.
     std::uint64_t soft_limit_bytes = 0;
     std::function<void(ContainerId log)> on_over_limit = nullptr;
-    // Called when room() grows. Both callbacks run on the journal's executor.
+    // Called when room() grows. All callbacks run on the journal's executor.
     std::function<void()> on_space_freed = nullptr;
+    // Called after each attempt to write a batch, before its appends complete.
+    std::function<void()> on_written = nullptr;
 };
 
 class Journal : public Logs {
