@@ -5,7 +5,8 @@ millrace_library(log
   SOURCES journal/batch.cc journal/batch_reader.cc journal/entry_reader.cc journal/file_pool.cc journal/format.cc journal/journal.cc
     journal/journal_file.cc journal/journal_view.cc journal/recovery.cc journal/rotation.cc journal/single_log.cc journal/salvage.cc
   USES runtime model telemetry base)
-millrace_test(log SOURCES journal/format_test.cc journal/journal_test.cc journal/commit_place_test.cc USES log sim)
+millrace_test(log SOURCES journal/format_test.cc journal/journal_test.cc journal/commit_place_test.cc journal/entry_reader_test.cc
+  USES log sim)
 millrace_test(log_sim SOURCES journal/journal_sim_test.cc journal/testing/journal_workload.cc USES log sim LABELS sim RUNS release)
 millrace_test(log_disk SOURCES journal/journal_disk_test.cc USES log runtime_asio LABELS conformance)
 add_subdirectory(bookkeeper)

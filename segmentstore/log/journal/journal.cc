@@ -189,7 +189,7 @@ Task<Result<Bytes>> JournalImpl::read(LogSlot& slot, Index index, std::size_t of
                                                to_string(slot.entries.next())};
     };
     if (!slot.entries.contains(index)) co_return missing();
-    Result<Bytes> bytes = co_await reader_.read(slot.entries.at(index), offset, length);
+    Result<Bytes> bytes = co_await reader_.read(slot.entries, index, offset, length, slot.reads);
     // The entry was truncated during the read, and its file may already be recycled.
     if (!bytes && !slot.entries.contains(index)) co_return missing();
     co_return bytes;
@@ -388,6 +388,7 @@ void JournalImpl::publish(const std::vector<PendingPtr>& batch, const std::vecto
                 break;
             case RecordType::kTruncate:
                 slot.entries.drop_before(pending.first_needed);
+                slot.reads.ahead = nullptr;
                 slot.anchor = std::move(pending.pieces.front());
                 pending.done.set(pending.first_needed);
                 break;

@@ -35,6 +35,7 @@ struct LogSlot {
     EntryIndex entries;       // the durable entries that are not truncated
     Bytes anchor;             // the durable anchor
     bool owned = false;
+    EntryReader::Sequence reads;
 };
 
 // A record that is queued or being written. Shared, because the loop may need it for longer than its caller.
