@@ -21,6 +21,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/ip/v6_only.hpp>
+#include <boost/asio/query.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
 #include "common/runtime/blocking_pool.h"
@@ -423,8 +424,9 @@ std::unique_ptr<Network> make_asio_network(boost::asio::io_context& io, Clock& c
 
 bool move_socket(ByteStream& stream, const Executor& loop) {
     auto* const ours = dynamic_cast<TcpStream*>(&stream);
-    const auto* const target = loop.target<boost::asio::io_context::executor_type>();
-    return ours != nullptr && target != nullptr && ours->move_to(target->context());
+    // The context of every executor is an io_context.
+    auto& io = static_cast<boost::asio::io_context&>(boost::asio::query(loop, boost::asio::execution::context));
+    return ours != nullptr && ours->move_to(io);
 }
 
 }  // namespace millrace

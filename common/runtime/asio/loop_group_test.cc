@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/runtime/asio/loop_group.h"
+
+#include <gtest/gtest.h>
+
+#include <numeric>
+#include <thread>
+
+#include "common/runtime/asio/asio_runtime.h"
+#include "common/runtime/crossing.h"
+#include "common/runtime/signal.h"
+
+namespace millrace {
+namespace {
+
+Task<bool> runs_on_this_thread(const Runtime& loop) {
+    const std::thread::id here = std::this_thread::get_id();
+    co_return co_await on(loop.executor, [here]() -> Task<bool> { co_return std::this_thread::get_id() == here; });
+}
+
+TEST(LoopGroup, AlwaysUsesItsOwnThreadsIfNoLoadIsShared) {
+    AsioRuntime main;
+    main.run_main([&]() -> Task<int> {
+        LoopGroup group{main.executor(), 0};
+        const Runtime loop = group.add();
+        for (int i = 0; i < 100; ++i) EXPECT_FALSE(co_await runs_on_this_thread(loop));
+        co_return 0;
+    });
+}
+
+// The limit is so low that even a machine with other work reaches it. Each wait ends as soon as the loop has moved.
+TEST(LoopGroup, LeavesABusyMainThreadAndComesBackWithoutLosingItsOrder) {
+    AsioRuntime main;
+    main.run_main([&]() -> Task<int> {
+        LoopGroup group{main.executor(), 0.1};
+        const Runtime loop = group.add();
+        std::vector<int> done;  // the loop's own state, which has no lock
+        int posted = 0;
+        const auto work_and_look = [&] {
+            for (int i = 0; i < 10; ++i) post(loop.executor, [&done, number = posted++] { done.push_back(number); });
+            return runs_on_this_thread(loop);
+        };
+        for (int round = 0; round < 3; ++round) {
+            while (co_await work_and_look()) {
+            }
+            while (!co_await work_and_look()) co_await sleep_for(main.bundle().clock, std::chrono::milliseconds{100});
+        }
+        std::vector<int> expected(posted);
+        std::iota(expected.begin(), expected.end(), 0);
+        EXPECT_EQ(done, expected);
+        co_return 0;
+    });
+}
+
+TEST(LoopGroup, DropsTheWorkThatIsLeft) {
+    AsioRuntime main;
+    const auto held = std::make_shared<int>();
+    main.run_main([&]() -> Task<int> {
+        {
+            LoopGroup group{main.executor(), 100};
+            const Runtime loop = group.add();
+            EXPECT_TRUE(co_await runs_on_this_thread(loop));
+            post(loop.executor, [held] { ADD_FAILURE() << "the main thread has run work of a loop that is gone"; });
+        }
+        co_await yield();
+        co_return 0;
+    });
+    EXPECT_EQ(held.use_count(), 1);
+}
+
+}  // namespace
+}  // namespace millrace
