@@ -28,6 +28,26 @@ public:
         total_ = &total;
         own_bytes_ = own_bytes;
     }
+    bool is_shared() const { return total_ != nullptr; }
+
+    // Hold a claim from the first check for a request until the request has taken its credits, and do not suspend
+    // meanwhile. The checks then all see the other loops and the log as they were at the claim. The other loops see
+    // the request's bytes at once, so two loops cannot both use the last room. Without share(), a claim does nothing.
+    class [[nodiscard]] Claim {
+    public:
+        Claim(AdmissionCredits& credits, std::size_t bytes)
+            : credits_{credits.is_shared() && !credits.claimed_ ? &credits : nullptr} {
+            if (credits_ != nullptr) credits_->begin_claim(bytes);
+        }
+        Claim(Claim&& other) noexcept : credits_{std::exchange(other.credits_, nullptr)} {}
+        Claim& operator=(Claim&&) = delete;
+        ~Claim() {
+            if (credits_ != nullptr) credits_->end_claim();
+        }
+
+    private:
+        AdmissionCredits* credits_;
+    };
 
     // Adds a limit. `room()` is how many bytes the log can take now. Appends may not use the last `kept_back` of them,
     // because operations that free space need the log, too: truncations, deletions, and tiering after them. These
@@ -49,9 +69,9 @@ public:
     // Admits small operations that eventually free space, such as deletions. They may use all but the last part of the
     // log, which tiering needs in order to free anything.
     bool available_to_free() const {
-        const auto has_room = [all = all_taken()](const Limit& limit) {
-            if (!limit.reserve) return limit.room() > all + std::min(limit.kept_back / 4, kForTiering);
-            return limit.room() + limit.reserve() > all + kForTiering;
+        const auto has_room = [this, all = all_taken()](const Limit& limit) {
+            if (!limit.reserve) return room_of(limit) > all + std::min(limit.kept_back / 4, kForTiering);
+            return room_of(limit) + (claimed_ ? limit.claimed_reserve : limit.reserve()) > all + kForTiering;
         };
         return memory_takes(0) && std::all_of(limits_.begin(), limits_.end(), has_room);
     }
@@ -86,6 +106,9 @@ private:
         std::function<std::uint64_t()> room;
         std::uint64_t kept_back = 0;
         std::function<std::uint64_t()> reserve;
+        // Their values when the current claim began.
+        std::uint64_t claimed_room = 0;
+        std::uint64_t claimed_reserve = 0;
     };
 
     static constexpr std::uint64_t kForTiering = 1024 * 1024;
@@ -94,21 +117,36 @@ private:
     static constexpr std::size_t kPublishStep = 64 * 1024;
 
     void publish() {
-        if (total_ == nullptr) return;
+        if (!is_shared()) return;
         const std::size_t rounded = taken_ / kPublishStep * kPublishStep;
         // The difference may wrap around, which subtracts.
-        if (rounded != published_)
-            total_->fetch_add(rounded - std::exchange(published_, rounded), std::memory_order_relaxed);
+        if (rounded != published_) *total_ += rounded - std::exchange(published_, rounded);
     }
+    // A commit reduces the room first and the total afterwards. Reading them in the other order is therefore safe.
+    void begin_claim(std::size_t bytes) {
+        claimed_bytes_ = bytes >= kPublishStep ? bytes : 0;
+        claimed_others_ = (claimed_bytes_ > 0 ? total_->fetch_add(claimed_bytes_) : total_->load()) - published_;
+        for (Limit& limit : limits_) {
+            limit.claimed_room = limit.room();
+            limit.claimed_reserve = limit.reserve ? limit.reserve() : 0;
+        }
+        claimed_ = true;
+    }
+    void end_claim() {
+        if (claimed_bytes_ > 0) *total_ -= claimed_bytes_;
+        claimed_ = false;
+    }
+    std::uint64_t room_of(const Limit& limit) const { return claimed_ ? limit.claimed_room : limit.room(); }
     std::size_t all_taken() const {
-        return total_ == nullptr ? taken_ : total_->load(std::memory_order_relaxed) - published_ + taken_;
+        if (!is_shared()) return taken_;
+        return taken_ + (claimed_ ? claimed_others_ : total_->load() - published_);
     }
     bool memory_takes(std::size_t extra) const { return all_taken() < bytes_max_ + extra || taken_ < own_bytes_; }
 
     // Whether every log has room for the admitted bytes plus `kept_back / part`.
     bool log_takes(std::uint64_t part) const {
         return std::all_of(limits_.begin(), limits_.end(),
-                           [&](const Limit& limit) { return limit.room() > all_taken() + limit.kept_back / part; });
+                           [&](const Limit& limit) { return room_of(limit) > all_taken() + limit.kept_back / part; });
     }
 
     const std::size_t bytes_max_;
@@ -118,6 +156,9 @@ private:
     std::atomic<std::size_t>* total_ = nullptr;
     std::size_t published_ = 0;  // this loop's part of *total_
     std::size_t own_bytes_ = 0;
+    bool claimed_ = false;
+    std::size_t claimed_bytes_ = 0;
+    std::size_t claimed_others_ = 0;  // the bytes of the other loops when the claim began
     std::size_t troubled_ = 0;
     Signal changed_;
 };

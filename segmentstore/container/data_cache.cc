@@ -24,7 +24,7 @@ void DataCache::set_budget(std::size_t bytes) {
     budget_ = bytes;
     entry_budget_ = std::min<std::size_t>(bytes / 4, 32 * 1024 * 1024);
     pace_.set_cache_bytes(bytes);
-    while (block_bytes_ + entry_bytes_ > budget_ && !(entries_.empty() && moved_.empty())) evict_one();
+    make_room(0);
 }
 
 void DataCache::count_filled(std::size_t bytes) {
@@ -85,22 +85,21 @@ DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64
 }
 
 void DataCache::make_room(std::size_t bytes) {
-    while (block_bytes_ + entry_bytes_ + bytes > budget_ && !(entries_.empty() && moved_.empty() && blocks_.empty()))
-        evict_one();
-}
-
-// Evicts reads and moved blocks by age, so that a writer's moved blocks do not displace fresh read-ahead. Evicts
-// untiered blocks last, because tiering would have to read them from the log again.
-void DataCache::evict_one() {
-    if (!entries_.empty() && (moved_.empty() || entries_.front().used_at < moved_.front().moved_at))
-        return drop_oldest_read();
-    const auto first = moved_.empty() ? blocks_.begin() : moved_.begin();
-    SegmentCache& owner = *first->owner;
-    // A segment's blocks are created and tiered in offset order, so its first block is the oldest.
-    MR_CHECK(owner.blocks_.front() == first);
-    owner.blocks_.erase(owner.blocks_.begin());
-    if (owner.blocks_.empty()) owner.blocks_.shrink_to_fit();
-    drop(first);
+    while (block_bytes_ + entry_bytes_ + bytes > budget_ && !(entries_.empty() && moved_.empty() && blocks_.empty())) {
+        // Evict reads and moved blocks by age, so that a writer's moved blocks do not displace fresh read-ahead. Evict
+        // untiered blocks last, because tiering would have to read them from the log again.
+        if (!entries_.empty() && (moved_.empty() || entries_.front().used_at < moved_.front().moved_at)) {
+            drop_oldest_read();
+            continue;
+        }
+        const auto first = moved_.empty() ? blocks_.begin() : moved_.begin();
+        SegmentCache& owner = *first->owner;
+        // A segment's blocks are created and tiered in offset order, so its first block is the oldest.
+        MR_CHECK(owner.blocks_.front() == first);
+        owner.blocks_.erase(owner.blocks_.begin());
+        if (owner.blocks_.empty()) owner.blocks_.shrink_to_fit();
+        drop(first);
+    }
 }
 
 void DataCache::drop(Blocks::iterator block) {

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Caches recently appended bytes and read-back data for all segments of one event loop, within one budget. The cache first
-// evicts read-back data and tiered blocks, oldest first. It evicts untiered blocks last, because tiering must then read
-// them from the log again.
-// The cache copies appended bytes into per-segment blocks. A slice would pin the whole received frame, and frames count
-// against another budget, for which connections wait.
-// Thread rule: one executor. Lifetime: the cache outlives its SegmentCaches.
+// Caches recently appended bytes and read-back data for all segments of one event loop, within one budget. The cache
+// first evicts read-back data and tiered blocks, oldest first. It evicts untiered blocks last, because tiering must
+// then read them from the log again. The cache copies appended bytes into per-segment blocks. A slice would pin the
+// whole received frame, and frames count against another budget, for which connections wait. Thread rule: one executor.
+// Lifetime: the cache outlives its SegmentCaches.
 #pragma once
 
 #include <cstdint>
@@ -43,7 +42,7 @@ public:
     // The memory that blocks and entries actually occupy.
     std::size_t bytes() const { return block_bytes_ + entry_bytes_; }
     std::size_t budget() const { return budget_; }
-    // Changes the budget, and evicts down to it. Untiered blocks stay until the cache needs room for new data.
+    // Changes the budget, and evicts down to it.
     void set_budget(std::size_t bytes);
     // Calls `filled` each time that another `bytes` have come into the cache.
     void on_filled(std::size_t bytes, std::function<void()> filled) {
@@ -109,8 +108,6 @@ private:
 
     Blocks::iterator new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity);
     void make_room(std::size_t bytes);
-    // REQUIRES: the cache is not empty.
-    void evict_one();
     void count_filled(std::size_t bytes);
     void drop(Blocks::iterator block);
     void set_moved(Blocks::iterator block, bool moved);

@@ -49,7 +49,7 @@ public:
     }
 
     void trim() {
-        while (shared_.hot_bytes > shared_.hot_bytes_limit && bytes_ > shared_.hot_bytes_share) {
+        while (bytes_ > shared_.hot_bytes_share && shared_.hot_bytes_everywhere() > shared_.hot_bytes_limit) {
             const Node& oldest = nodes_.front();
             evicted_through_ = std::max(evicted_through_, oldest.changed_at);
             account(oldest.bytes(), 0);

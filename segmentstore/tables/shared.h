@@ -4,6 +4,7 @@
 // Thread rule: the shard's executor. Lifetime: outlives the tables.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <string>
 
@@ -16,10 +17,14 @@
 namespace millrace::tables {
 
 struct Shared {
-    // The metric is the sum over all loops, so each adds its changes.
+    // The hot rows of all loops.
+    std::size_t hot_bytes_everywhere() const { return all_hot_bytes->load() - reported_hot_bytes + hot_bytes; }
+    // Adds this loop's changes to that sum, and to its metric.
     void report_hot_bytes() {
         const std::size_t before = std::exchange(reported_hot_bytes, hot_bytes);
-        if (before != hot_bytes) metrics.hot_bytes.add(static_cast<double>(hot_bytes) - static_cast<double>(before));
+        if (before == hot_bytes) return;
+        *all_hot_bytes += hot_bytes - before;
+        metrics.hot_bytes.add(static_cast<double>(hot_bytes) - static_cast<double>(before));
     }
 
     Runtime runtime;
@@ -33,7 +38,8 @@ struct Shared {
     std::size_t hot_bytes_limit = 0;
     std::size_t hot_bytes_share = 0;
 
-    std::size_t hot_bytes = 0;
+    std::shared_ptr<std::atomic<std::size_t>> all_hot_bytes = std::make_shared<std::atomic<std::size_t>>();
+    std::size_t hot_bytes = 0;  // of this loop
     std::size_t reported_hot_bytes = 0;
     TableMetrics metrics{};
     // Flushes and compactions block a thread for long, so only one container at a time may run them.

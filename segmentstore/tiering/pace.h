@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Paces tiering for all containers that share a cache. "Untiered" bytes are committed but not yet in long-term storage. They
-// should move before the cache evicts them, or tiering must reread them from the log. They move in bursts, with pauses
-// that leave the disk to other work.
-// Thread rule: one executor. Lifetime: outlives its moves.
+// Paces tiering for all containers that share a cache. "Untiered" bytes are committed but not yet in long-term storage.
+// They should move before the cache evicts them, or tiering must reread them from the log. They move in bursts, with
+// pauses that leave the disk to other work. Thread rule: one executor. Lifetime: outlives its moves.
 #pragma once
 
 #include <chrono>
