@@ -11,11 +11,9 @@
 #include <utility>
 
 #include "cli/cgroups.h"
-#include "cli/node/with_network.h"
 #include "cli/server_settings.h"
-#include "common/loops/spreader.h"
 #include "common/runtime/asio/asio_network.h"
-#include "common/runtime/asio/asio_runtime.h"
+#include "common/runtime/asio/loop_group.h"
 #include "common/telemetry/log.h"
 #include "common/tls/move.h"
 
@@ -45,32 +43,21 @@ std::size_t default_loops() {
 EventLoops::EventLoops() = default;
 EventLoops::~EventLoops() = default;
 
-Result<Runtime> EventLoops::start(const Runtime& runtime, const ServerSettings& settings) {
+Result<const loops::OtherLoops*> EventLoops::start(const Executor& main, const ServerSettings& settings) {
     const std::size_t count = *settings.event_loops != 0 ? *settings.event_loops : default_loops();
-    if (count == 1) return runtime;
-    loops::SpreaderOptions options{
-        .others = {},
-        .main_connections = *settings.main_loop_connections,
-        .move = [](ByteStream& stream, const Executor& loop) { return tls::move_stream(stream, loop, move_socket); }};
+    loops_.main_connections = *settings.main_loop_connections;
+    loops_.move = [](ByteStream& stream, const Executor& loop) { return tls::move_stream(stream, loop, move_socket); };
+    group_ = std::make_unique<LoopGroup>(main, static_cast<double>(*settings.main_loop_load) / 100);
     try {
-        while (others_.size() + 1 < count) {
-            AsioRuntime& other = *others_.emplace_back(std::make_unique<AsioRuntime>());
-            other.start_thread("mr-loop-" + std::to_string(others_.size()));
-            options.others.push_back(other.executor());
-        }
+        while (loops_.runtimes.size() + 1 < count) loops_.runtimes.push_back(group_->add());
     } catch (const std::exception& error) {  // no more threads or file descriptors
-        others_.clear();
+        loops_.runtimes.clear();
+        group_.reset();
         return Error{ErrorCode::kUnavailable, "cannot start " + std::to_string(count) + " event loops: " +
                                                   error.what() + "; choose fewer with " + settings.event_loops.flag()};
     }
-    spreader_ = std::make_unique<loops::Spreader>(runtime, std::move(options));
-    MR_LOG_INFO("the data port uses several event loops", {"loops", count});
-    return with_network(runtime, spreader_.get());
-}
-
-Task<void> EventLoops::close() {
-    if (spreader_) co_await spreader_->close();
-    others_.clear();
+    if (count > 1) MR_LOG_INFO("the segment store uses several event loops", {"loops", count});
+    return &loops_;
 }
 
 }  // namespace millrace::cli

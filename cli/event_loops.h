@@ -1,20 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The event loops that a server runs beside its main loop, for the connections of its data port.
-// Thread rule: the main loop. Lifetime: outlives the segment store; close() must have completed before destruction.
+// The event loops that a server runs beside its main loop, for its segment store.
+// Thread rule: the main loop. Lifetime: outlives the segment store. The destructor stops the loops.
 #pragma once
 
 #include <memory>
-#include <vector>
 
 #include "common/base/result.h"
-#include "common/runtime/runtime.h"
+#include "common/loops/other_loops.h"
 
 namespace millrace {
-class AsioRuntime;
-}
-namespace millrace::loops {
-class Spreader;
+class LoopGroup;
 }
 
 namespace millrace::cli {
@@ -26,15 +22,12 @@ public:
     EventLoops();
     ~EventLoops();
 
-    // Starts the loops, and returns a runtime whose listeners spread their connections over them. With only one loop,
-    // returns `runtime` unchanged. Call it at most once.
-    Result<Runtime> start(const Runtime& runtime, const ServerSettings& settings);
-    // Waits until the loops have released all connections, and stops the loops.
-    Task<void> close();
+    // Starts the loops, and returns the value for SegmentStoreOptions::loops. Call it at most once.
+    Result<const loops::OtherLoops*> start(const Executor& main, const ServerSettings& settings);
 
 private:
-    std::unique_ptr<loops::Spreader> spreader_;
-    std::vector<std::unique_ptr<AsioRuntime>> others_;
+    std::unique_ptr<LoopGroup> group_;
+    loops::OtherLoops loops_;
 };
 
 }  // namespace millrace::cli

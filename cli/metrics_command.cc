@@ -15,7 +15,7 @@
 #include "cli/security/security_metrics.h"
 #include "common/auth/authenticator.h"
 #include "common/limits/limits_metrics.h"
-#include "common/loops/spreader.h"
+#include "common/loops/placement.h"
 #include "common/telemetry/http_metrics.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/metrics.h"

@@ -156,9 +156,7 @@ Task<Result<Cluster>> NodeServer::join(std::optional<NodeIdentity> identity) {
 }
 
 Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
-    MR_CO_TRY(const Runtime data_runtime, settings_.is_store ? loops_.start(security_.data_runtime(), settings_)
-                                                             : Result<Runtime>{security_.data_runtime()});
-    node_.emplace(data_runtime, sessions_, *rpc_,
+    node_.emplace(security_.data_runtime(), sessions_, *rpc_,
                   ClusterNodeOptions{
                       .id = id,
                       .place = place_,
@@ -177,6 +175,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         bookie.apache_network = &security_.apache_network(settings_.bookkeeper_tls->word == "on");
         segmentstore::ClusterStoreOptions store = store_options(settings_, std::move(joined), id);
         store.store = security_.protect(std::move(store.store));
+        MR_CO_TRY(store.store.loops, loops_.start(runtime_.executor, settings_));
         Result<void> started = co_await node_->start_store(std::move(store), std::move(bookie));
         if (!started) co_return port_error("segment store", settings_.segmentstore_port, started.error());
         started = co_await node_->start_bookie();
@@ -232,7 +231,6 @@ void NodeServer::end() {
 Task<void> NodeServer::stop() {
     health_.stopping();
     if (node_) co_await node_->close();
-    co_await loops_.close();
     co_await sessions_.close();
     co_await agreement_.close();
     if (disk_) co_await disk_->close();

@@ -97,9 +97,16 @@ struct ServerSettings : config::SettingsSet {
     Number event_loops{*this,
                        "event-loops",
                        0,
-                       "Number of threads that serve the connections of the data port; 0 means one less than the "
-                       "cores that the server may use, and at least 1",
+                       "Number of event loops that serve the data port, each with a thread; 0 means one less than the "
+                       "cores that the server "
+                       "may use, and at least 1",
                        {.max = kLoopsMax}};
+    Number main_loop_load{*this,
+                          "main-loop-load-percent",
+                          75,
+                          "While the data port needs less than this share of one core, one thread runs all event "
+                          "loops, which gives the lowest latency; with 0, each loop always uses its own thread",
+                          {.max = 95}};
     Number main_loop_connections{*this,
                                  "main-loop-connections",
                                  8,

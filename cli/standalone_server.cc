@@ -54,8 +54,9 @@ Task<Result<void>> StandaloneServer::start() {
     }
 
     MR_CO_TRY_VOID(co_await claim_storage());
-    MR_CO_TRY(const Runtime data_runtime, loops_.start(security_.data_runtime(), settings_));
-    auto store = co_await segmentstore::SegmentStore::start(data_runtime, security_.protect(settings_.segment_store()));
+    segmentstore::SegmentStoreOptions store_options = security_.protect(settings_.segment_store());
+    MR_CO_TRY(store_options.loops, loops_.start(runtime_.executor, settings_));
+    auto store = co_await segmentstore::SegmentStore::start(security_.data_runtime(), std::move(store_options));
     if (!store) co_return port_error("segment store", settings_.segmentstore_port, std::move(store).error());
     store_ = std::move(store).value();
     MR_CO_TRY_VOID(co_await claim_storage());  // a new storage directory exists only now
@@ -113,7 +114,6 @@ Task<void> StandaloneServer::stop() {
     if (load_reporter_) co_await load_reporter_->close();
     if (controller_) co_await controller_->close(Deadline::after(runtime_.clock, *settings_.stop_grace));
     if (store_) co_await store_->close();
-    co_await loops_.close();
     if (metadata_) co_await metadata_->close();
     if (http_) co_await http_->close();
     co_await security_.close();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Metadata store, segment store and controller in one process, on one shard, with their page of health and metrics.
+// Metadata store, segment store and controller in one process, with their page of health and metrics.
 // Layout of the data directory: LOCK, metadata/, journal/, storage/, secrets/. The segment store may also be alone.
 // Thread rule: the shard's executor. Lifetime: stop() must have completed before destruction.
 #pragma once

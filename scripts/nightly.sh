@@ -3,6 +3,7 @@
 #
 # nightly.sh [PART...]: everything that the tests of scripts/test.sh leave out because it takes long: some hours in all.
 #   sanitizers  all tests in the address-sanitizer build, and those of client and server with the thread sanitizer
+#   loops       the system tests with three event loops, and some of them with the thread sanitizer
 #   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload and 20,000 of the cluster
 #   images      100,000 journal directories as crashes and bad disks leave them
 #   fuzz        each fuzzer for two minutes
@@ -24,7 +25,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers seeds images fuzz arm kills cluster partitions soak large java s3 security console upgrade compose kubernetes machines)
+all=(tests sanitizers loops seeds images fuzz arm kills cluster partitions soak large java s3 security console upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -50,6 +51,15 @@ night_sanitizers() {
     scripts/build.sh tsan millrace_tests millrace_endtoend_test
     ctest --test-dir build/tsan --output-on-failure -j "$(nproc)" -R '^program\.endtoend$'
 }
+night_loops() {
+    scripts/build.sh release millrace_tests
+    scripts/build.sh tsan millrace
+    export MILLRACE_EVENT_LOOPS=3 MILLRACE_MAIN_LOOP_CONNECTIONS=0 MILLRACE_MAIN_LOOP_LOAD_PERCENT=0
+    ctest --test-dir build/release --output-on-failure -j "$(nproc)" -R '^system\.' -E 'embedding'
+    python3 -B "$system/raw_kill_loop.py" 50
+    MILLRACE=$root/build/tsan/bin/millrace TSAN_OPTIONS="halt_on_error=1 suppressions=$root/tests/system/tsan.supp" \
+        /usr/bin/python3 -B "$system/loops_test.py" LoopsTest
+}
 night_seeds() {
     scripts/seeds.sh 2000
     scripts/seeds.sh 20000 cluster
@@ -61,7 +71,6 @@ night_kills() {
     scripts/build.sh release millrace_tests
     python3 -B "$system/kill_loop.py" 30
     python3 -B "$system/raw_kill_loop.py" 200
-    MILLRACE_EVENT_LOOPS=3 MILLRACE_MAIN_LOOP_CONNECTIONS=0 python3 -B "$system/raw_kill_loop.py" 50
     REPAIR_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so python3 -B "$system/repair_test.py"
     TABLE_KILLS=200 python3 -B "$system/table_recovery_test.py" -k kills
     CONTROLLER_KILLS=200 build/release/tests/system/millrace_controller_kills_test

@@ -19,7 +19,6 @@
 #include "common/auth/attempts.h"
 #include "common/auth/auth_service.h"
 #include "common/limits/limits.h"
-#include "common/loops/spreader.h"
 #include "common/rpc/grpc/callers.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/tls/network.h"
@@ -273,7 +272,7 @@ segmentstore::SegmentStoreOptions Security::protect(segmentstore::SegmentStoreOp
     if (auth_) options.tokens = segmentstore::signed_tokens(auth_->tokens(), runtime_.clock);
     if (shows_node_certificate()) {
         options.is_node = [this](const ByteStream& stream) {
-            return std::ranges::count(node_names_, tls::peer_name(loops::inner_stream(stream))) > 0;
+            return std::ranges::count(node_names_, tls::peer_name(stream)) > 0;
         };
     }
     return options;

@@ -62,10 +62,11 @@ Task<cluster::LoadReport> LoadReporter::collect(bool roll_call) {
     std::string names;
     std::vector<std::pair<std::size_t, container::SegmentLoad>> loads;  // with the length of the name
     cluster::LoadReport report;
-    report.containers = store_.take_load(roll_call, [&](std::string_view name, const container::SegmentLoad& load) {
-        names += name;
-        loads.emplace_back(name.size(), load);
-    });
+    report.containers =
+        co_await store_.take_load(roll_call, [&](std::string_view name, const container::SegmentLoad& load) {
+            names += name;
+            loads.emplace_back(name.size(), load);
+        });
     std::string_view rest = names;
     std::size_t handled = 0;
     for (const auto& [length, load] : loads) {

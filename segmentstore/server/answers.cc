@@ -66,6 +66,10 @@ wire::ErrorMessage error_message(wire::RequestId request, const std::string& seg
     return message;
 }
 
+wire::WrongHost wrong_host(const Asked& asked, std::string why) {
+    return {asked.request, asked.segment, "", std::move(why)};
+}
+
 std::string illegal_name(const std::string& segment) {
     return "'" + segment.substr(0, 200) + "' is not a valid segment name: use 1 to " +
            std::to_string(kMaxSegmentNameBytes) + " printable ASCII characters without blanks";

@@ -37,6 +37,7 @@ ByteBuffer error_frame(container::Status status, const Asked& asked, std::int64_
 
 wire::ErrorMessage error_message(wire::RequestId request, const std::string& segment, std::string text,
                                  std::int32_t code);
+wire::WrongHost wrong_host(const Asked& asked, std::string why = {});
 // The error text for an illegal segment name.
 std::string illegal_name(const std::string& segment);
 

@@ -13,7 +13,8 @@
 #include "common/base/bytes.h"
 #include "common/wire/append_assembler.h"
 #include "segmentstore/container/container.h"
-#include "segmentstore/server/reply_queue.h"
+#include "segmentstore/server/requests.h"
+#include "segmentstore/server/session_writer.h"
 
 namespace millrace::segmentstore {
 
@@ -64,11 +65,16 @@ public:
 
     // REQUIRES for all accessors below: !empty().
     const std::shared_ptr<SessionWriter>& writer() const { return writer_; }
-    const container::EventNumbers& events() const { return events_; }
-    wire::RequestId first_request() const { return first_request_; }
-    wire::RequestId last_request() const { return last_request_; }
-    // Valid until the run changes.
-    ByteView data() const { return data_.view(); }
+    // The result borrows the run's data, so it is valid until the run changes.
+    Appends appends() const {
+        Appends all;
+        all.events = events_;
+        all.data.add(Bytes{nullptr, data_.view()});
+        all.is_borrowed = true;
+        all.first_request = first_request_;
+        all.last_request = last_request_;
+        return all;
+    }
 
 private:
     void put(const wire::AppendData& data) {

@@ -73,6 +73,12 @@ void ConnectionAccess::look() {
     look_later();
 }
 
+bool ConnectionAccess::begin_large_merge() {
+    if (std::exchange(sends_large_merge_, true) || ++shared_.store->large_merges <= kLargeMergesMax) return true;
+    end_large_merge();
+    return false;
+}
+
 void ConnectionAccess::end_large_merge() {
     if (std::exchange(sends_large_merge_, false)) --shared_.store->large_merges;
 }
@@ -82,7 +88,7 @@ Result<ConnectionAccess::Granted> ConnectionAccess::check(wire::FrameType type, 
     MR_TRY(const std::shared_ptr<const Principal> principal, authenticate(token));
     const Clock& clock = shared_.runtime.clock;
     const WallTime now = clock.wall_now();
-    if (principal->expires() <= now) return expired();
+    if (principal->expires() <= now) return expired(shared_.metrics);
     const Permission needed = access_of(type).permission;
     if (!principal->may(needed, segment)) {
         const std::string verb = needed == Permission::kRead ? "reading " : "changing ";
@@ -148,9 +154,7 @@ bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
         return false;
     }
     // The token is this frame's last field. Without nodes' certificates, nothing else shows that a controller sends it.
-    if (head.type == kMergeSegmentsBatch && !shared_.is_node &&
-        (sends_large_merge_ || shared_.store->large_merges < kLargeMergesMax)) {
-        if (!std::exchange(sends_large_merge_, true)) ++shared_.store->large_merges;
+    if (head.type == kMergeSegmentsBatch && !shared_.is_node && begin_large_merge()) {
         ends_at_ = std::min(ends_at_, shared_.runtime.clock.now() + kStrangerLife);
         return true;
     }
@@ -159,8 +163,8 @@ bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
 }
 
 // Tokens expire in normal use, so this is not worth a log line.
-Error ConnectionAccess::expired() {
-    shared_.metrics.refused(Refusal::kExpired).add();
+Error ConnectionAccess::expired(ServerMetrics& metrics) {
+    metrics.refused(Refusal::kExpired).add();
     return {ErrorCode::kTimedOut, "the delegation token has expired"};
 }
 
@@ -181,7 +185,7 @@ void ConnectionAccess::expel(const char* why) {
     if (connection_.over() || std::exchange(expelled_, true)) return;
     // Connections of honest clients become dormant too, so the end of one is not worth a log line.
     if (standing_ == Standing::kDormant && bad_tokens_ == 0)
-        (void)expired();
+        (void)expired(shared_.metrics);
     else
         (void)refuse(Refusal::kExpelled, {ErrorCode::kUnauthenticated, std::string{"the connection "} + why});
     owner_.end_after_drain();

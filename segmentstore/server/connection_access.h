@@ -23,7 +23,7 @@ namespace millrace::segmentstore {
 
 struct SessionShared;
 
-// What the ConnectionAccess objects of a store share.
+// What the ConnectionAccess objects of a loop share.
 struct SharedAccess {
     // Closes the connection that has been without a valid token for longest. Returns false if all have one.
     bool evict_one(MonotonicTime now);
@@ -79,7 +79,7 @@ public:
     // Trusts the connection. Call this once a request has passed check() and its scope has room for the connection.
     void welcome(MonotonicTime until);
     // Returns check()'s error for a request whose token has expired since it was checked.
-    Error expired();
+    static Error expired(ServerMetrics& metrics);
     static wire::AuthTokenCheckFailed refusal(wire::RequestId request, const Error& error);
 
     // Call this after handling a run of frames.
@@ -96,6 +96,8 @@ private:
     void distrust(Standing standing, MonotonicTime ends_at);
     void look_later();
     void look();
+    // Returns false if too many strangers are sending one.
+    bool begin_large_merge();
     void end_large_merge();
     bool peer_is_node();
     bool may_receive_large(const transport::FrameView& head);

@@ -86,12 +86,15 @@ Task<void> ConnectionLimits::take_turn(const Permit& permit, limits::Cost cost, 
         if (now >= until || budget.try_take(cost, now)) co_return;
         const auto [ready, limit] = budget.ready_at(cost);
         if (first) shared_.tenants->note_delay(*permit.tenant, limit);
-        if (first && cost.written > 0 && shared_.delayed_bytes > kAllBytesMax) {
+        if (first && cost.written > 0 && shared_.delayed_bytes > kAllBytesMax / shared_.loops) {
             budget.take(cost, now);
             debtor_.emplace(permit, cost);
             co_return;
         }
-        co_await stop_.wait_until(clock, std::min(ready + head_start_of_others(now - since), now + kCheckInterval));
+        // A read is charged in full, and its handler refunds the rest. On another loop that takes a moment.
+        const bool awaits_refund = first && cost.read > 0 && shared_.loops > 1;
+        const MonotonicTime check = now + (awaits_refund ? kRefundTime : kCheckInterval);
+        co_await stop_.wait_until(clock, std::min(ready + head_start_of_others(now - since), check));
     }
 }
 

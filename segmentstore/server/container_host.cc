@@ -171,15 +171,18 @@ void ContainerHost::give_up_or_retry(Place& place, Error error) {
 }
 
 Task<Result<void>> ContainerHost::tried() {
-    while (!std::ranges::all_of(places_, [](const Place& place) { return place.tried; })) co_await changed_.wait();
-    const Error* damage = nullptr;
+    while (std::ranges::any_of(places_, [](const Place& place) { return place.wanted && !place.tried; }))
+        co_await changed_.wait();
     for (const Place& place : places_) {
-        if (!place.error) continue;
-        if (!place.error->is(ErrorCode::kCorrupt)) co_return *place.error;
-        if (damage == nullptr) damage = &*place.error;
+        if (place.error && !place.error->is(ErrorCode::kCorrupt)) co_return *place.error;
     }
-    if (damage != nullptr && std::ranges::all_of(places_, &Place::halted)) co_return *damage;
     co_return ok();
+}
+
+std::optional<Error> ContainerHost::total_damage() const {
+    if (std::ranges::any_of(places_, [](const Place& place) { return place.tried && !place.halted; })) return {};
+    const auto first = std::ranges::find_if(places_, &Place::halted);
+    return first == places_.end() ? std::nullopt : first->error;
 }
 
 std::string ContainerHost::halted() const {

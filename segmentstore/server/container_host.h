@@ -74,10 +74,11 @@ public:
     void serve(ContainerId id, bool here);
     ContainerStatus status(ContainerId id) const;
 
-    // Completes after one attempt to open each container. Returns the error of a container that neither serves nor is
-    // halted, or the first corruption error if no container serves.
+    // Completes after one attempt to open each container that should serve. Returns the error of a container that
+    // neither serves nor is halted.
     Task<Result<void>> tried();
-
+    // Returns the first corruption error if all containers that the host has tried are halted.
+    std::optional<Error> total_damage() const;
     // Describes the containers that are down because of damage or a failure to open. Empty if there are none.
     std::string halted() const;
 

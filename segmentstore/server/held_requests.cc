@@ -26,7 +26,7 @@ void HeldRequests::hold(wire::FrameType type, ContainerId place, std::size_t byt
 Task<void> HeldRequests::serve(ContainerId place) {
     std::deque<Request>& requests = requests_.at(place);
     while (!requests.empty()) {
-        const bool served = co_await wait_for_turn(place, requests.front());
+        const auto served = co_await wait_for_turn(place, requests.front());
         if (stopped_) break;
         Request request = std::move(requests.front());
         requests.pop_front();
@@ -39,8 +39,9 @@ Task<void> HeldRequests::serve(ContainerId place) {
     fewer_.notify_all();
 }
 
-// Rechecks every condition after each wait, so all of them hold when it returns true.
-Task<bool> HeldRequests::wait_for_turn(ContainerId place, const Request& request) {
+// Rechecks every condition after each wait, so all of them hold when it returns a claim.
+Task<std::optional<container::AdmissionCredits::Claim>> HeldRequests::wait_for_turn(ContainerId place,
+                                                                                    const Request& request) {
     Clock& clock = shared_.runtime.clock;
     const Throttle& throttle = shared_.throttle;
     MonotonicTime next_passes = clock.now() + kThrottledRequestEvery;
@@ -48,30 +49,32 @@ Task<bool> HeldRequests::wait_for_turn(ContainerId place, const Request& request
     while (!stopped_) {
         if (shared_.containers.is_opening(place) || shared_.containers.is_paused(place)) {
             const MonotonicTime limit = request.since + kOpeningLimit;
-            if (clock.now() >= limit) co_return false;
+            if (clock.now() >= limit) co_return std::nullopt;
             co_await shared_.containers.changed().wait_until(clock, limit);
             continue;
         }
         const ContainerHandle container = shared_.containers.find(place);
-        if (!container) co_return false;
+        if (!container) co_return std::nullopt;
         if (!replies_.replies_have_room()) {
-            if (!co_await replies_.room_for_replies()) co_return false;
+            if (!co_await replies_.room_for_replies()) co_return std::nullopt;
             continue;
         }
-        if (throttle.may_handle(request.type, *container)) co_return true;
+        std::optional<container::AdmissionCredits::Claim> claim{std::in_place, shared_.credits, request.bytes};
+        if (throttle.may_handle(request.type, *container)) co_return claim;
         // Refuse the request, so that a stuck container does not block the others on this connection.
-        if (are_too_many() && throttle.is_stuck(*container)) co_return false;
+        if (are_too_many() && throttle.is_stuck(*container)) co_return std::nullopt;
         if (!std::exchange(throttled, true)) shared_.metrics.throttled.add();
         if (clock.now() >= next_passes) {
-            if (throttle.may_pass(*container)) co_return true;
+            if (throttle.may_pass(*container)) co_return claim;
             next_passes = clock.now() + kThrottledRequestEvery;
         }
+        claim.reset();
         // Some throttling conditions expire without a notification, so poll as well.
         const MonotonicTime look = std::min(next_passes, clock.now() + kThrottledCheckEvery);
         const MonotonicTime refuses = throttle.refuses_from(*container).value_or(look);
         co_await shared_.credits.changed().wait_until(clock, std::min(look, refuses));
     }
-    co_return false;
+    co_return std::nullopt;
 }
 
 Task<void> HeldRequests::wait_until_fewer() {

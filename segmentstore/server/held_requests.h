@@ -70,14 +70,14 @@ private:
         Answer answer;
     };
 
-    std::size_t bytes_max() const { return shared_.held_bytes > kAllBytesMax ? kLittle : kBytesMax; }
+    std::size_t bytes_max() const { return shared_.held_bytes > kAllBytesMax / shared_.loops ? kLittle : kBytesMax; }
     void forget(const Request& request) {
         bytes_ -= request.bytes;
         shared_.held_bytes -= request.bytes;
     }
     Task<void> serve(ContainerId place);
-    // Waits until the request's turn has come. Returns false if it cannot be served.
-    Task<bool> wait_for_turn(ContainerId place, const Request& request);
+    // Waits until the request's turn has come. Returns nothing if it cannot be served.
+    Task<std::optional<container::AdmissionCredits::Claim>> wait_for_turn(ContainerId place, const Request& request);
 
     SessionShared& shared_;
     ReplyRoom& replies_;

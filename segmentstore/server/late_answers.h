@@ -7,7 +7,7 @@
 
 #include <chrono>
 #include <cstddef>
-#include <deque>
+#include <list>
 
 #include "common/base/unique_function.h"
 #include "common/runtime/gate.h"
@@ -46,7 +46,7 @@ private:
 
     SessionShared& shared_;
     Gate& gate_;
-    std::deque<Late> answers_;  // in order
+    std::list<Late> answers_;  // in order
     bool answering_ = false;
     bool stopped_ = false;
     Signal changed_;

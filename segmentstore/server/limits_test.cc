@@ -69,7 +69,7 @@ protected:
     std::chrono::nanoseconds since(MonotonicTime then) { return world_.now() - then; }
 };
 
-TEST_F(LimitsTest, AGreedyScopeGetsItsRateAndDelaysNobodyElse) {
+TEST_P(LimitsTest, AGreedyScopeGetsItsRateAndDelaysNobodyElse) {
     options_.containers = 1;
     open_limits("greedy write=100KB/s");
     start();
@@ -100,7 +100,7 @@ TEST_F(LimitsTest, AGreedyScopeGetsItsRateAndDelaysNobodyElse) {
     EXPECT_EQ(length(2), static_cast<std::int64_t>(300 * kBlock));
 }
 
-TEST_F(LimitsTest, ALargeEventPassesAndIsPaidForAfterwards) {
+TEST_P(LimitsTest, ALargeEventPassesAndIsPaidForAfterwards) {
     open_limits("* write=10KB/s");
     start();
     const std::string group = "greedy/_RGg/0.#epoch.0";
@@ -126,7 +126,7 @@ TEST_F(LimitsTest, ALargeEventPassesAndIsPaidForAfterwards) {
     for (int i = 0; i < 5; ++i) next<wire::KeepAlive>(peer);
 }
 
-TEST_F(LimitsTest, ReadsAndRequestsGetTheirRates) {
+TEST_P(LimitsTest, ReadsAndRequestsGetTheirRates) {
     open_limits("greedy read=80KB/s\nmodest requests=10/s");
     start_secure();
     create(greedy_);
@@ -150,7 +150,7 @@ TEST_F(LimitsTest, ReadsAndRequestsGetTheirRates) {
     EXPECT_NEAR(std::chrono::duration<double>{since(began)}.count(), 4, 0.5);
 }
 
-TEST_F(LimitsTest, CallsToTheControllerWaitAndThenFail) {
+TEST_P(LimitsTest, CallsToTheControllerWaitAndThenFail) {
     open_limits("greedy requests=10/s");
     int passed = 0;
     std::vector<std::string> refusals;
@@ -170,7 +170,7 @@ TEST_F(LimitsTest, CallsToTheControllerWaitAndThenFail) {
     EXPECT_EQ(refusals[0], "limit exceeded: scope 'greedy' may make 10 requests per second");
 }
 
-TEST_F(LimitsTest, AScopeHasOnlySoManyConnections) {
+TEST_P(LimitsTest, AScopeHasOnlySoManyConnections) {
     open_limits("* connections=1");
     start();
     create(greedy_);
@@ -189,7 +189,7 @@ TEST_F(LimitsTest, AScopeHasOnlySoManyConnections) {
     set_up(shared, 3, greedy_);
 }
 
-TEST_F(LimitsTest, AFullScopeCanReadAndMakeRoomAlsoAfterARestart) {
+TEST_P(LimitsTest, AFullScopeCanReadAndMakeRoomAlsoAfterARestart) {
     const std::string file = "greedy stored=30000";
     const std::string table = "greedy/k_kvtable/1.#epoch.0";
     const std::string transaction = greedy_ + "#transaction." + std::string(32, 'a');
@@ -233,7 +233,7 @@ TEST_F(LimitsTest, AFullScopeCanReadAndMakeRoomAlsoAfterARestart) {
     call<wire::DataAppended>(again, block(test_writer(2), 2, 1, bytes_));
 }
 
-TEST_F(LimitsTest, ALargeEventThatDoesNotFitLeavesNothingBehind) {
+TEST_P(LimitsTest, ALargeEventThatDoesNotFitLeavesNothingBehind) {
     open_limits("greedy stored=5000");
     start();
     create(greedy_);
@@ -246,7 +246,7 @@ TEST_F(LimitsTest, ALargeEventThatDoesNotFitLeavesNothingBehind) {
     call<wire::SegmentCreated>(peer, begin);
 }
 
-TEST_F(LimitsTest, ABadFileLeavesTheLastGoodOneInForce) {
+TEST_P(LimitsTest, ABadFileLeavesTheLastGoodOneInForce) {
     open_limits("greedy connections=0");
     write_limits("greedy connections=many");
     world_.run_for(3s);
@@ -254,7 +254,7 @@ TEST_F(LimitsTest, ABadFileLeavesTheLastGoodOneInForce) {
     EXPECT_EQ(limits_->tenants().of("greedy")->limit(Limit::kConnections), 0u);
 }
 
-TEST_F(LimitsTest, TenThousandScopesHaveTheirOwnLimits) {
+TEST_P(LimitsTest, TenThousandScopesHaveTheirOwnLimits) {
     constexpr std::uint32_t kScopes = 10'000;
     const auto segment = [](std::uint32_t i) { return "s" + std::to_string(i) + "/t/0.#epoch.0"; };
     std::string file;
@@ -274,13 +274,13 @@ TEST_F(LimitsTest, TenThousandScopesHaveTheirOwnLimits) {
     for (std::uint32_t i = 0; i < kScopes; ++i) ASSERT_EQ(length_of(segment(i)), 1 + i % 2) << i;
 }
 
-TEST_F(LimitsTest, NamesThatWereOnlyMentionedAreForgotten) {
+TEST_P(LimitsTest, NamesThatWereOnlyMentionedAreForgotten) {
     open_limits("* requests=100/s");
     for (int i = 0; i < 10'000; ++i) limits_->tenants().of("s" + std::to_string(i));
     EXPECT_LE(limits_->tenants().size(), 1024u);
 }
 
-TEST_F(LimitsTest, TheSumOfAClusterSurvivesMovesAndANewController) {
+TEST_P(LimitsTest, TheSumOfAClusterSurvivesMovesAndANewController) {
     struct Store {
         explicit Store(Clock& clock) : tenants{clock}, stored{clock, tenants} {}
         limits::Tenants tenants;
@@ -318,6 +318,8 @@ TEST_F(LimitsTest, TheSumOfAClusterSurvivesMovesAndANewController) {
     EXPECT_EQ(round(b, {1, 2}, 20), 35u);
     EXPECT_EQ(round(a, {0}, 15), 35u);
 }
+
+INSTANTIATE_TEST_SUITE_P(Loops, LimitsTest, ::testing::Values(1, 3));
 
 }  // namespace
 }  // namespace millrace::segmentstore

@@ -86,7 +86,7 @@ std::vector<ReplyQueue::GivenUp> ReplyQueue::give_up() {
         const bool set_up = item.frame && item.frame->set_up;
         if (const auto& writer = set_up ? item.frame->set_up : item.writer) {
             // A writer whose error still waits here has failed, but does not know that yet.
-            const bool needs_answer = !std::exchange(writer->failed, true) || item.frame;
+            const bool needs_answer = !writer->failed.exchange(true) || item.frame;
             if (needs_answer) requests.push_back({writer, {}, item.request, set_up});
         } else {
             requests.push_back({nullptr, std::move(item.frame->segment), item.request});

@@ -16,32 +16,9 @@
 #include "common/wire/append_assembler.h"
 #include "common/wire/messages.h"
 #include "segmentstore/server/container_directory.h"
-#include "segmentstore/server/permit.h"
+#include "segmentstore/server/session_writer.h"
 
 namespace millrace::segmentstore {
-
-class ReplyQueue;
-
-// One set-up of a writer on a connection.
-struct SessionWriter {
-    std::shared_ptr<const wire::AppendWriter> set_up;
-    wire::RequestId request = 0;  // the id of the set-up request
-    ContainerId place;            // the segment's container, which may run on another store
-    ContainerHandle container;    // empty until the set-up was handled, and once the container has closed
-    ReplyQueue* queue = nullptr;  // that container's reply queue
-    container::WriterHandle handle;
-    Permit permit;
-    std::int64_t acknowledged = kNoEventNumber;  // the last event number reported to the client
-    // After an error, the session drops the writer's appends until the writer is set up again.
-    bool failed = false;
-    bool missing = false;  // the segment did not exist at set-up
-
-    // The merged acknowledgement that collect() has yet to write.
-    bool ready = false;
-    std::int64_t ready_number = 0;
-    std::int64_t ready_length = 0;
-    wire::RequestId ready_request = 0;
-};
 
 class ReplyQueue {
 public:

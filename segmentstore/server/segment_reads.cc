@@ -16,7 +16,7 @@ std::size_t size_of(const container::ReadOutcome& outcome) {
 
 void SegmentReads::read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit) {
     container::ReadCursor cursor = container->open_read(asked.segment, asked.offset);
-    const bool at_once = !cursor.found() || (readable_.empty() && connection_.has_drained(kReadBelowQueued));
+    const bool at_once = !cursor.found() || (readable_.empty() && outlet_.has_drained(kReadBelowQueued));
     container::ReadOutcome outcome;
     std::size_t charged = limit;
     if (at_once) {
@@ -29,7 +29,9 @@ void SegmentReads::read(const ContainerHandle& container, const Asked& asked, st
     Read& read = readable_.emplace_back(*this, container, std::move(cursor), limit, asked.request);
     read.place = std::prev(readable_.end());
     if (permit.expires() || permit.tenant) read.terms = std::make_unique<Terms>(permit, charged);
-    shared_.metrics.waiting_reads.set(static_cast<double>(++shared_.waiting_reads));
+    count_.fetch_add(1, std::memory_order_relaxed);
+    ++shared_.waiting_reads;
+    shared_.metrics.waiting_reads.add(1);
     if (at_once)
         put_by(read, outcome.status);
     else
@@ -83,9 +85,9 @@ void SegmentReads::answer_soon() {
 }
 
 Task<void> SegmentReads::answer_readable() {
-    while (!readable_.empty() && !connection_.over()) {
-        if (!connection_.has_drained(kReadBelowQueued)) {
-            if (!co_await connection_.drained(kReadBelowQueued)) break;
+    while (!readable_.empty() && !outlet_.over()) {
+        if (!outlet_.has_drained(kReadBelowQueued)) {
+            if (!co_await outlet_.drained(kReadBelowQueued)) break;
             continue;
         }
         Read& read = readable_.front();
@@ -102,15 +104,15 @@ Task<void> SegmentReads::answer_readable() {
 // Loads one read at a time, because room_to_prepare() grants room for only one.
 Task<void> SegmentReads::read_back() {
     while (!uncached_.empty()) {
-        const auto drained = co_await connection_.drained(kReadBelowQueued);
-        if (!drained || !co_await connection_.room_to_prepare()) break;
+        const auto drained = co_await outlet_.drained(kReadBelowQueued);
+        if (!drained || !co_await outlet_.room_to_prepare()) break;
         Read& read = uncached_.front();
         container::ReadOutcome outcome;
         {
             const transport::SendReservation reserved{shared_.connections, read.limit};
             outcome = co_await read.container->read_back(read.cursor, read.limit);
         }
-        if (connection_.over()) break;
+        if (outlet_.over()) break;
         read.container->read_on(read.cursor, read.limit, outcome);
         if (answer(read, outcome)) {
             forget_first(uncached_);
@@ -124,7 +126,9 @@ Task<void> SegmentReads::read_back() {
 
 void SegmentReads::forget_first(std::list<Read>& reads) {
     reads.pop_front();
-    shared_.metrics.waiting_reads.set(static_cast<double>(--shared_.waiting_reads));
+    count_.fetch_sub(1, std::memory_order_relaxed);
+    --shared_.waiting_reads;
+    shared_.metrics.waiting_reads.add(-1);
 }
 
 Task<bool> SegmentReads::wait_for_room() {
@@ -133,9 +137,9 @@ Task<bool> SegmentReads::wait_for_room() {
     while (!have_room() && !stopped_) {
         if (clock.now() >= limit) {
             // The session is not reading from the connection, so it would not notice a dead peer.
-            connection_.shut({ErrorCode::kTimedOut, std::to_string(waiting_.size()) + " reads of " +
-                                                        connection_.peer() +
-                                                        " wait, and too many on all connections for another"});
+            const Error reason{ErrorCode::kTimedOut, std::to_string(waiting_.size()) + " reads of " + outlet_.peer() +
+                                                         " wait, and too many on all connections for another"};
+            outlet_.tell([reason](SessionCalls& session) { session.shut(reason); });
             co_return false;
         }
         co_await stop_.wait_until(clock, clock.now() + kRoomCheckEvery);

@@ -6,6 +6,7 @@
 // Thread rule: the shard's executor. Lifetime: close the gate and call clear() before destruction.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <list>
@@ -14,8 +15,8 @@
 
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
-#include "common/transport/connection.h"
 #include "segmentstore/server/answers.h"
+#include "segmentstore/server/outlet.h"
 #include "segmentstore/server/permit.h"
 #include "segmentstore/server/session_shared.h"
 
@@ -40,12 +41,12 @@ public:
     // A connection closes after waiting this long for room under the store-wide limit.
     static constexpr std::chrono::seconds kRoomLimit{60};
     static constexpr std::chrono::seconds kRoomCheckEvery{1};
-    // The session reads data for a reply only while at most this many bytes wait to be sent.
+    // The handler reads data for a reply only while at most this many bytes wait to be sent.
     static constexpr std::size_t kReadBelowQueued = 256 * 1024;
 
     // The object's coroutines run in `gate`.
-    SegmentReads(SessionShared& shared, transport::Connection& connection, ReadAnswers& answers, Gate& gate)
-        : shared_{shared}, connection_{connection}, answers_{answers}, gate_{gate} {}
+    SegmentReads(SessionShared& shared, Outlet& outlet, ReadAnswers& answers, Gate& gate)
+        : shared_{shared}, outlet_{outlet}, answers_{answers}, gate_{gate} {}
 
     // Answers at once if it can. REQUIRES: the permit's tenant, if any, was charged for `limit` bytes.
     void read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit);
@@ -53,7 +54,8 @@ public:
     // Gives an empty answer to each waiting read whose token has expired.
     void answer_expired(MonotonicTime now);
 
-    bool empty() const { return waiting_.empty() && readable_.empty() && uncached_.empty(); }
+    // Any thread.
+    bool empty() const { return count_.load(std::memory_order_relaxed) == 0; }
     bool have_room() const {
         return waiting_.size() < kWaitingAlways || shared_.waiting_reads < shared_.waiting_reads_max;
     }
@@ -101,12 +103,13 @@ private:
     void forget_first(std::list<Read>& reads);
 
     SessionShared& shared_;
-    transport::Connection& connection_;
+    Outlet& outlet_;
     ReadAnswers& answers_;
     Gate& gate_;
-    std::list<Read> waiting_;   // reads that wait at the end of a segment
-    std::list<Read> readable_;  // ready to be answered; oldest first
-    std::list<Read> uncached_;  // cache misses; oldest first
+    std::list<Read> waiting_;            // reads that wait at the end of a segment
+    std::list<Read> readable_;           // ready to be answered; oldest first
+    std::list<Read> uncached_;           // cache misses; oldest first
+    std::atomic<std::size_t> count_{0};  // of the reads in all three lists
     bool answering_ = false;
     bool reading_back_ = false;
     bool stopped_ = false;

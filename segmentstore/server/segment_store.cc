@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Implements the store's startup, shutdown and accept loop.
+// Implements the store's startup and shutdown, and connects its parts.
 #include "segmentstore/server/segment_store.h"
 
 #include <algorithm>
 #include <utility>
 
+#include "common/loops/other_loops.h"
+#include "common/runtime/crossing.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/server/segment_store_impl.h"
 #include "segmentstore/server/store_format.h"
-#include "segmentstore/server/stored_meter.h"
 
 namespace millrace::segmentstore {
 
@@ -23,6 +24,16 @@ std::uint64_t window_bytes(const SegmentStoreOptions& options) {
     // Every container may be filling one window while it writes another.
     const std::uint64_t share = options.journal.total_bytes_max / options.containers / 6;
     return std::max(kLeast, std::min(options.tiering_window_bytes, share));
+}
+
+std::size_t count_loops(const SegmentStoreOptions& options) {
+    return 1 + (options.loops != nullptr ? options.loops->runtimes.size() : 0);
+}
+
+// The code that moves containers between the nodes of a cluster works on them directly, so there they stay on the main
+// loop.
+std::size_t count_container_loops(const SegmentStoreOptions& options, bool with_journal) {
+    return with_journal ? std::clamp<std::size_t>(options.containers, 1, count_loops(options)) : 1;
 }
 
 // `opened` is the result of the store's open().
@@ -61,60 +72,44 @@ Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime,
 SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, bool with_journal)
     : runtime_{runtime},
       options_{std::move(options)},
-      connections_{.received = std::make_shared<MemoryBudget>(options_.received_bytes_max),
-                   .pool = BufferPool{},
-                   .counters = {},
-                   .queued_bytes_max = options_.unsent_bytes_max,
-                   .reserved_bytes = 0,
-                   .queued_less = {}},
-      bad_peers_{runtime_.clock},
+      commons_{options_, with_journal, count_loops(options_), count_container_loops(options_, with_journal)},
       refused_{runtime_.clock},
-      with_journal_{with_journal},
-      credits_{options_.admitted_bytes_max},
-      cache_{options_.cache_bytes},
-      containers_{options_.containers},
-      throttle_{runtime_.clock, containers_, credits_, with_journal},
-      shared_{runtime_,
-              containers_,
-              credits_,
-              throttle_,
-              metrics_,
-              [this](const std::string& peer, const Error& reason) {
-                  metrics_.protocol_errors.add();
-                  metrics_.errors.count(reason.code());
-                  if (const auto dropped = bad_peers_.line()) {
-                      MR_LOG_WARN("connection closed because of its peer", {"peer", peer},
-                                  {"reason", reason.to_string()}, {"lines_dropped", *dropped});
-                  }
-              },
-              [this](const Error& reason) {
-                  metrics_.errors.count(reason.code());
-                  MR_LOG_ERROR("committed bytes cannot be read", {"error", reason.to_string()});
-              },
-              0,
-              &connections_,
-              options_.send_queue_bytes,
-              options_.first_frame_limit,
-              options_.incomplete_limit,
-              options_.stall_limit,
-              options_.tokens.get(),
-              options_.is_node,
-              options_.limits != nullptr ? &options_.limits->tenants() : nullptr} {}
+      placement_{commons_.loops, options_.loops != nullptr ? options_.loops->main_connections : 0},
+      cache_shares_{options_.cache_bytes, commons_.container_loops} {
+    shards_.emplace_back(runtime_, commons_, 0);
+    for (std::size_t loop = 1; loop < commons_.loops; ++loop)
+        shards_.emplace_back(options_.loops->runtimes[loop - 1], commons_, loop);
+    for (Shard& shard : shards_) shard.connect(shards_);
+}
 
-SegmentStoreImpl::~SegmentStoreImpl() { MR_CHECK(sessions_.empty()); }
+void SegmentStoreImpl::tell(std::size_t loop, UniqueFunction<void(Shard&)> work) {
+    Shard& shard = shards_[loop];
+    if (loop == 0) return work(shard);
+    if (!closing_) post(shard.runtime().executor, [&shard, work = std::move(work)]() mutable { work(shard); });
+}
+
+Task<void> SegmentStoreImpl::visit(std::size_t loops, std::function<Task<void>(Shard&)> work) {
+    co_await work(shards_.front());
+    for (std::size_t loop = 1; loop < loops; ++loop) {
+        (void)co_await on(shards_[loop].runtime().executor, [&]() -> Task<bool> {
+            co_await work(shards_[loop]);
+            co_return true;
+        });
+    }
+}
 
 Task<Result<void>> SegmentStoreImpl::open() {
     const MonotonicTime began = runtime_.clock.now();
     MR_CO_TRY_VOID(co_await open_journal());
-    make_host();
-    for (std::uint32_t number = 0; number < options_.containers; ++number) host_->serve(ContainerId{number}, true);
-    host_->start();
-    MR_CO_TRY_VOID(co_await host_->tried());
+    make_hosts();
+    MR_CO_TRY_VOID(co_await open_containers());
     // Files of an earlier process may exceed the limit already.
     journal_->ask_for_truncation();
+    // Measure before the first append, so that a restart gives a full scope no room.
+    if (options_.limits != nullptr) (void)co_await measure_scopes();
     MR_CO_TRY_VOID(co_await listen());
     std::uint64_t segments = 0;
-    containers_.for_each([&segments](const container::Container& one) { segments += one.counts().segments; });
+    for (const Shard::Report& report : reports()) segments += report.segments;
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(runtime_.clock.now() - began);
     MR_LOG_INFO("segment store serves", {"address", listener_->local().to_string()},
                 {"containers", options_.containers}, {"segments", segments}, {"start_ms", took.count()});
@@ -125,18 +120,23 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
                                           std::unique_ptr<storage::ObjectStorage> storage) {
     logs_ = std::move(logs);
     storage_ = std::move(storage);
-    make_host();
-    shared_.deleted.emplace();
-    shared_.is_elsewhere = [this](ContainerId id) {
+    make_hosts();
+    Shard& main = shards_.front();
+    if (options_.logs_lack_room) {
+        constexpr std::uint64_t kPlenty = 1ull << 60;
+        main.credits().limit_log([this] { return options_.logs_lack_room() ? 0 : kPlenty; }, 0, [] { return kPlenty; });
+    }
+    main.shared().deleted.emplace();
+    main.shared().is_elsewhere = [this](ContainerId id) {
         // A new Rust writer panics on WrongHost, so the store sends it only when it knows that the container is
         // elsewhere.
         if (!options_.knows_its_containers()) return false;
-        const ContainerHandle& here = containers_.find(id);
-        return here ? here->stopped() : !containers_.is_opening(id) && !host_->status(id).halted;
+        const ContainerHandle& here = directory().find(id);
+        return here ? here->stopped() : !directory().is_opening(id) && !status(id).halted;
     };
     // Listen before the containers open, so that a client that keeps using this address gets an answer.
     MR_CO_TRY_VOID(co_await listen());
-    host_->start();
+    main.host()->start();
     MR_LOG_INFO("segment store listens", {"address", listener_->local().to_string()},
                 {"containers", options_.containers});
     co_return ok();
@@ -154,7 +154,10 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
     options.directory = options_.data_directory + "/journal";
     options.reserve_bytes = kJournalReserveBytes;
     options.on_over_limit = [this](ContainerId log) { shorten_log(log); };
-    options.on_space_freed = [this] { credits_.changed().notify_all(); };
+    options.on_space_freed = [this] { on_journal_space(); };
+    options.on_written = [this] {
+        if (far_logs_) journal_room_.refresh(*journal_);
+    };
     const std::size_t in_flight = container::LogWriter::kMaxInFlight * container::kMaxEntryBytes;
     options.queue_bytes_max = std::max(options.queue_bytes_max, (options_.containers + 1) * in_flight);
     MR_CO_TRY(std::unique_ptr<log::Journal> journal, co_await log::Journal::open(runtime_, std::move(options)));
@@ -167,64 +170,112 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
         opened.format.journal = journal_->store();
         MR_CO_TRY_VOID(co_await write_store_format(runtime_, options_.data_directory, opened.format));
     }
-
-    if (options_.journal.total_bytes_max != 0) {
-        credits_.limit_log([this] { return journal_->room(); }, options_.journal.total_bytes_max / 4);
-    }
-    credits_.limit_log([this] { return journal_->room_in_hand(); }, journal_->waste_in_hand(),
-                       [this] { return journal_->reserve_in_hand(); });
-    // If journal and storage share a disk, a backlog slows tiering further: it must reread evicted bytes from the
-    // journal.
-    if (options_.storage_directory.empty()) {
-        credits_.throttle_while([this] { return cache_.backlogged(runtime_.clock.now(), credits_.taken()); });
-    }
     co_return ok();
 }
 
-void SegmentStoreImpl::make_host() {
+void SegmentStoreImpl::on_journal_space() {
+    if (journal_ == nullptr) return;  // the journal is still opening
+    journal_room_.refresh(*journal_);
+    for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
+        tell(loop, [](Shard& shard) { shard.credits().changed().notify_all(); });
+}
+
+void SegmentStoreImpl::on_journal_failed(Error error) {
+    if (failure_ || closing_) return;
+    // Clients know how to handle the end of a connection.
+    disconnect_clients();
+    failure_ = error;
+    commons_.metrics.errors.count(error.code());
+    MR_LOG_ERROR("segment store failed: the process must stop and recover", {"error", error.to_string()});
+    failed_.set(std::move(error));
+}
+
+// The other loops have no work for their shards yet, except to wake waiters. So the main loop may set them up.
+void SegmentStoreImpl::make_hosts() {
     ContainerHost::Options options;
-    options.tiering.window_bytes = with_journal_ ? window_bytes(options_) : options_.tiering_window_bytes;
+    options.tiering.window_bytes = journal_ != nullptr ? window_bytes(options_) : options_.tiering_window_bytes;
     options.tiering.max_age = options_.tiering_age_max;
-    options.logs_share_a_journal = with_journal_;
-    if (with_journal_) {
+    options.logs_share_a_journal = journal_ != nullptr;
+    if (journal_ != nullptr) {
         options.log_refusing = [this] { return journal_->stats().full; };
         options.journal_has_failed = [this] { return journal_->stats().failed; };
-    }
-    if (options_.table_engine) {
-        options.tables = &tables_.emplace(tables::Shared{
-            .runtime = runtime_,
-            .engine = *options_.table_engine,
-            .credits = credits_,
-            .directory = options_.data_directory + "/tables",
-            // With this interval, most changes are truncated before their window moves to long-term storage.
-            .checkpoint_bytes = options.tiering.window_bytes / 2,
-            .checkpoint_age = options_.tiering_age_max,
-            .hot_bytes_limit = options_.table_hot_bytes,
-            .hot_bytes_share = options_.table_hot_bytes / options_.containers / 4,
-        });
-    }
-    if (options_.logs_lack_room) {
-        constexpr std::uint64_t kPlenty = 1ull << 60;
-        credits_.limit_log([this] { return options_.logs_lack_room() ? 0 : kPlenty; }, 0, [] { return kPlenty; });
+        for (std::size_t loop = 0; loop < commons_.container_loops; ++loop) limit_by_journal(shards_[loop]);
     }
     ContainerHost::Events events;
     events.journal_failed = [this](Error error) { on_journal_failed(std::move(error)); };
     events.changed = options_.container_changed;
-    events.closed = [this](const container::Container& closed) {
-        for (const auto& session : sessions_) session->forget(closed);
+    shards_.front().make_host(*logs_, *storage_, options, events);
+    if (commons_.container_loops == 1) return;
+
+    journal_room_.refresh(*journal_);
+    far_logs_.emplace(runtime_.executor, *logs_, std::exchange(options.log_refusing, nullptr));
+    far_storage_.emplace(runtime_.executor, *storage_);
+    options.journal_has_failed = [this] { return journal_room_.has_failed.load(); };
+    events.journal_failed = [this](Error error) {
+        post(runtime_.executor, [this, error = std::move(error)] { on_journal_failed(error); });
     };
-    host_ = std::make_unique<ContainerHost>(
-        ContainerHost::Parts{runtime_, *logs_, *storage_, credits_, cache_, containers_, metrics_}, std::move(options),
-        std::move(events));
+    events.changed = nullptr;
+    for (std::size_t loop = 1; loop < commons_.container_loops; ++loop)
+        shards_[loop].make_host(*far_logs_, *far_storage_, options, events);
+    share_cache();
+}
+
+void SegmentStoreImpl::limit_by_journal(Shard& shard) {
+    const auto room = [&](std::uint64_t (log::Journal::*ask)() const,
+                          const std::atomic<std::uint64_t>& copy) -> std::function<std::uint64_t()> {
+        if (&shard == &shards_.front()) return [journal = journal_, ask] { return (journal->*ask)(); };
+        return [&copy] { return copy.load(std::memory_order_relaxed); };
+    };
+    container::AdmissionCredits& credits = shard.credits();
+    if (options_.journal.total_bytes_max != 0)
+        credits.limit_log(room(&log::Journal::room, journal_room_.to_limit), options_.journal.total_bytes_max / 4);
+    credits.limit_log(room(&log::Journal::room_in_hand, journal_room_.in_hand), journal_->waste_in_hand(),
+                      room(&log::Journal::reserve_in_hand, journal_room_.reserve));
+    // If journal and storage share a disk, a backlog slows tiering further: it must reread evicted bytes from the
+    // journal.
+    if (options_.storage_directory.empty()) {
+        credits.throttle_while(
+            [&shard] { return shard.cache().backlogged(shard.runtime().clock.now(), shard.credits().taken()); });
+    }
+}
+
+void SegmentStoreImpl::share_cache() {
+    const auto on_filled = [this](std::size_t filled) {
+        if (!cache_shares_.filled(filled)) return;
+        for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
+            tell(loop, [bytes = cache_shares_.budget_of(loop)](Shard& shard) { shard.set_cache_budget(bytes); });
+    };
+    for (std::size_t loop = 0; loop < commons_.container_loops; ++loop) {
+        // The main loop posts too, because its cache is in the middle of a change.
+        shards_[loop].cache().on_filled(cache_shares_.step_bytes(), [this, on_filled, loop] {
+            post(runtime_.executor, [on_filled, loop] { on_filled(loop); });
+        });
+    }
+}
+
+Task<Result<void>> SegmentStoreImpl::open_containers() {
+    for (std::uint32_t number = 0; number < options_.containers; ++number) serve(ContainerId{number}, true);
+    for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
+        tell(loop, [](Shard& shard) { shard.host()->start(); });
+    Result<void> opened = ok();
+    std::vector<Error> damage;  // of each loop on which no container serves
+    co_await visit(commons_.container_loops, [&](Shard& shard) -> Task<void> {
+        Result<void> tried = co_await shard.host()->tried();
+        if (opened) opened = std::move(tried);
+        if (std::optional<Error> error = shard.host()->total_damage()) damage.push_back(std::move(*error));
+    });
+    if (opened && damage.size() == commons_.container_loops) co_return damage.front();
+    co_return opened;
 }
 
 Task<Result<void>> SegmentStoreImpl::listen() {
     MR_CO_TRY(listener_, co_await runtime_.network.listen(options_.listen));
-    // The first round runs before the first append, so a restart gives a full scope no room.
+    co_await collect_reports();
     if (options_.limits != nullptr) background_.spawn(runtime_.executor, [this] { return watch_stored_bytes(); });
     listener_gate_.spawn(runtime_.executor, [this] { return accept_loop(); });
     background_.spawn(runtime_.executor, [this] { return watch_space(); });
-    housekeeping();
+    background_.spawn(runtime_.executor, [this] { return watch_shards(); });
+    keep_house();
     co_return ok();
 }
 
@@ -235,156 +286,69 @@ Task<void> SegmentStoreImpl::close() {
     // The log still holds whatever an interrupted upload was moving.
     if (auto* whole = dynamic_cast<storage::LongTermStorage*>(storage_.get()))
         whole->give_up_after(std::chrono::seconds{2});
-    if (housekeeping_timer_) runtime_.clock.cancel(*housekeeping_timer_);
-    housekeeping_timer_.reset();
     if (listener_) listener_->close();
     co_await listener_gate_.close();
     closed_.notify_all();
     co_await background_.close();
-    // Stop accepting requests. Admitted ones still commit and get their replies.
-    for (const auto& session : sessions_) session->stop_intake();
-    if (host_)
-        co_await host_->close();
-    else if (logs_)
-        co_await logs_->close();
-    disconnect_clients();
-    co_await session_gate_.close();
+    co_await visit(commons_.loops, [](Shard& shard) -> Task<void> { co_return shard.stop_intake(); });
+    // The main shard closes the logs, so its containers come last.
+    Shard& main = shards_.front();
+    co_await visit(commons_.container_loops, [&main](Shard& shard) -> Task<void> {
+        if (&shard != &main) co_await shard.close_containers();
+    });
+    co_await main.close_containers();
+    if (main.host() == nullptr && logs_) co_await logs_->close();
+    co_await visit(commons_.loops, [](Shard& shard) -> Task<void> { co_return shard.disconnect_clients(); });
+    co_await visit(commons_.loops, [](Shard& shard) { return shard.close_sessions(); });
+    // After one more round, no loop has any work left that refers to this store.
+    co_await visit(commons_.loops, [](Shard&) { return yield(); });
 }
 
-void SegmentStoreImpl::serve(ContainerId container, bool here) { host_->serve(container, here); }
+void SegmentStoreImpl::serve(ContainerId container, bool here) {
+    tell(loop_of(container), [container, here](Shard& shard) { shard.host()->serve(container, here); });
+}
 
 void SegmentStoreImpl::shorten_log(ContainerId container) {
-    if (const ContainerHandle& serving = containers_.find(container)) serving->tier_now();
+    tell(loop_of(container), [container](Shard& shard) {
+        if (const ContainerHandle& serving = shard.containers().find(container)) serving->tier_now();
+    });
 }
 
-ContainerStatus SegmentStoreImpl::status(ContainerId container) const { return host_->status(container); }
+ContainerStatus SegmentStoreImpl::status(ContainerId container) const {
+    MR_CHECK(commons_.container_loops == 1);
+    return shards_.front().host()->status(container);
+}
+
+ContainerDirectory& SegmentStoreImpl::directory() {
+    MR_CHECK(commons_.container_loops == 1);
+    return shards_.front().containers();
+}
 
 void SegmentStoreImpl::redirect(ContainerId container) {
-    host_->serve(container, false);
-    containers_.set_moved(container);
-    for (const auto& session : sessions_) session->redirect_writers(container);
+    serve(container, false);
+    directory().set_moved(container);
+    for (Handler* const handler : shards_.front().shared().handlers) handler->redirect_writers(container);
 }
 
 void SegmentStoreImpl::disconnect_clients() {
-    for (const auto& session : sessions_) session->end_after_drain();
+    for (std::size_t loop = 0; loop < commons_.loops; ++loop)
+        tell(loop, [](Shard& shard) { shard.disconnect_clients(); });
 }
 
-std::vector<ContainerId> SegmentStoreImpl::take_load(bool roll_call, const container::LoadVisitor& visit) {
+Task<std::vector<ContainerId>> SegmentStoreImpl::take_load(bool roll_call, container::LoadVisitor visit_segment) {
     std::vector<ContainerId> measured;
-    containers_.for_each([&](container::Container& one) {
-        if (one.take_load(roll_call, visit)) measured.push_back(one.id());
+    const auto pass = background_.enter();
+    if (!pass) co_return measured;
+    co_await visit(commons_.container_loops, [&](Shard& shard) -> Task<void> {
+        shard.containers().for_each([&](container::Container& one) {
+            if (one.take_load(roll_call, visit_segment)) measured.push_back(one.id());
+        });
+        co_return;
     });
-    return measured;
+    std::ranges::sort(measured);
+    co_return measured;
 }
-
-SegmentStore::Health SegmentStoreImpl::health() const {
-    if (failure_) return Health::kFailed;
-    bool full = false;
-    containers_.for_each([&full](const container::Container& one) { full = full || one.full(); });
-    if (full) return Health::kFull;
-    if (!with_journal_) return logs_->trouble().empty() ? Health::kServing : Health::kShort;
-    const bool waiting = credits_.log_short() && !journal_->lack_of_space().empty() && short_since_ &&
-                         runtime_.clock.now() - *short_since_ >= kShortAfter;
-    return waiting ? Health::kShort : Health::kServing;
-}
-
-std::string SegmentStoreImpl::storage_trouble() const {
-    std::string trouble;
-    containers_.for_each([&trouble](const container::Container& one) {
-        if (trouble.empty()) trouble = one.tiering_trouble();
-    });
-    return trouble.empty() ? storage_->lack_of_space() : trouble;
-}
-
-// Polls for free space, because the operating system sends no notification when other programs change it.
-Task<void> SegmentStoreImpl::watch_space() {
-    while (!closing_) {
-        co_await storage_->check_free_space();
-        const bool is_short =
-            !storage_->lack_of_space().empty() || (with_journal_ && !journal_->lack_of_space().empty());
-        containers_.for_each([is_short](container::Container& one) { one.space_is_short(is_short); });
-        if (options_.logs_lack_room) credits_.changed().notify_all();
-        if (!closing_) co_await closed_.wait_until(runtime_.clock, runtime_.clock.now() + kCheckSpaceEvery);
-    }
-}
-
-Task<void> SegmentStoreImpl::watch_stored_bytes() {
-    while (!closing_) {
-        const auto pause = co_await measure_stored_bytes(runtime_.clock, containers_, *options_.limits);
-        if (!closing_) co_await closed_.wait_until(runtime_.clock, runtime_.clock.now() + pause);
-    }
-}
-
-std::string SegmentStoreImpl::journal_trouble() const { return logs_->trouble(); }
-
-std::string SegmentStoreImpl::halted() const { return host_->halted(); }
 
 Task<Error> SegmentStoreImpl::failed() { return failed_.wait(); }
-
-void SegmentStoreImpl::on_journal_failed(Error error) {
-    if (failure_ || closing_) return;
-    // Clients know how to handle the end of a connection.
-    disconnect_clients();
-    failure_ = error;
-    metrics_.errors.count(error.code());
-    MR_LOG_ERROR("segment store failed: the process must stop and recover", {"error", error.to_string()});
-    failed_.set(std::move(error));
-}
-
-Task<void> SegmentStoreImpl::accept_loop() {
-    for (;;) {
-        auto stream = co_await listener_->accept();
-        if (closing_) co_return;
-        if (!stream) {
-            if (stream.error().is(ErrorCode::kClosed)) co_return;
-            if (const auto dropped = refused_.line()) {
-                MR_LOG_WARN("cannot accept", {"reason", stream.error().to_string()}, {"lines_dropped", *dropped});
-            }
-            co_await sleep_for(runtime_.clock, kAcceptRetry);  // after errors such as too many open files
-            continue;
-        }
-        if (!make_room_for_connection()) {
-            metrics_.connections_refused.add();
-            if (const auto dropped = refused_.line()) {
-                MR_LOG_WARN("connection refused: too many", {"peer", stream.value()->peer()},
-                            {"connections", sessions_.size()}, {"lines_dropped", *dropped});
-            }
-            continue;  // closes the connection
-        }
-        start_session(std::move(stream).value());
-    }
-}
-
-bool SegmentStoreImpl::make_room_for_connection() {
-    if (sessions_.size() < options_.connections_max) return true;
-    if (!shared_.access.evict_one(runtime_.clock.now())) return false;
-    metrics_.refused(Refusal::kEvicted).add();
-    return true;
-}
-
-void SegmentStoreImpl::start_session(std::unique_ptr<ByteStream> stream) {
-    sessions_.push_back(std::make_unique<Session>(shared_, std::move(stream)));
-    metrics_.connections_accepted.add();
-    metrics_.connections.set(static_cast<double>(sessions_.size()));
-    session_gate_.spawn(runtime_.executor, [this, place = std::prev(sessions_.end())]() -> Task<void> {
-        co_await (*place)->run();
-        sessions_.erase(place);
-        metrics_.connections.set(static_cast<double>(sessions_.size()));
-    });
-}
-
-void SegmentStoreImpl::housekeeping() {
-    if (!credits_.log_short())
-        short_since_.reset();
-    else if (!short_since_)
-        short_since_ = runtime_.clock.now();
-    metrics_.log_full.set(short_since_ ? 1 : 0);
-    metrics_.count(connections_);
-    metrics_.cache_bytes.set(static_cast<double>(cache_.bytes()));
-    metrics_.admitted_bytes.set(static_cast<double>(credits_.taken()));
-    metrics_.admitted_bytes_max.set(static_cast<double>(options_.admitted_bytes_max));
-    housekeeping_timer_ = runtime_.clock.schedule(runtime_.clock.now() + kHousekeepingEvery, runtime_.executor,
-                                                  [this] { housekeeping(); });
-}
 
 }  // namespace millrace::segmentstore

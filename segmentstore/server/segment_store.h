@@ -2,6 +2,7 @@
 //
 // A segment store combines logs, containers and the data port. The logs live in the store's own journal, unless the
 // caller supplies them.
+// Thread rule: the executor of the runtime that start() gets, which is the main loop.
 #pragma once
 
 #include <chrono>
@@ -30,6 +31,10 @@ class Engine;
 namespace millrace::limits {
 class Limits;
 }  // namespace millrace::limits
+
+namespace millrace::loops {
+struct OtherLoops;
+}  // namespace millrace::loops
 
 namespace millrace::segmentstore {
 
@@ -91,7 +96,7 @@ struct SegmentStoreOptions {
     // up to 256 KiB, so a peer must read 5 KB/s.
     std::chrono::nanoseconds stall_limit = kStallLimit.initial;
 
-    // Called when a container has opened or closed. It must not call the store.
+    // Called when a container on the main loop has opened or closed. It must not call the store.
     std::function<void()> container_changed = nullptr;
     // Returns false until a cluster node knows its containers. Until then the store redirects no writers.
     std::function<bool()> knows_its_containers = [] { return true; };
@@ -107,10 +112,14 @@ struct SegmentStoreOptions {
     // Checks the delegation token of every request; see signed_tokens.h. If null, the store serves everybody.
     std::shared_ptr<const TokenVerifier> tokens = nullptr;
     // Whether the peer has shown a node's certificate. If this is set, only such a peer may use a node's token. The
-    // store calls it after the first frame has arrived, so a TLS handshake has ended by then.
+    // store calls it after the first frame has arrived, so a TLS handshake has ended by then. Any thread.
     std::function<bool(const ByteStream&)> is_node = nullptr;
     // The limits of scopes; they must outlive the store. If null, scopes have no limits.
     limits::Limits* limits = nullptr;
+
+    // The loops beside the main one; they must outlive the store. The store spreads its connections over all loops.
+    // With its own journal, it spreads the containers too. If null, the main loop does everything.
+    const loops::OtherLoops* loops = nullptr;
 };
 
 class SegmentStore {
@@ -137,6 +146,7 @@ public:
     // Moves the container's data to long-term storage soon, so that its log can be truncated.
     virtual void shorten_log(ContainerId container) = 0;
     // A container closes, and is no longer wanted, when another process takes its log over.
+    // REQUIRES for this and the next two methods: the main loop runs all containers, as it does with the caller's logs.
     virtual ContainerStatus status(ContainerId container) const = 0;
     // The containers that serve here.
     virtual ContainerDirectory& directory() = 0;
@@ -146,8 +156,10 @@ public:
     virtual void disconnect_clients() = 0;
     // Visits the segments that have changed since the last call; with `roll_call`, also the idle ones that can scale.
     // Returns the containers that have served here for all of that time.
-    virtual std::vector<ContainerId> take_load(bool roll_call, const container::LoadVisitor& visit) = 0;
+    // `visit` runs on the loop of each container, but never twice at once.
+    virtual Task<std::vector<ContainerId>> take_load(bool roll_call, container::LoadVisitor visit) = 0;
 
+    // For containers on other loops than the main one, the methods below lag by up to a second.
     // kShort: appends wait, because the journal has had no room for some seconds or too few servers of the logs answer;
     // journal_trouble() says why. kFull: the store refuses appends.
     enum class Health : std::uint8_t { kServing, kShort, kFull, kFailed };

@@ -1,32 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Implements SegmentStore: owns the logs, the containers, one listener and the sessions.
-// Thread rule: the shard's executor.
+// Implements SegmentStore: owns the logs, the long-term storage, the listener, and one Shard for each event loop.
+// Thread rule: the main loop.
 #pragma once
 
-#include <list>
+#include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
+#include "common/loops/placement.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
-#include "segmentstore/container/container.h"
 #include "segmentstore/log/journal/journal.h"
-#include "segmentstore/server/container_host.h"
+#include "segmentstore/server/cache_shares.h"
+#include "segmentstore/server/far_logs.h"
+#include "segmentstore/server/far_storage.h"
+#include "segmentstore/server/journal_room.h"
 #include "segmentstore/server/rate_limit.h"
 #include "segmentstore/server/segment_store.h"
-#include "segmentstore/server/server_metrics.h"
-#include "segmentstore/server/session.h"
-#include "segmentstore/server/throttle.h"
-#include "segmentstore/tables/shared.h"
+#include "segmentstore/server/shard.h"
 
 namespace millrace::segmentstore {
 
 class SegmentStoreImpl final : public SegmentStore {
 public:
     static constexpr std::chrono::seconds kHousekeepingEvery{5};
-    static constexpr std::chrono::seconds kCheckSpaceEvery{1};
+    static constexpr std::chrono::seconds kCheckEvery{1};
     // Disk space reserved for operations that free space, capped at 1/16 of each disk.
     static constexpr std::uint64_t kJournalReserveBytes = 16 * 1024 * 1024;
     static constexpr std::uint64_t kStorageReserveBytes = 96 * 1024 * 1024;
@@ -36,7 +38,6 @@ public:
 
     // If `with_journal` is set, the store opens its own journal (see open()). Otherwise the caller supplies the logs.
     SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, bool with_journal);
-    ~SegmentStoreImpl() override;
 
     // For SegmentStore::start(). After an error, call close() to clean up.
     Task<Result<void>> open();
@@ -47,10 +48,10 @@ public:
     void serve(ContainerId container, bool here) override;
     void shorten_log(ContainerId container) override;
     ContainerStatus status(ContainerId container) const override;
-    ContainerDirectory& directory() override { return containers_; }
+    ContainerDirectory& directory() override;
     void redirect(ContainerId container) override;
     void disconnect_clients() override;
-    std::vector<ContainerId> take_load(bool roll_call, const container::LoadVisitor& visit) override;
+    Task<std::vector<ContainerId>> take_load(bool roll_call, container::LoadVisitor visit_segment) override;
     Health health() const override;
     std::string storage_trouble() const override;
     std::string journal_trouble() const override;
@@ -58,43 +59,63 @@ public:
     Task<Error> failed() override;
 
 private:
+    // Defined in segment_store.cc.
     // Opens the journal, the storage directory, and the format file that ties them together.
     Task<Result<void>> open_journal();
-    void make_host();
-    Task<Result<void>> listen();
-    Task<void> accept_loop();
-    void start_session(std::unique_ptr<ByteStream> stream);
-    void housekeeping();
-    Task<void> watch_space();
-    Task<void> watch_stored_bytes();
-    // Whether another connection fits, perhaps in the place of one without a valid token.
-    bool make_room_for_connection();
+    void on_journal_space();
     void on_journal_failed(Error error);
+    void make_hosts();
+    void limit_by_journal(Shard& shard);
+    void share_cache();
+    Task<Result<void>> open_containers();
+    Task<Result<void>> listen();
+
+    std::size_t loop_of(ContainerId container) const { return container.number() % commons_.container_loops; }
+    // Runs `work` on the loop: at once if that is the main one, and otherwise soon. Does nothing once the store closes.
+    void tell(std::size_t loop, UniqueFunction<void(Shard&)> work);
+    // Runs `work` on each of the first `loops` loops in turn, and waits for it.
+    Task<void> visit(std::size_t loops, std::function<Task<void>(Shard&)> work);
+
+    // Defined in segment_store_accept.cc.
+    Task<void> accept_loop();
+    // Whether another connection fits, perhaps in the place of one without a valid token.
+    Task<bool> make_room_for_connection();
+    void start_session(std::unique_ptr<ByteStream> stream);
+    void on_session_ended(std::size_t loop);
+
+    // Defined in segment_store_watch.cc.
+    // Waits for `time`. Returns false if the store closes.
+    Task<bool> pause(std::chrono::nanoseconds time);
+    Task<void> collect_reports();
+    // The main shard's state now, followed by the last reports of the others.
+    std::vector<Shard::Report> reports() const;
+    Task<void> watch_shards();
+    void keep_house();
+    Task<void> watch_space();
+    // Runs one round of limits::StoredBytes, and returns the number of segments that it has looked at.
+    Task<std::int64_t> measure_scopes();
+    Task<void> watch_stored_bytes();
 
     const Runtime runtime_;
     const SegmentStoreOptions options_;
-    ServerMetrics metrics_;
-    transport::ConnectionResources connections_;
-    RateLimit bad_peers_;
+    ShardCommons commons_;
     RateLimit refused_;
+    loops::Placement placement_;
+    std::size_t evicted_from_ = 0;  // the loop that was last asked to make room for a connection
+    CacheShares cache_shares_;
 
-    const bool with_journal_;
     std::unique_ptr<storage::ObjectStorage> storage_;
     std::unique_ptr<log::Logs> logs_;
     log::Journal* journal_ = nullptr;  // points to logs_ if the store has its own journal
-    container::AdmissionCredits credits_;
-    container::DataCache cache_;
-    ContainerDirectory containers_;
-    Throttle throttle_;
-    SessionShared shared_;
-    std::optional<tables::Shared> tables_;
-    std::unique_ptr<ContainerHost> host_;
+    // The containers on other loops use these instead. They keep no state of their own, so all loops can share them.
+    std::optional<FarLogs> far_logs_;
+    std::optional<FarStorage> far_storage_;
+    JournalRoom journal_room_;
 
+    std::deque<Shard> shards_;                // indexed by loop; the main one is first
+    std::vector<Shard::Report> far_reports_;  // of all shards but the first
     std::unique_ptr<Listener> listener_;
-    std::list<std::unique_ptr<Session>> sessions_;
-    std::optional<Clock::TimerId> housekeeping_timer_;
-
-    // When housekeeping first saw that the journal had no room for appends.
+    // When keep_house() first saw that the journal had no room for appends.
     std::optional<MonotonicTime> short_since_;
     std::optional<Error> failure_;
     OneShot<Error> failed_;
@@ -102,7 +123,6 @@ private:
     Signal closed_;
     Gate background_;
     Gate listener_gate_;
-    Gate session_gate_;
 };
 
 }  // namespace millrace::segmentstore

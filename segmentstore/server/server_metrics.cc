@@ -50,17 +50,25 @@ ServerMetrics::ServerMetrics()
     }
 }
 
-void ServerMetrics::count(const transport::ConnectionResources& connections) {
-    const transport::ConnectionCounters& now = connections.counters;
+void ServerMetrics::count(std::span<const transport::ConnectionCounters> loops, const MemoryBudget& received,
+                          std::size_t idle_buffer_bytes) {
+    transport::ConnectionCounters now;
+    for (const transport::ConnectionCounters& one : loops) {
+        for (std::size_t i = 0; i < transport::kEndReasons; ++i) now.ended[i] += one.ended[i];
+        now.received_bytes += one.received_bytes;
+        now.sent_bytes += one.sent_bytes;
+        now.budget_waits += one.budget_waits;
+        now.queued_bytes += one.queued_bytes;
+    }
     for (std::size_t i = 0; i < transport::kEndReasons; ++i)
         connections_ended_[i]->add(now.ended[i] - counted_.ended[i]);
     received_bytes_.add(now.received_bytes - counted_.received_bytes);
     sent_bytes_.add(now.sent_bytes - counted_.sent_bytes);
     budget_waits_.add(now.budget_waits - counted_.budget_waits);
-    budget_bytes_.set(static_cast<double>(connections.received->taken()));
-    budget_bytes_max_.set(static_cast<double>(connections.received->bytes_max()));
+    budget_bytes_.set(static_cast<double>(received.taken()));
+    budget_bytes_max_.set(static_cast<double>(received.bytes_max()));
     queued_bytes_.set(static_cast<double>(now.queued_bytes));
-    idle_buffer_bytes_.set(static_cast<double>(connections.pool.stats().idle_bytes));
+    idle_buffer_bytes_.set(static_cast<double>(idle_buffer_bytes));
     counted_ = now;
 }
 

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <array>
+#include <span>
 
 #include "common/telemetry/metrics.h"
 #include "common/transport/connection_options.h"
@@ -34,8 +35,9 @@ struct ServerMetrics {
     telemetry::ErrorCounters errors{"millrace_segmentstore_errors_total",
                                     "Errors that closed a connection or stopped the store, by error code"};
 
-    // Adds the transport's counts since the last call to the metrics.
-    void count(const transport::ConnectionResources& connections);
+    // Adds the transport's counts since the last call to the metrics. `loops` has the counters of each event loop.
+    void count(std::span<const transport::ConnectionCounters> loops, const MemoryBudget& received,
+               std::size_t idle_buffer_bytes);
 
 private:
     std::array<telemetry::Counter*, 7> refusals_{};

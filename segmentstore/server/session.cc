@@ -1,53 +1,54 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decodes a connection's frames into requests, and closes the connection. The request handlers are in
-// session_appends.cc, session_segments.cc, session_merges.cc, session_tables.cc and session_reads.cc.
-// session_permits.cc checks tokens and limits, and session_replies.cc sends the replies.
+// Decodes a connection's frames into requests, passes them on, and closes the connection.
 #include "segmentstore/server/session.h"
 
-#include <algorithm>
 #include <type_traits>
 #include <utility>
 
-#include "common/model/segment_name.h"
 #include "common/transport/hello.h"
 #include "segmentstore/server/access.h"
 #include "segmentstore/server/unsupported.h"
 
 namespace millrace::segmentstore {
 
+namespace {
+
+transport::ConnectionOptions connection_options(const SessionShared& shared) {
+    transport::ConnectionOptions options;
+    // Each handler on another loop may fill a queue of its own, and then add one more frame.
+    const std::size_t far = shared.loops > 1 ? shared.routes.size() : 0;
+    options.send_queue_bytes = (far + 1) * shared.send_queue_bytes + far * transport::kMaxQueuedFrameBytes;
+    options.first_frame_limit = shared.first_frame_limit;
+    options.frame_limit = shared.incomplete_limit;
+    options.write_limit = shared.stall_limit;
+    options.resources = shared.connections;
+    return options;
+}
+
+}  // namespace
+
 Session::Session(SessionShared& shared, std::unique_ptr<ByteStream> stream)
-    : shared_{shared}, connection_{shared.runtime, std::move(stream), [&shared] {
-                                       transport::ConnectionOptions options;
-                                       options.send_queue_bytes = shared.send_queue_bytes;
-                                       options.first_frame_limit = shared.first_frame_limit;
-                                       options.frame_limit = shared.incomplete_limit;
-                                       options.write_limit = shared.stall_limit;
-                                       options.resources = shared.connections;
-                                       return options;
-                                   }()} {
-    connection_.on_end([this] { wake(); });
+    : shared_{shared}, connection_{shared.runtime, std::move(stream), connection_options(shared)} {
+    handler_.start();
+    connection_.on_end([this] { stop_intake(); });
 }
 
 Session::~Session() { MR_CHECK(gate_.inside() == 0); }
 
 Task<void> Session::run() {
     co_await serve_frames();
-    finished_ = true;
-    draining_ = true;
-    wake();
-    for (auto& [id, queue] : queues_) {
-        if (queue->listening) queue->container()->remove_listener(*this);
-    }
-    for (auto& [id, writer] : writers_) release(*writer);
-    while (!transients_.empty()) abandon_transient(*transients_.begin());
+    stop_intake();
+    handler_.finish();
     co_await connection_.close();
     co_await gate_.close();
-    reads_.clear();
+    co_await far_.close();
+    co_await handler_.close();
 }
 
 Task<void> Session::serve_frames() {
     for (;;) {
+        if (must_pause() && !draining_) (void)co_await prepare_for(wire::FrameType::kKeepAlive);
         if (!late_.empty()) co_await sit_out();
         // `run` is destroyed before the next receive, so that the connection can reuse its buffer.
         const auto run = co_await connection_.receive_run();
@@ -59,42 +60,40 @@ Task<void> Session::serve_frames() {
             co_return;
         }
         shared_.metrics.frames_received.add(run->size());
-        room_seen_ = 0;
+        handler_.forget_throttle_check();
         for (const transport::FrameView frame : *run) {
-            if (!replies_have_room()) {
-                store_run();
-                if (const auto room = co_await room_for_replies(); !room) break;  // receive_run() reports the reason
-                room_seen_ = 0;
-            }
-            if (frame.type == wire::FrameType::kReadSegment && !reads_.have_room()) {
-                store_run();
-                if (!co_await reads_.wait_for_room()) break;
-                room_seen_ = 0;
-            }
-            if (draining_) break;
+            // If the connection is ending, receive_run() reports the reason.
+            if (draining_ || (needs_preparation(frame.type) && !co_await prepare_for(frame.type))) break;
             if (auto handled = handle(frame, run->bytes()); !handled) {
-                store_run();
-                co_await held_.wait_until_empty();  // the held requests arrived before the bad frame
+                pass_on_run();
+                // The requests that wait arrived before the bad frame.
+                co_await handler_.wait_until_none_held();
+                co_await far_.wait_until_none_held();
                 shared_.report_bad_peer(connection_.peer(), handled.error());
                 co_return;
             }
-            if (held_.are_too_many()) {
-                store_run();
-                connection_.expect_more(nullptr);  // the rest of an open block may be here already
-                co_await held_.wait_until_fewer();
-                room_seen_ = 0;
-            }
-            if (limits_.must_pause()) {
-                store_run();
-                connection_.expect_more(nullptr);
-                co_await limits_.pause();
-                room_seen_ = 0;
-            }
         }
-        store_run();
+        pass_on_run();
         access_.count_frames(run->size());
         connection_.expect_more(assembler_.block_open() ? "an append block" : nullptr);
     }
+}
+
+Task<bool> Session::prepare_for(wire::FrameType type) {
+    pass_on_run();
+    connection_.expect_more(nullptr);  // the rest of an open block may be here already
+    if (type == wire::FrameType::kSetupAppend && writers_.size() == wire::AppendAssembler::kMaxWriters)
+        co_await forget_finished_writers();
+    co_await limits_.pause();
+    co_await far_.wait_for_room();
+    const bool has_room = co_await handler_.wait_for_room(type);
+    connection_.expect_more(assembler_.block_open() ? "an append block" : nullptr);
+    co_return has_room;
+}
+
+Task<Result<void>> Session::room_for_replies() {
+    co_await far_.wait_for_room();
+    co_return co_await handler_.room_for_replies();
 }
 
 template <class M>
@@ -107,7 +106,7 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
     // Fast path: the most frequent frames bypass the message variant.
     if (frame.type == wire::FrameType::kAppendBlock) return decode_and_admit<wire::AppendBlock>(frame, memory);
     if (frame.type == wire::FrameType::kAppendBlockEnd) return decode_and_admit<wire::AppendBlockEnd>(frame, memory);
-    store_run();
+    pass_on_run();
     // Refuse unsupported requests regardless of their other fields.
     if (const auto request = unsupported_request(frame)) {
         if (shared_.tokens != nullptr) {
@@ -129,14 +128,6 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
 }
 
 namespace {
-
-template <class M>
-const std::string& concerned(const M& message) {
-    return message.segment;
-}
-const std::string& concerned(const wire::CreateTransientSegment& message) { return message.parent_segment; }
-const std::string& concerned(const wire::MergeSegments& message) { return message.target; }
-const std::string& concerned(const wire::MergeSegmentsBatch& message) { return message.target; }
 
 template <class M>
 std::span<const std::string> sources_of(const M&) {
@@ -164,8 +155,7 @@ std::size_t extra_bytes(const wire::MergeSegmentsBatch& message) {
 template <class M>
 Session::Next Session::admit(M message) {
     constexpr Access access = access_of(M::kType);
-    if constexpr ((access.resource == Resource::kSegment || access.resource == Resource::kMerge) &&
-                  !std::is_same_v<M, wire::SetupAppend>) {
+    if constexpr (kIsSegmentRequest<M>) {
         static_assert(access.permission != Permission::kNone);
         const std::string& segment = concerned(message);
         const Result<Permit> permit = permit_for(M::kType, segment, message.delegation_token, sources_of(message));
@@ -184,48 +174,40 @@ Session::Next Session::admit(M message) {
                 cost.written = tables::data_bytes(message);
         }
         const ContainerId place = shared_.containers.container_of(segment);
-        const bool is_paid = limits_.try_take(M::kType, *permit, cost);
-        if (!is_paid || held_.has_to_wait(M::kType, place)) {
-            const std::size_t bytes =
-                sizeof message + segment.size() + message.delegation_token.size() + extra_bytes(message);
-            wait({M::kType, place, bytes, *permit, cost, is_paid},
-                 [this, place, permit = *permit, held = std::move(message)](bool refused) mutable {
-                     if (permit.has_expired(shared_.runtime.clock))
-                         refuse_request({held.request_id, concerned(held)}, access_.expired());
-                     else if (refused || !shared_.containers.find(place))
-                         send_wrong_host(concerned(held), held.request_id);
-                     else
-                         (void)serve(std::move(held), permit);
-                 });
-            return ok();
-        }
-        if (!shared_.containers.find(place)) {
-            send_wrong_host(segment, message.request_id);
-            return ok();
-        }
-        return serve(std::move(message), *permit);
+        const std::size_t bytes =
+            sizeof(Request) + segment.size() + message.delegation_token.size() + extra_bytes(message);
+        submit({M::kType, place, bytes, *permit, std::move(message)}, cost);
+        return ok();
     } else {
         // Requests about the whole store are not offered. They would need a check of their own here.
         static_assert(!requires { message.delegation_token; } || access.resource == Resource::kStore ||
-                      std::is_same_v<M, wire::SetupAppend>);
+                      std::is_same_v<M, wire::SetupAppend> || std::is_same_v<M, wire::LocateOffset>);
         return on(std::move(message));
     }
 }
 
-template <class M>
-Session::Next Session::serve(M message, const Permit& permit) {
-    if constexpr (std::is_same_v<M, wire::UpdateTableEntries> || std::is_same_v<M, wire::CreateTransientSegment>) {
-        if (permit.is_full()) {
-            refuse_request({message.request_id, concerned(message)}, full_error(permit));
-            return ok();
-        }
-    }
-    if constexpr (std::is_constructible_v<tables::Request, M>)
-        return on_table(std::move(message), permit);
-    else if constexpr (std::is_same_v<M, wire::ReadSegment> || std::is_same_v<M, wire::DeleteSegment>)
-        return on(std::move(message), permit);
+void Session::submit(Request request, const limits::Cost& cost) {
+    const Permit permit = request.permit;
+    HandlerCall call{request.type, request.place, request.bytes, nullptr};
+    call.run = [request = std::move(request)](Handler& handler) mutable { handler.take(std::move(request)); };
+    pass_on_when_paid(permit, cost, std::move(call));
+}
+
+void Session::pass_on_when_paid(const Permit& permit, const limits::Cost& cost, HandlerCall call) {
+    const wire::FrameType type = call.type;
+    const std::size_t bytes = call.bytes;
+    if (limits_.try_take(type, permit, cost)) return pass_on(std::move(call));
+    limits_.delay(type, permit, cost, bytes, [this, call = std::move(call)]() mutable {
+        handler_.forget_throttle_check();
+        pass_on(std::move(call));
+    });
+}
+
+void Session::pass_on(HandlerCall call) {
+    if (far_.serve(call.place))
+        far_.pass_on(std::move(call));
     else
-        return on(std::move(message));
+        call.run(handler_);
 }
 
 template <class Other>
@@ -246,42 +228,20 @@ Session::Next Session::on(wire::KeepAlive message) {
     return ok();
 }
 
-const ContainerHandle& Session::container_for(const std::string& segment) const {
-    const ContainerHandle& container = shared_.containers.find(shared_.containers.container_of(segment));
-    MR_CHECK(container != nullptr);
-    return container;
-}
-
-bool Session::refuse_name(const std::string& segment, wire::RequestId request) {
-    if (segment.size() <= kMaxSegmentNameBytes && !container::is_internal_name(segment)) return false;
-    send_message(error_message(request, segment, illegal_name(segment), kIllegalArgument));
-    return true;
-}
-
-void Session::release(SessionWriter& writer) {
-    if (writer.container) writer.container->release(writer.handle);
-}
-
 void Session::stop_intake() {
-    draining_ = true;
-    wake();
-}
-
-void Session::wake() {
-    fewer_replies_.notify_all();
-    if (!draining_ && !connection_.over()) return;
+    if (std::exchange(draining_, true)) return;
     limits_.stop();
-    held_.stop();
-    reads_.stop();
     late_.stop();
+    handler_.stop();
+    far_.stop();
 }
 
 void Session::end_after_drain() {
     stop_intake();
-    if (ending_) return;
-    ending_ = true;
+    if (std::exchange(ending_, true)) return;
     gate_.spawn(shared_.runtime.executor, [this]() -> Task<void> {
-        return connection_.close_after_drain(Deadline::after(shared_.runtime.clock, kDrainLimit));
+        co_await far_.flush();
+        co_await connection_.close_after_drain(Deadline::after(shared_.runtime.clock, kDrainLimit));
     });
 }
 

@@ -31,7 +31,7 @@ protected:
         if (!second_container_) return;
         containers_.set_away(ContainerId{1});
         world_.run([this] { return second_container_->close(); });
-        for (const auto& connected : connections_) connected->session->forget(*second_container_);
+        for (Handler* const handler : shared_->handlers) handler->forget(*second_container_);
         second_container_.reset();
         second_log_.reset();
     }

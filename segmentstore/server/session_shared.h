@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// State that all sessions of a store share.
-// Thread rule: the shard's executor. Lifetime: outlives the sessions.
+// State that the sessions and handlers of one event loop share.
+// Thread rule: that loop. Lifetime: outlives the sessions.
 #pragma once
 
 #include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <functional>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/base/result.h"
 #include "common/limits/tenants.h"
@@ -20,6 +22,7 @@
 #include "segmentstore/server/connection_access.h"
 #include "segmentstore/server/container_directory.h"
 #include "segmentstore/server/deleted_names.h"
+#include "segmentstore/server/permit.h"
 #include "segmentstore/server/principal.h"
 #include "segmentstore/server/recent_keys.h"
 #include "segmentstore/server/segment_store.h"
@@ -27,6 +30,9 @@
 #include "segmentstore/server/throttle.h"
 
 namespace millrace::segmentstore {
+
+class Handler;
+struct Route;
 
 // What the sessions of all loops share. Any thread.
 struct StoreShared {
@@ -36,6 +42,11 @@ struct StoreShared {
 };
 
 struct SessionShared {
+    // Counts the refusal of a request that would add to a full scope, and returns the error for the client.
+    Error full_error(const Permit& permit) const {
+        return {ErrorCode::kNoSpace, tenants->note_refusal(*permit.tenant, limits::Limit::kStored)};
+    }
+
     Runtime runtime;
     ContainerDirectory& containers;
     container::AdmissionCredits& credits;
@@ -63,9 +74,9 @@ struct SessionShared {
 
     SharedAccess access{RateLimit{runtime.clock}};
     std::shared_ptr<StoreShared> store = std::make_shared<StoreShared>();
-    std::size_t delayed_bytes = 0;      // the size of the requests of all connections that wait for a rate
+    std::size_t delayed_bytes = 0;  // the size of the requests of all connections that wait for a rate
 
-    // The store-wide limit on waiting reads; see SegmentReads::kWaitingAlways. Each read takes about 200 bytes.
+    // The limit on the waiting reads of this loop; see SegmentReads::kWaitingAlways. Each read takes about 200 bytes.
     std::size_t waiting_reads_max = 500'000;
     // Empty outside a cluster, where only one controller creates and deletes segments.
     std::optional<DeletedNames> deleted{};
@@ -75,6 +86,16 @@ struct SessionShared {
 
     // Whether clients should look for the container at another store. Always false outside a cluster.
     std::function<bool(ContainerId)> is_elsewhere = [](ContainerId) { return false; };
+
+    // The handlers of all connections on this loop, wherever their sessions run.
+    std::list<Handler*> handlers{};
+    // The number of the store's loops. Each gets an equal part of the limits on the requests that wait.
+    std::size_t loops = 1;
+    // The routes to the loops that run containers, indexed by loop. Container C runs on loop C % size(). This loop's
+    // own place holds null.
+    std::vector<Route*> routes{nullptr};
+    // The size of the requests that this loop has sent to others, and that they have not taken yet; see FarHandlers.
+    std::size_t travelling_bytes = 0;
 };
 
 }  // namespace millrace::segmentstore

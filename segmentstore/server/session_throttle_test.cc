@@ -298,8 +298,11 @@ TEST_F(SessionTest, WritersThatAreHeldBackStillGetAFrameThrough) {
     credits_.throttle_while([&held_back] { return held_back; });
     Connected& c = connect();
     set_up(c);
-    send(c, append(1, "1"), append(2, "2"), append(3, "3"));
-    EXPECT_TRUE(taken(c).empty());
+    // Small appends that arrive together would count as one.
+    for (int event = 1; event <= 3; ++event) {
+        send(c, append(event, std::to_string(event)));
+        EXPECT_TRUE(taken(c).empty());
+    }
     Connected& other = connect();
     send(other, wire::DeleteSegment{6, "s/t/1.#epoch.0", ""});
     EXPECT_EQ(take_one<wire::SegmentDeleted>(other).request_id, 6);

@@ -11,6 +11,7 @@
 #include "segmentstore/server/segment_store.h"
 #include "segmentstore/server/store_format.h"
 #include "segmentstore/server/testing/store_fixture.h"
+#include "tests/sim/sim_loops.h"
 #include "tests/sim/world.h"
 
 namespace millrace::segmentstore {
@@ -96,13 +97,15 @@ TEST(StoreFormat, BelongsToOneStorage) {
     EXPECT_EQ(used.error().detail(), "'/lts-b' is the long-term storage of another store: give each its own directory");
 }
 
-class SimStore : public ::testing::Test {
+// The parameter is the number of event loops.
+class SimStore : public ::testing::TestWithParam<std::size_t> {
 protected:
     SimStore() {
         const auto made = world_.run([this] { return node_.runtime().disk.create_directories("/data"); });
         EXPECT_TRUE(made.ok());
     }
     Result<void> start(SegmentStoreOptions options = test_options("/data")) {
+        options.loops = &loops_.emplace(world_, node_.runtime(), GetParam() - 1, 1).loops();
         auto started = world_.run([this, options] { return SegmentStore::start(node_.runtime(), options); });
         if (!started) return std::move(started).error();
         store_ = std::move(started).value();
@@ -130,11 +133,12 @@ protected:
     sim::World world_{7};
     sim::Node& node_ = world_.add_node("store");
     sim::Node& client_node_ = world_.add_node("client");
+    std::optional<sim::SimLoops> loops_;
     std::unique_ptr<SegmentStore> store_;
     std::int64_t acknowledged_ = 0;
 };
 
-TEST_F(SimStore, ServesAndKeepsWhatItAcknowledgedThroughACrash) {
+TEST_P(SimStore, ServesAndKeepsWhatItAcknowledgedThroughACrash) {
     ASSERT_TRUE(start().ok());
     EXPECT_EQ(store_->health(), SegmentStore::Health::kServing);
     with_client([](TestClient& client) -> Task<void> {
@@ -167,7 +171,7 @@ TEST_F(SimStore, ServesAndKeepsWhatItAcknowledgedThroughACrash) {
 }
 
 // Long-term storage shares the disk here, so tiering cannot free space.
-TEST_F(SimStore, HoldsWritersBackWhileTheDiskIsFullAndTakesDeletions) {
+TEST_P(SimStore, HoldsWritersBackWhileTheDiskIsFullAndTakesDeletions) {
     ASSERT_TRUE(start().ok());
     constexpr int kAppends = 200;
     world_.spawn([this]() -> Task<void> {
@@ -204,7 +208,7 @@ TEST_F(SimStore, HoldsWritersBackWhileTheDiskIsFullAndTakesDeletions) {
 }
 
 // The truncations need several times the journal's remaining space, so each file must be freed in time for reuse.
-TEST_F(SimStore, TakesTruncationsWithoutEndWhileTheDiskIsFull) {
+TEST_P(SimStore, TakesTruncationsWithoutEndWhileTheDiskIsFull) {
     ASSERT_TRUE(start().ok());
     constexpr std::int64_t kTruncations = 8000;
     with_client([this](TestClient& client) -> Task<void> {
@@ -233,7 +237,7 @@ TEST_F(SimStore, TakesTruncationsWithoutEndWhileTheDiskIsFull) {
     EXPECT_TRUE(world_.run_until([this] { return store_->storage_trouble().empty(); }, 1min));
 }
 
-TEST_F(SimStore, CloseAnswersWhatWasAdmitted) {
+TEST_P(SimStore, CloseAnswersWhatWasAdmitted) {
     ASSERT_TRUE(start().ok());
     world_.run([this]() -> Task<void> {
         auto client = co_await TestClient::connect(client_node_.runtime(), {"store", store_->local().port});
@@ -264,7 +268,7 @@ TEST_F(SimStore, CloseAnswersWhatWasAdmitted) {
     });
 }
 
-TEST_F(SimStore, RefusesToStartWithoutItsJournal) {
+TEST_P(SimStore, RefusesToStartWithoutItsJournal) {
     const auto journal_files = [this] {
         std::vector<std::string> files = node_.disk().files();
         std::erase_if(files, [](const std::string& file) { return !file.starts_with("/data/journal/"); });
@@ -296,7 +300,7 @@ TEST_F(SimStore, RefusesToStartWithoutItsJournal) {
     EXPECT_TRUE(format_now().journal.has_value());
 }
 
-TEST_F(SimStore, ADiskThatFailsStopsTheStore) {
+TEST_P(SimStore, ADiskThatFailsStopsTheStore) {
     ASSERT_TRUE(start().ok());
     auto failure = std::make_shared<std::optional<Error>>();
     world_.spawn([this, failure]() -> Task<void> { *failure = co_await store_->failed(); });
@@ -320,7 +324,7 @@ TEST_F(SimStore, ADiskThatFailsStopsTheStore) {
     });
 }
 
-TEST_F(SimStore, RefusesAnotherNumberOfContainers) {
+TEST_P(SimStore, RefusesAnotherNumberOfContainers) {
     ASSERT_TRUE(start().ok());
     stop();
     auto options = test_options("/data");
@@ -331,6 +335,8 @@ TEST_F(SimStore, RefusesAnotherNumberOfContainers) {
     options = test_options("/data");
     ASSERT_TRUE(start().ok());
 }
+
+INSTANTIATE_TEST_SUITE_P(Loops, SimStore, ::testing::Values(1, 3, 4));
 
 // Runs a test on real sockets and files, in real time.
 template <class Body>

@@ -1,18 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/server/stored_meter.h"
 
-#include <algorithm>
-#include <utility>
-
-#include "common/limits/stored_bytes.h"
+#include "common/limits/tenants.h"
 #include "segmentstore/tables/tables.h"
 
 namespace millrace::segmentstore {
 
 namespace {
 
-constexpr std::chrono::nanoseconds kLeastPause = std::chrono::seconds{1};
-constexpr std::chrono::microseconds kPausePerSegment{20};
 constexpr std::int64_t kSegmentsPerTurn = 5000;
 
 // Returns the number of segments that it has looked at.
@@ -36,26 +31,19 @@ std::int64_t add_segments(const container::Container& container, const tables::T
 
 }  // namespace
 
-Task<std::chrono::nanoseconds> measure_stored_bytes(Clock& clock, const ContainerDirectory& containers,
-                                                    limits::Limits& limits) {
-    if (!limits.tenants().limits_stored_bytes()) {
-        limits.stored_bytes().skip_round();
-        co_return kLeastPause;
-    }
-    limits.stored_bytes().begin_round();
-    limits::Usage usage;
+Task<std::int64_t> measure_stored_bytes(Clock& clock, const ContainerDirectory& containers,
+                                        const limits::LimitsFile& file, limits::Usage& usage) {
     std::int64_t segments = 0;
     std::int64_t yield_at = kSegmentsPerTurn;
     for (std::uint32_t number = 0; number < containers.size(); ++number) {
         const ContainerId id{number};
         if (const ContainerHandle& container = containers.find(id); container && !container->stopped())
-            segments += add_segments(*container, containers.tables_of(id), *limits.tenants().file(), usage);
+            segments += add_segments(*container, containers.tables_of(id), file, usage);
         if (segments < yield_at) continue;
         yield_at = segments + kSegmentsPerTurn;
         co_await sleep_for(clock, std::chrono::milliseconds{1});
     }
-    co_await limits.stored_bytes().end_round(std::move(usage), containers.size());
-    co_return std::max<std::chrono::nanoseconds>(kLeastPause, segments * kPausePerSegment);
+    co_return segments;
 }
 
 }  // namespace millrace::segmentstore

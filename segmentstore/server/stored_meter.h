@@ -1,19 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Measures what each scope stores in the containers of this store.
-// Thread rule: the shard's executor.
+// Measures what each scope stores in the containers of one event loop.
+// Thread rule: that loop.
 #pragma once
 
-#include <chrono>
+#include <cstdint>
 
-#include "common/limits/limits.h"
+#include "common/limits/limits_file.h"
+#include "common/limits/usage.h"
+#include "common/runtime/clock.h"
 #include "segmentstore/server/container_directory.h"
 
 namespace millrace::segmentstore {
 
-// Runs one round of limits::StoredBytes, and returns the pause before the next. The pause grows with the number of
-// segments, so measuring always takes a small share of the time.
-Task<std::chrono::nanoseconds> measure_stored_bytes(Clock& clock, const ContainerDirectory& containers,
-                                                    limits::Limits& limits);
+// Adds the containers and their bytes to `usage`. Returns the number of segments that it has looked at.
+Task<std::int64_t> measure_stored_bytes(Clock& clock, const ContainerDirectory& containers,
+                                        const limits::LimitsFile& file, limits::Usage& usage);
 
 }  // namespace millrace::segmentstore

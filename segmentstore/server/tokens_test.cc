@@ -56,7 +56,7 @@ ByteBuffer request_for(const std::string& segment, const std::string& source, co
 constexpr std::array kFrameRows{MR_WIRE_MESSAGES(MR_FRAME_ROW)};
 #undef MR_FRAME_ROW
 
-TEST_F(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
+TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
     options_.is_node = [this](const ByteStream&) { return peers_.size() <= 3; };
     start_secure();
     create(stream_);
@@ -125,7 +125,7 @@ TEST_F(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
     }
 }
 
-TEST_F(TokensTest, ARefusalComesBeforeAnyWordAboutTheContainer) {
+TEST_P(TokensTest, ARefusalComesBeforeAnyWordAboutTheContainer) {
     start_secure();
     store_->serve(store_->directory().container_of(stream_), false);
     store_->directory().set_paused(store_->directory().container_of(stream_), true);
@@ -142,7 +142,7 @@ TEST_F(TokensTest, ARefusalComesBeforeAnyWordAboutTheContainer) {
     EXPECT_EQ(next<wire::AuthTokenCheckFailed>(peer).error_code, 1);
 }
 
-TEST_F(TokensTest, AWriterStopsWithItsTokenAndGoesOnWithANewOne) {
+TEST_P(TokensTest, AWriterStopsWithItsTokenAndGoesOnWithANewOne) {
     start_secure();
     create(stream_);
     Peer& peer = connect();
@@ -174,7 +174,7 @@ TEST_F(TokensTest, AWriterStopsWithItsTokenAndGoesOnWithANewOne) {
     EXPECT_EQ(length_of(stream_), 3);
 }
 
-TEST_F(TokensTest, AWaitingReadGetsNoDataAfterItsTokenHasExpired) {
+TEST_P(TokensTest, AWaitingReadGetsNoDataAfterItsTokenHasExpired) {
     start_secure();
     create(stream_);
     Peer& reader = connect();
@@ -190,7 +190,7 @@ TEST_F(TokensTest, AWaitingReadGetsNoDataAfterItsTokenHasExpired) {
     EXPECT_EQ(call<wire::SegmentRead>(reader, wire::ReadSegment{stream_, 0, 100, token("s", "t"), 6}).data.size(), 6u);
 }
 
-TEST_F(TokensTest, ARemovedKeyEndsItsTokens) {
+TEST_P(TokensTest, ARemovedKeyEndsItsTokens) {
     start_secure();
     Peer& peer = connect();
     const wire::GetStreamSegmentInfo request{1, stream_, token("s", "t")};
@@ -200,7 +200,7 @@ TEST_F(TokensTest, ARemovedKeyEndsItsTokens) {
     EXPECT_EQ(call<wire::AuthTokenCheckFailed>(peer, request).error_code, 0);
 }
 
-TEST_F(TokensTest, StrangersGetLittle) {
+TEST_P(TokensTest, StrangersGetLittle) {
     start_secure();
     create(table_, true);
     Peer& idle = connect();
@@ -232,7 +232,7 @@ TEST_F(TokensTest, StrangersGetLittle) {
     EXPECT_EQ(known.inbox.size(), ConnectionAccess::kBadTokensInARow);
 }
 
-TEST_F(TokensTest, StrangersAndRevokedUsersCannotFillTheStore) {
+TEST_P(TokensTest, StrangersAndRevokedUsersCannotFillTheStore) {
     options_.connections_max = 3;
     start_secure();
     const auto enter = [this]() -> Peer& {
@@ -252,7 +252,7 @@ TEST_F(TokensTest, StrangersAndRevokedUsersCannotFillTheStore) {
     EXPECT_TRUE(ends_within(first, 1s));
 }
 
-TEST_F(TokensTest, AUserCannotCreateTheSegmentsOfALaterStream) {
+TEST_P(TokensTest, AUserCannotCreateTheSegmentsOfALaterStream) {
     start_secure();
     Peer& peer = connect();
     const std::uint64_t before = operations();
@@ -268,7 +268,7 @@ TEST_F(TokensTest, AUserCannotCreateTheSegmentsOfALaterStream) {
     call<wire::SegmentCreated>(peer, wire::CreateTableSegment{1, "s/g_kvtable/0.#epoch.0", group});
 }
 
-TEST_F(TokensTest, AConnectionOverItsScopesLimitStaysAStranger) {
+TEST_P(TokensTest, AConnectionOverItsScopesLimitStaysAStranger) {
     open_limits("s connections=1");
     options_.connections_max = 3;
     start_secure();
@@ -293,7 +293,7 @@ TEST_F(TokensTest, AConnectionOverItsScopesLimitStaysAStranger) {
     call<wire::NoSuchSegment>(other, wire::GetStreamSegmentInfo{1, "other/t/0.#epoch.0", token("other", "t")});
 }
 
-TEST_F(TokensTest, AnExpiredTokenKeepsNoWaitingReadAndNoPlaceInItsScope) {
+TEST_P(TokensTest, AnExpiredTokenKeepsNoWaitingReadAndNoPlaceInItsScope) {
     open_limits("s connections=1");
     start_secure();
     create(stream_);
@@ -312,7 +312,7 @@ TEST_F(TokensTest, AnExpiredTokenKeepsNoWaitingReadAndNoPlaceInItsScope) {
     call<wire::StreamSegmentInfo>(connect(), wire::GetStreamSegmentInfo{1, stream_, token("s", "t")});
 }
 
-TEST_F(TokensTest, ADelayedRequestWaitsNoLongerThanItsTokenLives) {
+TEST_P(TokensTest, ADelayedRequestWaitsNoLongerThanItsTokenLives) {
     open_limits("s write=100/s");
     start_secure();
     create(table_, true);
@@ -327,7 +327,7 @@ TEST_F(TokensTest, ADelayedRequestWaitsNoLongerThanItsTokenLives) {
     EXPECT_EQ(length_of(stream_), 0);
 }
 
-TEST_F(TokensTest, AConnectionLosesItsTrustWithItsTokens) {
+TEST_P(TokensTest, AConnectionLosesItsTrustWithItsTokens) {
     start_secure();
     create(table_, true);
     create(stream_);
@@ -366,7 +366,7 @@ TEST_F(TokensTest, AConnectionLosesItsTrustWithItsTokens) {
     EXPECT_FALSE(honest.ended);
 }
 
-TEST_F(TokensTest, AReaderOfAnIdleStreamKeepsItsConnection) {
+TEST_P(TokensTest, AReaderOfAnIdleStreamKeepsItsConnection) {
     start_secure();
     create(stream_);
     Peer& reader = connect();
@@ -377,6 +377,8 @@ TEST_F(TokensTest, AReaderOfAnIdleStreamKeepsItsConnection) {
     }
     EXPECT_FALSE(reader.ended);
 }
+
+INSTANTIATE_TEST_SUITE_P(Loops, TokensTest, ::testing::Values(1, 3));
 
 }  // namespace
 }  // namespace millrace::segmentstore

@@ -96,7 +96,6 @@ LoopsResult cold_readers(const Running& server, std::chrono::seconds time) {
     return {static_cast<double>(bytes) / 1e6 / seconds_between(begin, SteadyClock::now()), meter.share()};
 }
 
-// With several loops, the first connection goes to another loop than the main one.
 LoopsResult lone_writer(const Running& server, std::chrono::seconds) {
     const Appenders writer = make_appenders(Kind::kStore, server.port, 1, kSmallEvent);
     return {lone_appends(*writer.front(), 3000).at(0.5), 0};
@@ -111,7 +110,7 @@ struct LoopsShape {
 
 LoopsResult with_loops(StoreBench& bench, const LoopsShape& shape, int loops) {
     std::vector<std::string> options = shape.options;
-    options.insert(options.end(), {"--event-loops", std::to_string(loops), "--main-loop-connections", "0"});
+    options.insert(options.end(), {"--event-loops", std::to_string(loops)});
     bench.servers.clear_store();
     const Running server = bench.servers.start(Kind::kStore, options);
     const LoopsResult result = shape.run(server, std::chrono::seconds{bench.options.seconds});
@@ -129,7 +128,11 @@ void measure_loops(StoreBench& bench) {
                                   "MB/s",
                                   cold_readers,
                                   {"--cache-bytes", "64MiB", "--tiering-window-bytes", "8MiB"}},
-                                 {"lone event", "p50 in us", lone_writer}};
+                                 {"lone event", "p50 in us", lone_writer},
+                                 {"lone event across threads",
+                                  "p50 in us",
+                                  lone_writer,
+                                  {"--main-loop-connections", "0", "--main-loop-load-percent", "0"}}};
     const std::string several = std::to_string(bench.options.loops) + " loops";
     for (const LoopsShape& shape : shapes) {
         if (shape.name.find(bench.options.shape) == std::string::npos) continue;

@@ -7,13 +7,13 @@ import struct
 import unittest
 
 import bad_input_test
-from harness import SegmentStore, wait_for
+from harness import SegmentStore, run, wait_for
 from nodes import needs_zookeeper
 from raw_frames import NONE, SEGMENT_READ, Connection, event
 from secure import SecureTest
 
-# Even the first connection goes to another loop than the main one.
-THREE_LOOPS = ("--event-loops", "3", "--main-loop-connections", "0")
+# Even the first connection goes to another loop than the main one, and each loop always uses its own thread.
+THREE_LOOPS = ("--event-loops", "3", "--main-loop-connections", "0", "--main-loop-load-percent", "0")
 SEGMENT = "a/b/0.#epoch.0"
 
 
@@ -78,12 +78,40 @@ class LoopsTest(SecureTest):
     def test_with_security(self):
         store = self.store(*THREE_LOOPS, *self.secrets.options)
         store.secrets = self.secrets
-        # The store accepts a node's token only if it sees the certificate, which lies on another loop.
+        # The store accepts a node's token only if it sees the certificate after the connection has moved.
         tls, token = (
             self.secrets.tls(self.secrets.issue("millrace-node")),
             self.secrets.node_token(),
         )
         self.check_writers_and_readers(store, lambda: Connection(store.segmentstore, tls=tls, token=token))
+
+    def test_each_start_may_have_another_number_of_loops(self):
+        """Events and rows lie in every container, partly in the journal and partly in long-term storage."""
+        small = ("--cache-bytes", "8MiB", "--tiering-window-bytes", "128KiB")
+        # With this load limit, the loops move between the threads while the client writes.
+        moving = ("--event-loops", "5", "--main-loop-load-percent", "10")
+        written = []
+        for life, loops in enumerate((THREE_LOOPS, ("--event-loops", "1"), moving, THREE_LOOPS)):
+            server = self.server(*small, *loops)
+
+            def millrace(*arguments, **options):
+                return self.done(run(*arguments, controller=server.controller, **options)).out
+
+            if life == 0:
+                millrace("scope", "create", "s")
+                millrace("stream", "create", "s/t", "--segments", "40")
+                millrace("table", "create", "s/rows")
+            lines = [b"%d %d %s\n" % (life, number, b"x" * 500) for number in range(6000)]
+            millrace("write", "s/t", stdin=b"".join(lines))
+            written += lines
+            self.assertTrue(sorted(millrace("read", "s/t").splitlines(keepends=True)) == sorted(written))
+            millrace("table", "put", "s/rows", f"key{life}", f"value{life}")
+            for earlier in range(life + 1):
+                self.assertIn(b"value%d" % earlier, millrace("table", "get", "s/rows", f"key{earlier}"))
+            if life < 3:
+                server.kill()
+        self.assertEqual(server.terminate(), 0, server.log_tail())
+        self.done(run("admin", "verify", server.directory))
 
     def test_one_allowed_core_gives_one_loop(self):
         store = self.store()

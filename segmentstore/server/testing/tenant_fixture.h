@@ -15,11 +15,13 @@
 #include "segmentstore/server/segment_store.h"
 #include "segmentstore/server/signed_tokens.h"
 #include "segmentstore/server/testing/store_fixture.h"
+#include "tests/sim/sim_loops.h"
 #include "tests/sim/world.h"
 
 namespace millrace::segmentstore {
 
-class TenantTest : public ::testing::Test {
+// The parameter is the number of event loops.
+class TenantTest : public ::testing::TestWithParam<std::size_t> {
 protected:
     static constexpr std::chrono::seconds kLife{60};
     struct Peer {
@@ -37,9 +39,11 @@ protected:
         EXPECT_TRUE(world_.run([this] { return node_.runtime().disk.create_directories("/data"); }).ok());
         options_.data_directory = "/data";
         options_.listen = {"127.0.0.1", 0};
-        options_.containers = 2;
+        // Tests look into the containers, so these must all run on the main loop.
+        options_.containers = GetParam() == 1 ? 2 : 1;
         options_.cache_bytes = 64 << 20;
         options_.journal.file_bytes = 8 << 20;
+        options_.loops = &loops_.loops();
         options_.table_engine = keyvalue::make_fake_engine();
     }
     ~TenantTest() override {
@@ -141,6 +145,7 @@ protected:
     sim::World world_{1};
     sim::Node& node_ = world_.add_node("store");
     sim::Node& client_node_ = world_.add_node("client");
+    sim::SimLoops loops_{world_, node_.runtime(), GetParam() - 1, 1};
     auth::TokenAuthority authority_{node_.runtime().clock, kLife};
     std::unique_ptr<limits::Limits> limits_;
     SegmentStoreOptions options_;

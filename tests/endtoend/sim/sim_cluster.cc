@@ -5,6 +5,7 @@
 #include "segmentstore/cluster/load_reporter.h"
 #include "segmentstore/server/segment_store.h"
 #include "tests/endtoend/sim/embedded_metadata.h"
+#include "tests/sim/sim_loops.h"
 
 namespace millrace::testing {
 
@@ -26,6 +27,7 @@ struct SimCluster::Process {
     Runtime runtime;
     std::unique_ptr<EmbeddedMetadata> metadata;
     std::unique_ptr<sim::SimRpc> rpc;
+    std::optional<sim::SimLoops> loops;
     std::unique_ptr<segmentstore::SegmentStore> store;
     std::unique_ptr<controller::Controller> controller;
     std::optional<segmentstore::LoadReporter> reporter;
@@ -124,6 +126,10 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         options.journal.file_bytes = 4 * 1024 * 1024;
         options.journal.keep_free_bytes = 0;
         options.received_bytes_max = 128 * 1024 * 1024;
+        // In half of the worlds, each start of the store has another number of event loops.
+        if (options_.seed / 2 % 2 == 1)
+            options.loops =
+                &process->loops.emplace(world_, process->runtime, random_.between(1, 4), random_.next()).loops();
         MR_CO_TRY(process->store, co_await segmentstore::SegmentStore::start(process->runtime, options));
         process->reporter.emplace(process->runtime, *process->store, [this](const cluster::LoadReport& report) {
             const std::shared_ptr<Process>& other = machines_.back()->process;

@@ -9,6 +9,7 @@
 #include "common/cluster/records.h"
 #include "common/model/segment_name.h"
 #include "segmentstore/log/ledger/log_record_format.h"
+#include "tests/sim/sim_loops.h"
 
 namespace millrace::testing {
 
@@ -48,6 +49,7 @@ struct SimNodes::Process {
     const Runtime runtime;
     Sessions sessions;
     sim::SimRpc rpc;
+    std::optional<sim::SimLoops> loops;
     std::optional<cli::DiskGuard> disk;
     std::optional<cli::ClusterNode> node;
     storage::SharedStorage::Client* storage = nullptr;  // the node owns it
@@ -333,6 +335,8 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         segmentstore::ClusterStoreOptions options;
         options.store.listen = {host, kStorePort};
         options.store.cache_bytes = 8 * 1024 * 1024;
+        if (world_.seed() % 3 == 0)
+            options.store.loops = &process.loops.emplace(world_, process.runtime, 2, world_.fork_seed()).loops();
         options.store.tiering_window_bytes = options_.tiering_window_bytes;
         options.records = {.cluster = "c1", .owner = host, .password = "secret"};
         options.logs.cluster = "c1";

@@ -7,7 +7,7 @@
 #include "common/model/store_attributes.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/server/answers.h"
-#include "segmentstore/server/session.h"
+#include "segmentstore/server/handler.h"
 
 namespace millrace::segmentstore {
 
@@ -26,8 +26,8 @@ Answer reply_to(const Request& request) {
 
 }  // namespace
 
-Session::Next Session::on(wire::GetStreamSegmentInfo message) {
-    if (refuse_name(message.segment, message.request_id)) return ok();
+void Handler::on(wire::GetStreamSegmentInfo message) {
+    if (refuse_name(message.segment, message.request_id)) return;
     const ContainerHandle& container = container_for(message.segment);
     const container::InfoOutcome outcome = container->info(message.segment);
     auto info = reply_to<wire::StreamSegmentInfo>(message);
@@ -39,8 +39,8 @@ Session::Next Session::on(wire::GetStreamSegmentInfo message) {
     return answer(container, outcome, info, {message.request_id, message.segment});
 }
 
-Session::Next Session::on(wire::CreateSegment message) {
-    if (refuse_name(message.segment, message.request_id)) return ok();
+void Handler::on(wire::CreateSegment message) {
+    if (refuse_name(message.segment, message.request_id)) return;
     const ContainerHandle& container = container_for(message.segment);
     const container::ScalePolicy policy{message.target_rate, message.scale_type,
                                         std::max<std::int64_t>(0, message.rollover_size_bytes)};
@@ -57,16 +57,16 @@ Session::Next Session::on(wire::CreateSegment message) {
     return answer(container, outcome, reply_to<wire::SegmentCreated>(message), {message.request_id, message.segment});
 }
 
-Session::Next Session::on(wire::SealSegment message) {
-    if (refuse_name(message.segment, message.request_id)) return ok();
+void Handler::on(wire::SealSegment message) {
+    if (refuse_name(message.segment, message.request_id)) return;
     const ContainerHandle& container = container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) outcome = container->seal(message.segment);
     return answer(container, outcome, reply_to<wire::SegmentSealed>(message), {message.request_id, message.segment});
 }
 
-Session::Next Session::on(wire::DeleteSegment message, const Permit& permit) {
-    if (refuse_non_stream(message.segment, message.request_id)) return ok();
+void Handler::on(wire::DeleteSegment message, const Permit& permit) {
+    if (refuse_non_stream(message.segment, message.request_id)) return;
     const ContainerHandle& container = container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) outcome = container->remove(message.segment);
@@ -75,8 +75,8 @@ Session::Next Session::on(wire::DeleteSegment message, const Permit& permit) {
     return answer(container, outcome, reply_to<wire::SegmentDeleted>(message), {message.request_id, message.segment});
 }
 
-Session::Next Session::on(wire::TruncateSegment message) {
-    if (refuse_non_stream(message.segment, message.request_id)) return ok();
+void Handler::on(wire::TruncateSegment message) {
+    if (refuse_non_stream(message.segment, message.request_id)) return;
     const ContainerHandle& container = container_for(message.segment);
     container::TruncateOutcome outcome;
     outcome.status = container::Status::kFull;
@@ -85,8 +85,8 @@ Session::Next Session::on(wire::TruncateSegment message) {
                   {message.request_id, message.segment, message.truncation_offset});
 }
 
-Session::Next Session::on(wire::UpdateSegmentPolicy message) {
-    if (refuse_non_stream(message.segment, message.request_id)) return ok();
+void Handler::on(wire::UpdateSegmentPolicy message) {
+    if (refuse_non_stream(message.segment, message.request_id)) return;
     const ContainerHandle& container = container_for(message.segment);
     container::AttributeOutcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) {
@@ -96,8 +96,8 @@ Session::Next Session::on(wire::UpdateSegmentPolicy message) {
                   {message.request_id, message.segment});
 }
 
-Session::Next Session::on(wire::GetSegmentAttribute message) {
-    if (refuse_name(message.segment, message.request_id)) return ok();
+void Handler::on(wire::GetSegmentAttribute message) {
+    if (refuse_name(message.segment, message.request_id)) return;
     const ContainerHandle& container = container_for(message.segment);
     const std::optional<std::int64_t> time_ms = time_of_attribute(message.attribute_id);
     const container::AttributeOutcome outcome =
@@ -109,8 +109,8 @@ Session::Next Session::on(wire::GetSegmentAttribute message) {
     return answer(container, outcome, attribute, {message.request_id, message.segment});
 }
 
-Session::Next Session::on(wire::UpdateSegmentAttribute message) {
-    if (refuse_name(message.segment, message.request_id)) return ok();
+void Handler::on(wire::UpdateSegmentAttribute message) {
+    if (refuse_name(message.segment, message.request_id)) return;
     const ContainerHandle& container = container_for(message.segment);
     container::AttributeOutcome outcome;
     outcome.status = container::Status::kFull;

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "segmentstore/server/session.h"
+#include "segmentstore/server/handler.h"
 #include "segmentstore/tables/tables.h"
 
 namespace millrace::segmentstore {
@@ -22,9 +22,9 @@ std::size_t weight_of(const tables::Request& request) {
 
 }  // namespace
 
-Session::Next Session::on_table(tables::Request request, const Permit& permit) {
+void Handler::on_table(tables::Request request, const Permit& permit) {
     const std::string& segment = tables::segment_of(request);
-    if (refuse_name(segment, tables::id_of(request))) return ok();
+    if (refuse_name(segment, tables::id_of(request))) return;
     const ContainerHandle& container = container_for(segment);
     // This also counts replaced values, until the store next measures the table.
     if (permit.tenant && std::holds_alternative<wire::UpdateTableEntries>(request))
@@ -38,7 +38,7 @@ Session::Next Session::on_table(tables::Request request, const Permit& permit) {
     } else if (std::optional<tables::Answer> answer = its_tables->answer_now(request)) {
         send_table_answer(container, request, std::move(*answer), permit);
     } else {
-        MR_TRY(Gate::Pass pass, gate_.enter());
+        Gate::Pass pass = gate_.enter().value();
         const std::size_t weight = weight_of(request);
         queued_table_weight_ += weight;
         auto done = [this, container, weight, permit, pass = std::move(pass)](const auto& asked, tables::Answer late) {
@@ -48,10 +48,9 @@ Session::Next Session::on_table(tables::Request request, const Permit& permit) {
         };
         its_tables->enqueue(std::move(request), std::move(done));
     }
-    return ok();
 }
 
-void Session::send_table_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer,
+void Handler::send_table_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer,
                                 const Permit& permit) {
     Asked asked{tables::id_of(request), tables::segment_of(request)};
     if (answer.status == container::Status::kStopped) return refuse_stopped(asked);
@@ -65,7 +64,7 @@ void Session::send_table_answer(const ContainerHandle& container, const tables::
     reply_frame(container, answer.depends_on, std::move(answer.frame), asked);
 }
 
-bool Session::refuse_non_stream(const std::string& segment, wire::RequestId request) {
+bool Handler::refuse_non_stream(const std::string& segment, wire::RequestId request) {
     if (refuse_name(segment, request)) return true;
     const ContainerHandle& container = shared_.containers.find(shared_.containers.container_of(segment));
     const auto found = container && !container->stopped() ? container->find(segment) : nullptr;

@@ -5,14 +5,11 @@
 #include <utility>
 
 #include "segmentstore/server/answers.h"
-#include "segmentstore/server/session.h"
+#include "segmentstore/server/handler.h"
 
 namespace millrace::segmentstore {
 
 namespace {
-
-// Up to this size data is copied into the reply's frame: a slice would keep a whole block alive.
-constexpr std::size_t kCopyReplyBytes = 16 * 1024;
 
 Bytes joined(const container::ReadOutcome& outcome) {
     if (outcome.more.empty()) return outcome.data;
@@ -24,14 +21,13 @@ Bytes joined(const container::ReadOutcome& outcome) {
 
 }  // namespace
 
-Session::Next Session::on(wire::ReadSegment message, const Permit& permit) {
-    if (refuse_non_stream(message.segment, message.request_id)) return ok();
+void Handler::on(wire::ReadSegment message, const Permit& permit) {
+    if (refuse_non_stream(message.segment, message.request_id)) return;
     reads_.read(container_for(message.segment), {message.request_id, message.segment, message.offset},
                 read_limit(message, permit), permit);
-    return ok();
 }
 
-bool Session::answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) {
+bool Handler::answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) {
     using enum container::ReadStatus;
     switch (outcome.status) {
         case kNotYet:
@@ -44,10 +40,10 @@ bool Session::answer_read(const ContainerHandle& container, const Asked& asked, 
             reply_frame(container, outcome.depends_on, error_frame(container::Status::kNoSuchSegment, asked), asked);
             break;
         case kTruncated:
-            connection_.send(error_frame(container::Status::kTruncated, asked, outcome.start_offset));
+            outlet_.send(error_frame(container::Status::kTruncated, asked, outcome.start_offset));
             break;
         case kSealedWhileWaiting:
-            connection_.send(error_frame(container::Status::kSealed, asked));
+            outlet_.send(error_frame(container::Status::kSealed, asked));
             break;
         case kIllegalOffset:
             send_message(error_message(asked.request, asked.segment,
@@ -68,7 +64,7 @@ bool Session::answer_read(const ContainerHandle& container, const Asked& asked, 
     return true;
 }
 
-void Session::send_read_data(const Asked& asked, container::ReadOutcome& outcome) {
+void Handler::send_read_data(const Asked& asked, container::ReadOutcome& outcome) {
     const std::size_t bytes = size_of(outcome);
     wire::SegmentRead reply;
     reply.segment = asked.segment;
@@ -76,24 +72,14 @@ void Session::send_read_data(const Asked& asked, container::ReadOutcome& outcome
     reply.at_tail = outcome.at_tail;
     reply.end_of_segment = outcome.end_of_segment;
     reply.request_id = asked.request;
-    if (bytes <= kCopyReplyBytes) {
+    if (bytes <= Outlet::kCopiedUpTo) {
         reply.data = joined(outcome);
         return send_message(reply);
     }
-    ByteBuffer before;
-    ByteBuffer after;
-    wire::encode_segment_read_around(reply, bytes, before, after);
-    connection_.send(std::move(before));
-    send_piece(std::move(outcome.data));
-    for (Bytes& piece : outcome.more) send_piece(std::move(piece));
-    connection_.send(std::move(after));
-}
-
-void Session::send_piece(Bytes piece) {
-    if (piece.size() > kCopyReplyBytes) return connection_.send(std::move(piece));
-    ByteBuffer copy;
-    copy.append(piece);
-    connection_.send(std::move(copy));
+    ReplyParts parts{.before = {}, .data = std::move(outcome.more), .after = {}};
+    parts.data.insert(parts.data.begin(), std::move(outcome.data));
+    wire::encode_segment_read_around(reply, bytes, parts.before, parts.after);
+    outlet_.send(std::move(parts));
 }
 
 }  // namespace millrace::segmentstore

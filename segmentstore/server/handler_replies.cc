@@ -3,19 +3,14 @@
 // Handles replies that wait for commits, including when a container fills up or closes.
 #include <utility>
 
-#include "segmentstore/server/session.h"
+#include "segmentstore/server/handler.h"
 
 namespace millrace::segmentstore {
 
-bool Session::replies_have_room() const {
-    return waiting_replies_ <= kMaxWaitingReplies && waiting_reply_bytes_ <= shared_.send_queue_bytes &&
-           connection_.queued_bytes() <= shared_.send_queue_bytes && queued_table_weight_ <= kMaxQueuedTableWeight;
-}
-
-Task<Result<void>> Session::room_for_replies() {
-    while (!replies_have_room() && !draining_ && !connection_.over()) {
-        if (connection_.queued_bytes() > shared_.send_queue_bytes) {
-            MR_CO_TRY_VOID(co_await connection_.drained(shared_.send_queue_bytes));
+Task<Result<void>> Handler::room_for_replies() {
+    while (!replies_have_room() && !stopped_ && !outlet_.over()) {
+        if (outlet_.queued_bytes() > shared_.send_queue_bytes) {
+            MR_CO_TRY_VOID(co_await outlet_.drained(shared_.send_queue_bytes));
         } else {
             co_await fewer_replies_.wait();
         }
@@ -23,7 +18,7 @@ Task<Result<void>> Session::room_for_replies() {
     co_return ok();
 }
 
-ReplyQueue& Session::queue_of(const ContainerHandle& container) {
+ReplyQueue& Handler::queue_of(const ContainerHandle& container) {
     auto& queue = queues_[container->id().number()];
     if (!queue) {
         queue = std::make_unique<ReplyQueue>(container);
@@ -34,14 +29,15 @@ ReplyQueue& Session::queue_of(const ContainerHandle& container) {
     return *queue;
 }
 
-void Session::reply_later(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
+void Handler::reply_later(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
                           wire::RequestId request, std::string segment, std::shared_ptr<SessionWriter> writer,
                           bool close_after, std::shared_ptr<SessionWriter> set_up) {
+    if (finished_) return;
     if (container->refuses() && !container->committed(depends_on.lsn)) {
         // The reply would wait for as long as the disk is full.
         if (writer) return turn_away(*writer, request, kFullMessage);
         if (set_up) return refuse_set_up(*set_up, request, kFullMessage);
-        return connection_.send(error_frame(container::Status::kFull, {request, segment}));
+        return outlet_.send(error_frame(container::Status::kFull, {request, segment}));
     }
     ReplyQueue& queue = queue_of(container);
     queue.add_reply(depends_on, std::move(frame), std::move(writer), close_after, std::move(segment), request,
@@ -49,14 +45,14 @@ void Session::reply_later(const ContainerHandle& container, const container::Dep
     flush_or_listen(queue);
 }
 
-void Session::reply_frame(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
+void Handler::reply_frame(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
                           const Asked& asked, std::shared_ptr<SessionWriter> set_up) {
-    if (container->settled(depends_on)) return connection_.send(std::move(frame));
+    if (container->settled(depends_on)) return outlet_.send(std::move(frame));
     reply_later(container, depends_on, std::move(frame), asked.request, asked.segment, nullptr, false,
                 std::move(set_up));
 }
 
-void Session::flush_or_listen(ReplyQueue& queue) {
+void Handler::flush_or_listen(ReplyQueue& queue) {
     ++waiting_replies_;
     waiting_reply_bytes_ += queue.newest_bytes();
     flush(queue);
@@ -65,35 +61,39 @@ void Session::flush_or_listen(ReplyQueue& queue) {
     queue.container()->add_listener(*this);
 }
 
-void Session::flush(ReplyQueue& queue) {
+void Handler::flush(ReplyQueue& queue) {
     const std::size_t before = queue.size();
     const std::size_t bytes_before = queue.bytes();
     ByteBuffer out;
-    ReplyQueue::Then then = queue.collect(out);
-    // One writer's error must not close a connection that others use.
-    while (then == ReplyQueue::Then::kClose && in_use()) then = queue.collect(out);
+    bool should_end = false;
+    while (queue.collect(out) == ReplyQueue::Then::kClose) should_end = true;
     waiting_replies_ -= before - queue.size();
     waiting_reply_bytes_ -= bytes_before - queue.bytes();
     if (before != queue.size()) fewer_replies_.notify_all();
-    if (!out.empty()) connection_.send(std::move(out));
-    if (then == ReplyQueue::Then::kClose) end_after_drain();
+    if (!out.empty()) outlet_.send(std::move(out));
+    // One writer's error must not close a connection that others use.
+    if (should_end) outlet_.tell([](SessionCalls& session) { session.end_unless_in_use(); });
 }
 
-void Session::refuse_stopped(const Asked& asked) {
-    if (draining_) return end_after_drain();
+void Handler::end_after_drain() {
+    outlet_.tell([](SessionCalls& session) { session.end_after_drain(); });
+}
+
+void Handler::refuse_stopped(const Asked& asked) {
+    if (stopped_) return end_after_drain();
     if (shared_.containers.moves_away(shared_.containers.container_of(asked.segment))) {
-        return send_wrong_host(asked.segment, asked.request, kStoppedMessage);
+        return send_message(wrong_host(asked, kStoppedMessage));
     }
-    late_.add([this, segment = asked.segment, request = asked.request] {
-        send_wrong_host(segment, request, kStoppedMessage);
-    });
+    late_.add([this, refusal = wrong_host(asked, kStoppedMessage)] { send_message(refusal); });
 }
 
-void Session::forget(const container::Container& closed) {
-    for (const auto& [id, writer] : writers_) {
-        if (writer->container.get() != &closed) continue;
-        writer->handle = {};
-        writer->container.reset();
+void Handler::forget(const container::Container& closed) {
+    for (const auto* const writers : {&writers_, &retired_}) {
+        for (const auto& writer : *writers) {
+            if (writer->container.get() != &closed) continue;
+            writer->handle = {};
+            writer->container.reset();
+        }
     }
     const auto queue = queues_.find(closed.id().number());
     if (queue == queues_.end() || queue->second->container().get() != &closed) return;
@@ -101,14 +101,26 @@ void Session::forget(const container::Container& closed) {
     queue->second->set_container(nullptr);
 }
 
-bool Session::on_committed(ContainerId container, container::Lsn) {
+// An idle Java writer would otherwise keep this address, and try it for half a minute after the process has ended. The
+// writers stay set up, because other clients ignore a reply that they do not wait for. Their next append gets another
+// WrongHost.
+void Handler::redirect_writers(ContainerId place) {
+    if (stopped_) return;
+    for (const auto& writer : writers_) {
+        const bool is_set_up = writer->queue != nullptr && !writer->failed;
+        if (writer->place == place && is_set_up)
+            send_message(wrong_host({writer->request, writer->set_up->segment}, "the container has moved"));
+    }
+}
+
+bool Handler::on_committed(ContainerId container, container::Lsn) {
     ReplyQueue& queue = *queues_.at(container.number());
     flush(queue);
     queue.listening = !queue.empty();
     return queue.listening;
 }
 
-std::vector<ReplyQueue::GivenUp> Session::give_up(ContainerId container) {
+std::vector<ReplyQueue::GivenUp> Handler::give_up(ContainerId container) {
     ReplyQueue& queue = *queues_.at(container.number());
     waiting_replies_ -= queue.size();
     waiting_reply_bytes_ -= queue.bytes();
@@ -116,10 +128,10 @@ std::vector<ReplyQueue::GivenUp> Session::give_up(ContainerId container) {
     return queue.give_up();
 }
 
-void Session::on_full(ContainerId container) {
+void Handler::on_full(ContainerId container) {
     const std::vector<ReplyQueue::GivenUp> requests = give_up(container);
     for (const ReplyQueue::GivenUp& one : requests) {
-        if (!one.writer) connection_.send(error_frame(container::Status::kFull, {one.request, one.segment}));
+        if (!one.writer) outlet_.send(error_frame(container::Status::kFull, {one.request, one.segment}));
     }
     for (const ReplyQueue::GivenUp& one : requests) {
         if (one.set_up)
@@ -130,10 +142,10 @@ void Session::on_full(ContainerId container) {
 }
 
 // Only the container's next owner knows whether the waiting requests took effect.
-void Session::on_stopped(ContainerId container) {
+void Handler::on_stopped(ContainerId container) {
     queues_.at(container.number())->listening = false;
     for (const ReplyQueue::GivenUp& one : give_up(container)) {
-        if (draining_) continue;
+        if (stopped_) continue;
         if (one.set_up)
             refuse_set_up(*one.writer, one.request, kStoppedMessage);
         else if (one.writer)
@@ -141,7 +153,7 @@ void Session::on_stopped(ContainerId container) {
         else
             refuse_stopped({one.request, one.segment});
     }
-    if (draining_) end_after_drain();
+    if (stopped_) end_after_drain();
 }
 
 }  // namespace millrace::segmentstore

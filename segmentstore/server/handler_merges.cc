@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "segmentstore/container/transient.h"
-#include "segmentstore/server/session.h"
+#include "segmentstore/server/handler.h"
 
 namespace millrace::segmentstore {
 
@@ -39,8 +39,8 @@ Result<std::vector<container::AttributeChange>> to_changes(std::span<const wire:
 
 }  // namespace
 
-Session::Next Session::on(wire::CreateTransientSegment message) {
-    if (refuse_name(message.parent_segment, message.request_id)) return ok();
+void Handler::on(wire::CreateTransientSegment message) {
+    if (refuse_name(message.parent_segment, message.request_id)) return;
     const ContainerHandle& container = container_for(message.parent_segment);
     WriterId unique;
     shared_.runtime.random.fill(unique.bytes);
@@ -53,7 +53,6 @@ Session::Next Session::on(wire::CreateTransientSegment message) {
         late_.add([this, refusal = error_message(message.request_id, message.parent_segment, std::move(why), code)] {
             send_message(refusal);
         });
-        return ok();
     };
     if (shared_.containers.container_of(created.segment) != container->id() ||
         container::is_transient(message.parent_segment)) {
@@ -77,7 +76,7 @@ Session::Next Session::on(wire::CreateTransientSegment message) {
     return answer(container, outcome, created, {message.request_id, created.segment});
 }
 
-void Session::abandon_transient(const std::string& name) {
+void Handler::abandon_transient(const std::string& name) {
     auto owned = transients_.extract(name);
     if (!owned) return;
     // If the container has moved, its next owner deletes the segment.
@@ -85,15 +84,15 @@ void Session::abandon_transient(const std::string& name) {
     if (container) container->abandon(std::move(owned.value()));
 }
 
-bool Session::refuse_source(const Asked& target, const std::string& source) {
+bool Handler::refuse_source(const Asked& target, const std::string& source) {
     if (refuse_non_stream(source, target.request)) return true;
     if (shared_.containers.container_of(source) == shared_.containers.container_of(target.segment)) return false;
     send_message(cannot_merge(target, "'" + source + "' belongs to another container than the target"));
     return true;
 }
 
-Session::Next Session::refuse_merge(const ContainerHandle& container, const container::MergeOutcome& outcome,
-                                    const Asked& asked) {
+void Handler::refuse_merge(const ContainerHandle& container, const container::MergeOutcome& outcome,
+                           const Asked& asked) {
     if (outcome.status == container::Status::kInvalidArgument) {
         reply(container, outcome.depends_on, cannot_merge(asked, outcome.problem), asked.segment);
     } else if (outcome.status == container::Status::kConditionFailed) {
@@ -106,17 +105,13 @@ Session::Next Session::refuse_merge(const ContainerHandle& container, const cont
     } else {
         reply_frame(container, outcome.depends_on, error_frame(outcome.status, asked), asked);
     }
-    return ok();
 }
 
-Session::Next Session::on(wire::MergeSegments message) {
+void Handler::on(wire::MergeSegments message) {
     const Asked asked{message.request_id, message.target};
-    if (refuse_non_stream(message.target, message.request_id) || refuse_source(asked, message.source)) return ok();
+    if (refuse_non_stream(message.target, message.request_id) || refuse_source(asked, message.source)) return;
     const auto changes = to_changes(message.attribute_updates);
-    if (!changes) {
-        send_message(cannot_merge(asked, changes.error().detail()));
-        return ok();
-    }
+    if (!changes) return send_message(cannot_merge(asked, changes.error().detail()));
     const ContainerHandle& container = container_for(message.target);
     container::MergeOutcome outcome{container::Status::kFull, {}};
     if (shared_.credits.reserve_available()) outcome = container->merge(message.target, message.source, *changes);
@@ -132,17 +127,17 @@ Session::Next Session::on(wire::MergeSegments message) {
     return refuse_merge(container, outcome, {message.request_id, message.source});
 }
 
-Session::Next Session::on(wire::MergeSegmentsBatch message) {
-    if (refuse_non_stream(message.target, message.request_id)) return ok();
+void Handler::on(wire::MergeSegmentsBatch message) {
+    if (refuse_non_stream(message.target, message.request_id)) return;
     const Asked asked{message.request_id, message.target};
     std::size_t names_bytes = 0;
     for (const std::string& source : message.sources) {
-        if (refuse_source(asked, source)) return ok();
+        if (refuse_source(asked, source)) return;
         names_bytes += source.size();
     }
     if (names_bytes > kMaxSourceNamesBytes) {
         send_message(cannot_merge(asked, "the names of the sources exceed the limit of 4 MiB"));
-        return ok();
+        return;
     }
     const ContainerHandle& container = container_for(message.target);
     wire::SegmentsBatchMerged merged{message.request_id, message.target, {}};
@@ -159,7 +154,6 @@ Session::Next Session::on(wire::MergeSegmentsBatch message) {
         merged.merged.push_back({std::move(source), outcome.length_after});
     }
     reply(container, depends_on, merged, message.target);
-    return ok();
 }
 
 }  // namespace millrace::segmentstore

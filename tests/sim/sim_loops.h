@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Further event loops for one simulated process. Like a thread, each loop takes a while to wake up, and sometimes it
+// stalls. It always runs its work in order, and it stops while the process is paused.
+// Thread rule: the world's thread. Lifetime: outlives the users of its loops.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+
+#include "common/loops/other_loops.h"
+#include "tests/sim/node_executor.h"
+#include "tests/sim/world.h"
+
+namespace millrace::sim {
+
+class SimLoops {
+public:
+    // The loops use the hardware of `main`. Every connection goes to one of them, unless the main loop has the fewest.
+    SimLoops(World& world, const Runtime& main, std::size_t others, std::uint64_t seed);
+
+    loops::OtherLoops& loops() { return loops_; }
+    // Freezes and thaws the loop, which counts from 1.
+    NodeExecutor& executor_of(std::size_t loop) { return executors_[loop - 1]; }
+
+private:
+    std::deque<NodeExecutor> executors_;
+    std::deque<SeededRandom> randoms_;
+    loops::OtherLoops loops_;
+};
+
+}  // namespace millrace::sim
