@@ -21,6 +21,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import time
 
 from bench_server import MILLRACE, STORE_BENCH, Server, limits, measured, version
 from figures import Figures, number, read_samples, spread, table
@@ -29,6 +30,8 @@ from process import cpu_seconds
 # Smaller differences do not count as a change.
 TOLERANCE = 0.03
 ROUNDS_MIN = 3
+# Tiering pauses for at most 0.1 s.
+QUIET_S = 0.25
 HIGHER, LOWER = 1, -1
 
 # Each load has figures, and each figure is better in one direction.
@@ -86,6 +89,15 @@ class ClientLoads:
     def events(self, count):
         return "--events", str(max(1, int(count * self.scale)))
 
+    def wait_until_disk_is_quiet(self):
+        def written():
+            with open(f"/proc/{self.server.process.pid}/io", encoding="ascii") as counts:
+                return next(line for line in counts if line.startswith("write_bytes"))
+
+        before = None
+        while before != (before := written()):
+            time.sleep(QUIET_S)
+
     def rate(self):
         self.ask("stream", "create", "bench/rate")
         return self.throughput("write", "bench/rate", *self.events(2_000_000))
@@ -98,6 +110,8 @@ class ClientLoads:
     def bulk(self):
         self.ask("stream", "create", "bench/bulk", "--segments", "16")
         written = self.throughput("write", "bench/bulk", "--size", "10000", *self.events(30_000))
+        # Otherwise the read would share the disk with whatever tiering has left to do, which differs from run to run.
+        self.wait_until_disk_is_quiet()
         return *written, *self.throughput("read", "bench/bulk")
 
 
