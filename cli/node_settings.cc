@@ -20,7 +20,7 @@ NodeSettings::NodeSettings(NodeRoles roles)
     const auto leave_all_out = [this](std::initializer_list<const config::SettingBase*> settings) {
         for (const config::SettingBase* setting : settings) leave_out(*setting);
     };
-    leave_all_out({&journal_batch, &storage_dir, &keyvalue_cache, &keyvalue_buffers});
+    leave_all_out({&journal_batch, &journal_sync_interval, &storage_dir, &keyvalue_cache, &keyvalue_buffers});
     if (is_store) return;
     leave_all_out({&metadata_copy, &event_loops, &main_loop_load, &main_loop_connections});
     leave_all_out(

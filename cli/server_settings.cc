@@ -101,6 +101,7 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     options.tiering_window_bytes = tiering_window->bytes;
     options.tiering_age_max = *tiering_age;
     options.journal.batch_bytes_max = journal_batch->bytes;
+    options.journal.sync_interval = *journal_sync_interval;
     options.journal.keep_free_bytes = journal_keep_free->bytes;
     options.connections_max = *connections_max;
     options.admitted_bytes_max = admitted->bytes;

@@ -146,6 +146,10 @@ struct ServerSettings : config::SettingsSet {
                      "Longest time that data waits in the journal before it is moved to long-term storage");
     Bytes journal_batch = bytes_setting("journal-batch-bytes-max", Journal::kBatchBytesMax,
                                         "Maximum amount of data that the journal writes per sync");
+    Time journal_sync_interval = time_setting(
+        "journal-sync-interval-seconds", Journal::kSyncInterval,
+        "Shortest time between two small syncs of the journal. A value such as 1ms saves CPU time and disk "
+        "operations, and delays each acknowledgement by up to twice as long");
     Bytes journal_keep_free =
         bytes_setting("journal-keep-free-bytes", Journal::kKeepFreeBytes,
                       "Disk space to leave free when creating a journal file; capped at an eighth of the file system");

@@ -14,11 +14,23 @@ struct AtConnections {
     Figure p50;
     Figure p99;
     Figure server;
+
+    void add(const Figures& figures) {
+        p50.add(figures.latencies.at(0.5));
+        p99.add(figures.latencies.at(0.99));
+        server.add(ms_per_megabyte(figures.server_us, kMediumEvent));
+    }
 };
 
-Figures at_a_steady_rate(StoreBench& bench, Kind kind, std::size_t connections) {
+AtConnections figures_with(StoreBench& bench, const std::string& suffix) {
+    return {Figure{bench.log, "B7", "append p50, us" + suffix}, Figure{bench.log, "B7", "append p99, us" + suffix},
+            Figure{bench.log, "B7", "ms of server CPU per MB" + suffix}};
+}
+
+Figures at_a_steady_rate(StoreBench& bench, Kind kind, std::size_t connections,
+                         const std::vector<std::string>& options = {}) {
     bench.servers.clear_store();
-    const Running server = bench.servers.start(kind);
+    const Running server = bench.servers.start(kind, options);
     Load load;
     load.events_per_second = kEventsPerSecond;
     load.pace = std::chrono::microseconds{0};
@@ -37,9 +49,13 @@ void measure_connections(StoreBench& bench) {
     std::map<std::size_t, AtConnections> at;
     for (const std::size_t count : kConnections) {
         const std::string suffix = ", " + std::to_string(count) + (count == 1 ? " connection" : " connections");
-        at.emplace(count, AtConnections{Figure{bench.log, "B7", "append p50, us" + suffix},
-                                        Figure{bench.log, "B7", "append p99, us" + suffix},
-                                        Figure{bench.log, "B7", "ms of server CPU per MB" + suffix}});
+        at.emplace(count, figures_with(bench, suffix));
+    }
+    std::map<std::size_t, AtConnections> paced;
+    for (const std::size_t count : {std::size_t{1}, std::end(kConnections)[-1]}) {
+        const std::string suffix =
+            ", one sync per ms, " + std::to_string(count) + (count == 1 ? " connection" : " connections");
+        paced.emplace(count, figures_with(bench, suffix));
     }
     Figure p99_ratio{bench.log, "B7", "append p99, 500 connections to 10", at_most(1.5)};
     Figure cpu_ratio{bench.log, "B7", "server CPU per MB, 500 connections to 10", at_most(1.3)};
@@ -51,14 +67,13 @@ void measure_connections(StoreBench& bench) {
         std::printf("  %d:", round + 1);
         for (std::size_t turn = 0; turn < std::size(kConnections); ++turn) {
             const std::size_t count = kConnections[(turn + static_cast<std::size_t>(round)) % std::size(kConnections)];
-            const Figures figures = at_a_steady_rate(bench, Kind::kStore, count);
             AtConnections& mine = at.at(count);
-            mine.p50.add(figures.latencies.at(0.5));
-            mine.p99.add(figures.latencies.at(0.99));
-            mine.server.add(ms_per_megabyte(figures.server_us, kMediumEvent));
+            mine.add(at_a_steady_rate(bench, Kind::kStore, count));
             std::printf("  %zu: p50 %.0f p99 %.0f us, %.2f ms/MB", count, mine.p50.last(), mine.p99.last(),
                         mine.server.last());
         }
+        for (auto& [count, figures] : paced)
+            figures.add(at_a_steady_rate(bench, Kind::kStore, count, {"--journal-sync-interval-seconds", "1ms"}));
         const std::size_t most = std::end(kConnections)[-1];
         const Figures null = at_a_steady_rate(bench, Kind::kNull, most);
         null_p99.add(null.latencies.at(0.99));
@@ -73,8 +88,10 @@ void measure_connections(StoreBench& bench) {
     cpu_ratio.print();
     null_p99.print();
     null_cpu.print();
-    for (const auto& [count, figures] : at) {
-        for (const Figure* each : {&figures.p50, &figures.p99, &figures.server}) each->print();
+    for (const auto* const all : {&at, &paced}) {
+        for (const auto& [count, figures] : *all) {
+            for (const Figure* each : {&figures.p50, &figures.p99, &figures.server}) each->print();
+        }
     }
 }
 

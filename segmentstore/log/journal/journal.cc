@@ -216,8 +216,14 @@ Result<PendingPtr> JournalImpl::submit(LogSlot& slot, RecordType type, std::vect
 
 Task<void> JournalImpl::commit_loop() {
     bool was_idle = true;
+    std::optional<MonotonicTime> next_sync;
     while (!failure_) {
         if (!queue_.empty()) {
+            if (options_.sync_interval.count() > 0) {
+                if (next_sync && runtime_.clock.now() < *next_sync && queue_bytes_ < batch_bytes_max_ / 2)
+                    co_await sleep_until(runtime_.clock, *next_sync);
+                next_sync = runtime_.clock.now() + options_.sync_interval;
+            }
             bool may_block = false;
             if (variant_.may_sync_here)
                 may_block = co_await place_.may_commit_here(queue_.size(), queue_bytes_, was_idle);

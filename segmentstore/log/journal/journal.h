@@ -2,10 +2,11 @@
 //
 // The journal of a store: the entries of all its logs, in one sequence of preallocated files
 // (docs/formats/journal.md). It takes everything that is queued, writes it as one batch, syncs, and
-// acknowledges. There is no timer, and one batch is in flight.
+// acknowledges. One batch is in flight, and by default there is no timer.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -25,6 +26,8 @@ struct JournalOptions {
     // A container's entries have up to 1 MiB, and a file must hold four of them.
     static constexpr TunableNumber kFileBytes{.initial = 64 << 20, .min = 4 << 20, .max = 1 << 30};
     static constexpr TunableNumber kBatchBytesMax{.initial = 2 << 20, .min = 64 << 10, .max = 64 << 20};
+    static constexpr TunableTime kSyncInterval{.initial = std::chrono::seconds{0},
+                                               .max = std::chrono::milliseconds{100}};
     static constexpr TunableNumber kTotalBytesMax{.initial = 0};
     static constexpr TunableNumber kKeepFreeBytes{.initial = 64 << 20};
 
@@ -38,6 +41,8 @@ struct JournalOptions {
     std::uint64_t file_bytes = kFileBytes.initial;
     // A batch takes at most this many bytes of entries, but at least one entry.
     std::size_t batch_bytes_max = kBatchBytesMax.initial;
+    // A batch begins at least this long after the previous one began, unless it is half full already.
+    std::chrono::nanoseconds sync_interval = kSyncInterval.initial;
     // The limit on the total size of the files; beyond it, appends fail with kNoSpace. 0 means no limit. Startup may
     // exceed the limit by the one file that it needs.
     std::uint64_t total_bytes_max = kTotalBytesMax.initial;
