@@ -57,7 +57,7 @@ night_loops() {
     export MILLRACE_EVENT_LOOPS=3 MILLRACE_MAIN_LOOP_CONNECTIONS=0 MILLRACE_MAIN_LOOP_LOAD_PERCENT=0
     ctest --test-dir build/release --output-on-failure -j "$(nproc)" -R '^system\.' -E 'embedding'
     python3 -B "$system/raw_kill_loop.py" 50
-    MILLRACE=$root/build/tsan/bin/millrace TSAN_OPTIONS="halt_on_error=1 suppressions=$root/tests/system/tsan.supp" \
+    MILLRACE=$root/build/tsan/bin/millrace TSAN_OPTIONS="halt_on_error=1 ignore_noninstrumented_modules=1 suppressions=$root/cmake/tsan.supp" \
         /usr/bin/python3 -B "$system/loops_test.py" LoopsTest
 }
 night_seeds() {
