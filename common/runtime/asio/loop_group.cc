@@ -99,7 +99,16 @@ private:
 
     void schedule_turn() {
         const bool on_main = load_->is_light();
-        boost::asio::post(on_main ? main_ : own_, [self = shared_from_this(), on_main] { self->run_turn(on_main); });
+        auto turn = [self = shared_from_this(), on_main] { self->run_turn(on_main); };
+        if (!std::exchange(was_on_main_, on_main) || on_main)
+            return boost::asio::post(on_main ? main_ : own_, std::move(turn));
+        // What the last turn has posted to the main loop enters its queue only when the main thread's handler ends. The
+        // detour keeps the next turn's posts from overtaking it.
+        boost::asio::post(main_, [self = shared_from_this(), turn] { self->post_to_own_thread(turn); });
+    }
+    void post_to_own_thread(UniqueFunction<void()> turn) {
+        const MutexLock lock{mutex_};
+        if (!closed_) post(own_, std::move(turn));
     }
 
     bool take_waiting() {
@@ -136,7 +145,8 @@ private:
     std::vector<UniqueFunction<void()>> waiting_ MR_GUARDED_BY(mutex_);
     bool has_turn_ MR_GUARDED_BY(mutex_) = false;
     bool closed_ MR_GUARDED_BY(mutex_) = false;
-    // Only the turn uses these.
+    // Only the holder of the turn uses these.
+    bool was_on_main_ = false;
     std::vector<UniqueFunction<void()>> running_;
     std::chrono::nanoseconds worked_{};
     std::chrono::nanoseconds noted_at_{};

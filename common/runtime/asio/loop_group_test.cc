@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <numeric>
 #include <thread>
 
@@ -48,6 +49,34 @@ TEST(LoopGroup, LeavesABusyMainThreadAndComesBackWithoutLosingItsOrder) {
         std::vector<int> expected(posted);
         std::iota(expected.begin(), expected.end(), 0);
         EXPECT_EQ(done, expected);
+        co_return 0;
+    });
+}
+
+// Asio holds back what the main thread posts to itself until the current handler ends. The loop's next turn, on its own
+// thread, must not overtake that.
+TEST(LoopGroup, WhatALoopPostsStaysInOrderWhenItLeavesTheMainThread) {
+    AsioRuntime main;
+    main.run_main([&]() -> Task<int> {
+        for (int round = 0; round < 20; ++round) {
+            LoopGroup group{main.executor(), 0.1};
+            const Runtime loop = group.add();
+            const std::thread::id main_thread = std::this_thread::get_id();
+            int sent = 0;
+            int received = 0;
+            OneShot<bool> has_left;
+            std::function<void()> send = [&] {
+                const bool is_last = std::this_thread::get_id() != main_thread;
+                post(main.executor(), [&, number = sent++, is_last] {
+                    EXPECT_EQ(number, received++);
+                    if (is_last) has_left.set(true);
+                });
+                if (!is_last) post(loop.executor, send);
+            };
+            post(loop.executor, send);
+            (void)co_await has_left.wait();
+            co_await yield();
+        }
         co_return 0;
     });
 }
