@@ -27,8 +27,9 @@ std::chrono::nanoseconds steady_time() { return std::chrono::steady_clock::now()
 // Estimates how busy the main thread would be if it ran all loops. Any thread.
 class LoopGroup::Load {
 public:
-    // The main thread is overloaded for at most twice this time before the other threads help.
     static constexpr std::chrono::milliseconds kPeriod{20};
+    // Only a new attempt shows whether the main thread has time again, so the attempts are this far apart.
+    static constexpr std::chrono::milliseconds kAvoidMainFor{500};
 
     explicit Load(double shared_load) : shared_load_{shared_load}, is_light_{shared_load > 0} {
         MR_CHECK(::pthread_getcpuclockid(::pthread_self(), &main_clock_) == 0);
@@ -46,9 +47,16 @@ public:
         const std::chrono::nanoseconds main_time =
             std::chrono::seconds{used.tv_sec} + std::chrono::nanoseconds{used.tv_nsec};
         const std::chrono::nanoseconds busy = main_time - std::exchange(main_time_, main_time) + elsewhere_;
-        is_light_.store(busy < shared_load_ * (now - began_), std::memory_order_relaxed);
+        is_light_.store(busy < shared_load_ * (now - began_) && now >= avoid_main_until_, std::memory_order_relaxed);
         began_ = now;
         elsewhere_ = {};
+    }
+    // A loop has mostly waited for the main thread. CPU time does not show that if the thread blocks in a sync, or if
+    // other programs use its core.
+    void note_long_waits(std::chrono::nanoseconds now) {
+        const MutexLock lock{mutex_};
+        avoid_main_until_ = now + kAvoidMainFor;
+        is_light_.store(false, std::memory_order_relaxed);
     }
 
 private:
@@ -59,6 +67,7 @@ private:
     std::chrono::nanoseconds began_ MR_GUARDED_BY(mutex_){};
     std::chrono::nanoseconds main_time_ MR_GUARDED_BY(mutex_){};  // the main thread's CPU time at began_
     std::chrono::nanoseconds elsewhere_ MR_GUARDED_BY(mutex_){};
+    std::chrono::nanoseconds avoid_main_until_ MR_GUARDED_BY(mutex_){};
 };
 
 // The work of one loop. At most one turn is scheduled or running, and each turn chooses its thread anew. The mutex
@@ -99,6 +108,7 @@ private:
 
     void schedule_turn() {
         const bool on_main = load_->is_light();
+        if (on_main) scheduled_at_ = steady_time();
         auto turn = [self = shared_from_this(), on_main] { self->run_turn(on_main); };
         if (!std::exchange(was_on_main_, on_main) || on_main)
             return boost::asio::post(on_main ? main_ : own_, std::move(turn));
@@ -117,6 +127,13 @@ private:
         return !running_.empty();
     }
 
+    void note_wait(std::chrono::nanoseconds wait, std::chrono::nanoseconds now) {
+        waited_ += wait;
+        if (now < waits_since_ + Load::kPeriod) return;
+        if (2 * std::exchange(waited_, {}) > now - waits_since_) load_->note_long_waits(now);
+        waits_since_ = now;
+    }
+
     void run_turn(bool on_main) {
         const std::chrono::nanoseconds began = steady_time();
         std::chrono::nanoseconds ended = began;
@@ -125,7 +142,10 @@ private:
             running_.clear();
             ended = steady_time();
         }
-        if (!on_main) worked_ += ended - began;
+        if (on_main)
+            note_wait(began - scheduled_at_, began);
+        else
+            worked_ += ended - began;
         if (ended >= noted_at_ + kNoteEvery) {
             noted_at_ = ended;
             load_->note(ended, std::exchange(worked_, {}));
@@ -150,6 +170,9 @@ private:
     std::vector<UniqueFunction<void()>> running_;
     std::chrono::nanoseconds worked_{};
     std::chrono::nanoseconds noted_at_{};
+    std::chrono::nanoseconds scheduled_at_{};
+    std::chrono::nanoseconds waited_{};  // for the main thread, since waits_since_
+    std::chrono::nanoseconds waits_since_{};
 };
 
 // An Asio executor that always posts.

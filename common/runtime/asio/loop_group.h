@@ -19,8 +19,8 @@ class AsioRuntime;
 
 class LoopGroup {
 public:
-    // The loops use their own threads while all loops together need more than `shared_load` of one core. With 0 they
-    // always do.
+    // The loops use their own threads while all loops together need more than `shared_load` of one core, or while
+    // the main thread keeps them waiting. With 0 they always do.
     LoopGroup(Executor main, double shared_load);
     LoopGroup(const LoopGroup&) = delete;
     LoopGroup& operator=(const LoopGroup&) = delete;

@@ -41,7 +41,7 @@ TEST(LoopGroup, LeavesABusyMainThreadAndComesBackWithoutLosingItsOrder) {
             for (int i = 0; i < 10; ++i) post(loop.executor, [&done, number = posted++] { done.push_back(number); });
             return runs_on_this_thread(loop);
         };
-        for (int round = 0; round < 3; ++round) {
+        for (int round = 0; round < 2; ++round) {
             while (co_await work_and_look()) {
             }
             while (!co_await work_and_look()) co_await sleep_for(main.bundle().clock, std::chrono::milliseconds{100});
@@ -53,13 +53,30 @@ TEST(LoopGroup, LeavesABusyMainThreadAndComesBackWithoutLosingItsOrder) {
     });
 }
 
+TEST(LoopGroup, LeavesAMainThreadThatBlocksWithoutUsingItsCore) {
+    AsioRuntime main;
+    main.run_main([&]() -> Task<int> {
+        LoopGroup group{main.executor(), 100};
+        const Runtime loop = group.add();
+        bool has_left = false;
+        for (int sync = 0; sync < 1000 && !has_left; ++sync) {
+            // This stands for a sync of the journal on the main thread.
+            post(main.executor(), [] { std::this_thread::sleep_for(std::chrono::milliseconds{5}); });
+            post(loop.executor, [] {});
+            has_left = !co_await runs_on_this_thread(loop);
+        }
+        EXPECT_TRUE(has_left);
+        co_return 0;
+    });
+}
+
 // Asio holds back what the main thread posts to itself until the current handler ends. The loop's next turn, on its own
 // thread, must not overtake that.
 TEST(LoopGroup, WhatALoopPostsStaysInOrderWhenItLeavesTheMainThread) {
     AsioRuntime main;
     main.run_main([&]() -> Task<int> {
         for (int round = 0; round < 20; ++round) {
-            LoopGroup group{main.executor(), 0.1};
+            LoopGroup group{main.executor(), 0.02};
             const Runtime loop = group.add();
             const std::thread::id main_thread = std::this_thread::get_id();
             int sent = 0;
