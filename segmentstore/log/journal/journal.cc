@@ -220,8 +220,9 @@ Task<void> JournalImpl::commit_loop() {
     while (!failure_) {
         if (!queue_.empty()) {
             if (options_.sync_interval.count() > 0) {
-                if (next_sync && runtime_.clock.now() < *next_sync && queue_bytes_ < batch_bytes_max_ / 2)
-                    co_await sleep_until(runtime_.clock, *next_sync);
+                while (next_sync && runtime_.clock.now() < *next_sync && queue_bytes_ < batch_bytes_max_ / 2 &&
+                       !closing_)
+                    co_await wake_.wait_until(runtime_.clock, *next_sync);
                 next_sync = runtime_.clock.now() + options_.sync_interval;
             }
             bool may_block = false;

@@ -44,7 +44,9 @@ protected:
 TEST_F(SyncIntervalTest, DelaysOnlyASmallBatchThatFollowsAnother) {
     EXPECT_LT(time_to_append(100), kInterval / 2);
     EXPECT_GT(time_to_append(100), kInterval / 2);
-    EXPECT_LT(time_to_append(DurableLog::kMaxEntryBytes), kInterval / 2);
+    world_.spawn([this] { return append(100); });
+    world_.run_for(kInterval / 10);
+    EXPECT_LT(time_to_append(DurableLog::kMaxEntryBytes), kInterval / 2) << "a large entry ends the pause";
 }
 
 TEST_F(SyncIntervalTest, GathersTheEntriesOfOneInterval) {
