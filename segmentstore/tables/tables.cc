@@ -125,7 +125,9 @@ Task<Result<void>> Tables::advance() {
         Clock& clock = shared_.runtime.clock;
         const MonotonicTime limit = first.since + container::Container::kFullGiveUp;
         if (clock.now() < limit) {
-            co_await shared_.credits.changed().wait_until(clock, limit);
+            // No notification comes when another loop leaves room that it had claimed.
+            const MonotonicTime look = std::min(limit, clock.now() + std::chrono::milliseconds{250});
+            co_await shared_.credits.changed().wait_until(clock, look);
         } else {
             finish({});
         }
