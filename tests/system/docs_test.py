@@ -113,7 +113,8 @@ class WireTest(unittest.TestCase):
     def test_requests_that_are_not_served_have_their_own_section(self):
         requests = re.findall(r"X\((\w+), -?\d+, kClient\)", text_of("common", "wire", "catalogue.h"))
         self.assertGreater(len(requests), 25)
-        served = set(re.findall(r"Next on\(wire::(\w+) ", text_of("segmentstore", "server", "session.h")))
+        headers = "".join(text_of("segmentstore", "server", name) for name in ("session.h", "handler.h"))
+        served = set(re.findall(r" on\(wire::(\w+) ", headers))
         served.update(re.findall(r"wire::(\w+)", text_of("segmentstore", "tables", "request.h")))
         self.assertIn("ReadSegment", served)
         page, not_served = text_of("docs", "protocol", "wire.md").split("\n## Requests that are not served\n")
