@@ -162,7 +162,7 @@ class TableRecoveryTest(SystemTest):
                 others.write(bytes(MIB))
 
     def rebuild_until_refused(self, disk):
-        """A start frees old journal files and objects, which can be enough for a rebuild. But it frees them only once."""
+        """A start frees old files, which can be enough for a rebuild. But it frees them only once."""
         for _ in range(5):
             self.store.kill()
             shutil.rmtree(self.local)
@@ -171,7 +171,7 @@ class TableRecoveryTest(SystemTest):
                 self.start().info()
             except Refused as refusal:
                 return refusal
-        self.fail("each rebuild found room on the full disk")
+        raise AssertionError("each rebuild found room on the full disk")
 
     def test_a_full_disk_refuses_with_a_reason_and_loses_nothing(self):
         disk = self.path("disk")
