@@ -23,7 +23,7 @@ namespace millrace::segmentstore {
 
 struct SessionShared;
 
-// What the ConnectionAccess objects of a loop share.
+// The ConnectionAccess objects of a loop share this state.
 struct SharedAccess {
     // Closes the connection that has been without a valid token for longest. Returns false if all have one.
     bool evict_one(MonotonicTime now);

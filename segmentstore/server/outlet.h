@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a Handler reaches its connection. The connection may belong to another event loop than the handler.
+// A Handler reaches its connection through an Outlet, because the connection may belong to another event loop.
 // Thread rule: the handler's loop.
 #pragma once
 
@@ -16,7 +16,7 @@
 
 namespace millrace::segmentstore {
 
-// What a handler may ask of its session. These decisions concern the whole connection, of which a handler sees only a
+// A handler calls these methods of its session. They concern the whole connection, of which a handler sees only a
 // part. Thread rule: the session's loop.
 class SessionCalls {
 public:

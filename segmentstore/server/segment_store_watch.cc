@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The store's periodic work, and what it reports about its health.
+// Does the store's periodic work, and reports its health.
 #include <algorithm>
 #include <utility>
 

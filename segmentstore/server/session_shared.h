@@ -34,7 +34,7 @@ namespace millrace::segmentstore {
 class Handler;
 struct Route;
 
-// What the sessions of all loops share. Any thread.
+// The sessions of all loops share this state. Any thread.
 struct StoreShared {
     RecentKeys expired_set_ups;
     RecentKeys writers_without_room;           // writers whose append exceeded their scope's limit on stored bytes

@@ -25,7 +25,7 @@
 
 namespace millrace::segmentstore {
 
-// What all shards of a store use. Any thread. It must outlive the shards.
+// All shards of a store use this object, so it must outlive them. Any thread.
 struct ShardCommons {
     const SegmentStoreOptions& options;
     const bool with_journal;

@@ -112,8 +112,8 @@ private:
         auto turn = [self = shared_from_this(), on_main] { self->run_turn(on_main); };
         if (!std::exchange(was_on_main_, on_main) || on_main)
             return boost::asio::post(on_main ? main_ : own_, std::move(turn));
-        // What the last turn has posted to the main loop enters its queue only when the main thread's handler ends. The
-        // detour keeps the next turn's posts from overtaking it.
+        // Asio queues the last turn's posts to the main loop only when the main thread's handler ends. The detour keeps
+        // the next turn's posts from overtaking them.
         boost::asio::post(main_, [self = shared_from_this(), turn] { self->post_to_own_thread(turn); });
     }
     void post_to_own_thread(UniqueFunction<void()> turn) {
