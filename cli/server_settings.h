@@ -98,8 +98,7 @@ struct ServerSettings : config::SettingsSet {
                        "event-loops",
                        0,
                        "Number of event loops that serve the data port, each with a thread; 0 means one less than the "
-                       "cores that the server "
-                       "may use, and at least 1",
+                       "cores that the server may use, and at least 1",
                        {.max = kLoopsMax}};
     Number main_loop_load{*this,
                           "main-loop-load-percent",

@@ -2,7 +2,7 @@
 //
 // Metadata store, segment store and controller in one process, with their page of health and metrics.
 // Layout of the data directory: LOCK, metadata/, journal/, storage/, secrets/. The segment store may also be alone.
-// Thread rule: the shard's executor. Lifetime: stop() must have completed before destruction.
+// Thread rule: the main loop. Lifetime: stop() must have completed before destruction.
 #pragma once
 
 #include <memory>

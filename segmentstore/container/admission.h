@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Credits limit how many bytes are admitted and not yet committed, over all containers of a process. Sessions check
-// them before they hand over an append, so that only appends for which memory and the log have room get an offset.
+// Credits limit how many bytes are admitted and not yet committed, over all containers of a process. Handlers check
+// them before they admit an append, so that only appends for which memory and the log have room get an offset.
 // Thread rule: one executor. A store with several loops has one object on each; see share().
 #pragma once
 

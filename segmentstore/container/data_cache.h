@@ -3,8 +3,8 @@
 // Caches recently appended bytes and read-back data for all segments of one event loop, within one budget. The cache
 // first evicts read-back data and tiered blocks, oldest first. It evicts untiered blocks last, because tiering must
 // then read them from the log again. The cache copies appended bytes into per-segment blocks. A slice would pin the
-// whole received frame, and frames count against another budget, for which connections wait. Thread rule: one executor.
-// Lifetime: the cache outlives its SegmentCaches.
+// whole received frame, and frames count against another budget, for which connections wait.
+// Thread rule: one executor. Lifetime: the cache outlives its SegmentCaches.
 #pragma once
 
 #include <cstdint>

@@ -30,7 +30,7 @@ public:
     static constexpr std::size_t kAllBytesMax = 64 * 1024 * 1024;
     // A waiting request notices a changed limit within this time.
     static constexpr std::chrono::seconds kCheckInterval{1};
-    static constexpr std::chrono::milliseconds kRefundTime{2};
+    static constexpr std::chrono::milliseconds kRefundTime{2};  // for a read's refund to arrive from another loop
     static constexpr std::chrono::seconds kKeepAliveEvery{3};
 
     // The object's coroutines run in `gate`.

@@ -28,7 +28,7 @@ public:
         inbox_.push_back(std::move(call));
         if (inbox_.size() == 1) gate_.spawn(route_.far.runtime.executor, [this] { return serve_inbox(); });
     }
-    // The connection has passed `bytes` of the replies on to its peer, or has only few bytes queued.
+    // The connection's send queue is short again, so `bytes` of this handler's replies no longer count as unsent.
     void confirm_replies(std::size_t bytes) {
         unconfirmed_ -= bytes;
         is_asking_ = false;

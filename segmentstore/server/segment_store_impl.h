@@ -71,7 +71,7 @@ private:
     Task<Result<void>> listen();
 
     std::size_t loop_of(ContainerId container) const { return container.number() % commons_.container_loops; }
-    // Runs `work` on the loop: at once if that is the main one, and otherwise soon. Does nothing once the store closes.
+    // Runs `work` at once on the main loop, or posts it to another loop. Other loops get no work once the store closes.
     void tell(std::size_t loop, UniqueFunction<void(Shard&)> work);
     // Runs `work` on each of the first `loops` loops in turn, and waits for it.
     Task<void> visit(std::size_t loops, std::function<Task<void>(Shard&)> work);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The resources and options that the tables of all containers of one event loop share.
-// Thread rule: the shard's executor. Lifetime: outlives the tables.
+// Thread rule: that loop. Lifetime: outlives the tables.
 #pragma once
 
 #include <atomic>

@@ -24,7 +24,7 @@ class EntryReader {
     struct Span;
 
 public:
-    // What the reader remembers about the reads of one log.
+    // The reader keeps this state for each log that it reads.
     struct Sequence {
         Index expected;
         std::shared_ptr<Span> ahead;
