@@ -14,7 +14,11 @@ class Feed {
 public:
     // `state` always shows the group's current state. It and `inbox` outlive the feed.
     Feed(ClientCore& client, const State& state, Inbox& inbox, std::size_t memory_bytes)
-        : client_{client}, state_{state}, inbox_{inbox}, memory_bytes_{memory_bytes}, context_{client} {}
+        : client_{client},
+          state_{state},
+          inbox_{inbox},
+          memory_bytes_{memory_bytes},
+          context_{client, /*connected_before=*/true} {}
 
     // Starts and stops fetching so that it matches `held`.
     void assign(const Offsets& held);
@@ -37,7 +41,7 @@ private:
     Inbox& inbox_;
     const std::size_t memory_bytes_;
     std::size_t share_bytes_ = 0;
-    FetchContext context_;
+    FetchContext context_;                    // the reader reached a segment store when it joined the group
     std::multimap<Segment, Job*> in_flight_;  // the jobs that wait for a reply
     Permits lookups_{16};
     Gate gate_;

@@ -615,6 +615,20 @@ TEST(Reader, GivesUpItsFirstContactAfterTheConnectTimeout) {
     EXPECT_NE(next.error().detail().find("10 s"), std::string::npos);
 }
 
+TEST(Reader, OutlastsAnOutageThatBeginsBeforeItsFirstEvent) {
+    for (const auto quiet : {6s, 70s, 200s}) {
+        ReaderWorld w{1, 1};
+        auto reader = w.read();
+        EXPECT_EQ(reader->next_text(quiet), "(timed out)");
+        w.cluster.refuse_connections = true;
+        w.cluster.cut_connections();
+        EXPECT_EQ(reader->next_text(5min), "(timed out)") << quiet.count();
+        w.cluster.refuse_connections = false;
+        w.put("a");
+        EXPECT_EQ(reader->next_text(), "a#0");
+    }
+}
+
 // Waiting at the tail does not count against the retry timeout.
 TEST(Reader, ReconnectsAfterALongQuietWait) {
     for (const bool has_read : {false, true}) {

@@ -125,8 +125,10 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::retry_after(Error error, s
 
 void SegmentFetcher::waited_since(MonotonicTime asked) {
     const auto wait = context_.client_.runtime.clock.now() - asked;
-    if (wait > kSilenceMax) {
-        // The store has at least answered keep-alives meanwhile.
+    // A store that holds a read works, even if the segment has never had an event. After a longer wait, it has at least
+    // answered keep-alives.
+    const bool was_held = !retry_.failing() && wait >= kHeldRead;
+    if (was_held || wait > kSilenceMax) {
         context_.connected_before_ = true;
         retry_.worked();
     } else if (!retry_.failing() || wait < kSilenceMin) {

@@ -23,8 +23,11 @@ std::size_t read_ahead_share(std::size_t memory_bytes, std::size_t segments);
 // Lifetime: outlives its fetchers; stop() must have completed before destruction.
 class FetchContext {
 public:
-    explicit FetchContext(ClientCore& client)
-        : client_{client}, pool_{client.runtime, client.locations, client.tokens, client.connections} {}
+    // With `connected_before`, even the first read waits out an outage, instead of giving up at the connect timeout.
+    explicit FetchContext(ClientCore& client, bool connected_before = false)
+        : client_{client},
+          pool_{client.runtime, client.locations, client.tokens, client.connections},
+          connected_before_{connected_before} {}
 
     // Retries for the client's retry timeout.
     Task<Result<std::vector<Successor>>> successors(StreamName stream, SegmentId segment);
@@ -41,7 +44,7 @@ private:
 
     ClientCore& client_;
     SegmentPool pool_;  // not shared, because closing the connection is the only way to cancel a waiting read
-    bool connected_before_ = false;
+    bool connected_before_;
     bool stopping_ = false;
     Signal stop_;
 };

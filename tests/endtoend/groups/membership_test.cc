@@ -139,6 +139,19 @@ TEST_F(GroupScenario, TheLogStaysSmallAndALaggardFindsTheSnapshot) {
     world.run([&] { return laggard.close(); });
 }
 
+TEST_F(GroupScenario, AReaderThatHasNotHadAnEventYetOutlastsAnOutage) {
+    create_group(1);
+    const GroupApp& app = joined_reader();
+    const auto server = cluster.targets().front();
+    server.stop(sim::Death::kKill);
+    world.run_for(2min);
+    server.start();
+    ASSERT_TRUE(world.run_until([this] { return cluster.serving(); }, 1min));
+    must(write(kFirst, 4));
+    EXPECT_TRUE(reads_everything());
+    EXPECT_FALSE(app.error) << app.error->to_string();
+}
+
 TEST_F(GroupScenario, ALimitedReadEndsBetweenEntries) {
     add_stream(kFirst, {});
     client::RevisionedSegment log{operator_process.core, kFirst};
