@@ -8,9 +8,23 @@
 #include "common/runtime/aligned_buffer.h"
 #include "common/runtime/network.h"
 #include "common/runtime/random.h"
+#include "common/runtime/transfer_buffer.h"
 
 namespace millrace {
 namespace {
+
+TEST(TransferBuffer, GrowsAlignedAndKeepsItsMemoryForSmallerNeeds) {
+    TransferBuffer buffer;
+    for (const std::size_t bytes : {std::size_t{1}, TransferBuffer::kHugeFrom, TransferBuffer::kHugePageBytes + 1}) {
+        buffer.ensure(bytes);
+        const std::size_t unit = bytes < TransferBuffer::kHugeFrom ? kDirectAlignment : TransferBuffer::kHugePageBytes;
+        EXPECT_EQ(buffer.size(), (bytes + unit - 1) / unit * unit);
+        EXPECT_EQ(reinterpret_cast<std::uintptr_t>(buffer.data()) % unit, 0u);
+        std::memset(buffer.data(), 7, buffer.size());
+        buffer.ensure(1);
+        EXPECT_EQ(buffer.view().back(), std::byte{7});
+    }
+}
 
 TEST(SeededRandom, IsTheSameForTheSameSeed) {
     SeededRandom a{7};

@@ -25,8 +25,8 @@ class ObjectWriter {
 public:
     virtual ~ObjectWriter() = default;
 
-    // Adds the pieces at the end. One call at a time. The pieces are shared until the call completes. After an
-    // error the writer is of no use. kNoSpace.
+    // Adds the pieces at the end. One call at a time. The writer may keep them until it is destroyed.
+    // After an error the writer is of no use. kNoSpace.
     virtual Task<Result<void>> append(std::vector<Bytes> pieces) = 0;
     // Sends the buffered data to the storage, as far as its part size allows, without making it durable. Otherwise the
     // writer buffers up to the storage's preferred size. Errors as append().

@@ -62,6 +62,8 @@ OUTSIDE = [
             "segmentstore/storage/s3/server_claim.cc",
             # On ARM, only the kernel knows whether the processor has CRC instructions.
             "common/base/crc32c.cc",
+            # Huge pages need a mapping of their own. They behave like any other memory in a simulation.
+            "common/runtime/transfer_buffer.cc",
         ),
     ),
     (r"<(fstream|filesystem|random)>", ("common/runtime/asio/", "common/keyvalue/rocksdb/", "cli/", "tests/sim/")),

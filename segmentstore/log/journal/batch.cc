@@ -6,8 +6,7 @@
 namespace millrace::log {
 
 void BatchBuilder::start(std::size_t record_count, std::size_t body_bytes) {
-    const std::size_t needed = batch_bytes(record_count, body_bytes);
-    if (needed > buffer_.size()) buffer_ = AlignedBuffer{needed};
+    buffer_.ensure(batch_bytes(record_count, body_bytes));
     records_expected_ = record_count;
     records_ = 0;
     body_at_ = BatchHeader::kBytes + record_count * RecordHeader::kBytes;

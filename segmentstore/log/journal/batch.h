@@ -10,7 +10,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
-#include "common/runtime/aligned_buffer.h"
+#include "common/runtime/transfer_buffer.h"
 #include "segmentstore/log/journal/format.h"
 
 namespace millrace::log {
@@ -38,7 +38,7 @@ private:
     void copy(ByteView bytes);
     std::uint32_t close_record(RecordHeader& header, std::size_t begin);
 
-    AlignedBuffer buffer_;
+    TransferBuffer buffer_;
     std::size_t records_expected_ = 0;
     std::size_t end_expected_ = 0;
     std::size_t records_ = 0;

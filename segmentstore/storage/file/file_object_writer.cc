@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <optional>
 
 namespace millrace::storage {
 
@@ -13,21 +14,14 @@ Task<Result<void>> FileObjectWriter::append(std::vector<Bytes> pieces) {
         co_return Error{ErrorCode::kTooLarge, "object " + name_.to_string() + " would have more than " +
                                                   std::to_string(ObjectStorage::kMaxObjectBytes) + " bytes"};
     }
-    for (const Bytes& piece : pieces) {
-        for (ByteView rest = piece.view(); !rest.empty();) {
-            const ByteView part = rest.first(std::min(rest.size(), buffer_.size() - used_));
-            std::memcpy(buffer_.data() + used_, part.data(), part.size());
-            used_ += part.size();
-            rest = rest.subspan(part.size());
-            if (used_ < buffer_.size()) continue;
-            MR_CO_TRY_VOID(co_await flush_or_discard(used_));
-        }
-    }
+    for (Bytes& piece : pieces) waiting_.push_back(std::move(piece));
+    waiting_bytes_ += added;
+    while (waiting_bytes_ >= kWriteBytes) MR_CO_TRY_VOID(co_await flush_or_discard(kWriteBytes));
     co_return ok();
 }
 
 Task<Result<void>> FileObjectWriter::hand_over() {
-    const std::size_t blocks = used_ - used_ % kDirectAlignment;
+    const std::size_t blocks = align_down(waiting_bytes_);
     if (blocks == 0) co_return ok();
     co_return co_await flush_or_discard(blocks);
 }
@@ -38,17 +32,37 @@ Task<Result<void>> FileObjectWriter::flush_or_discard(std::size_t bytes) {
     co_return flushed;
 }
 
+ByteView FileObjectWriter::gather(std::size_t bytes, TransferBuffer& buffer) {
+    buffer.ensure(align_up(bytes));
+    for (std::size_t at = 0; at < bytes;) {
+        Bytes& piece = waiting_.front();
+        const std::size_t take = std::min(piece.size(), bytes - at);
+        if (take > 0) std::memcpy(buffer.data() + at, piece.data(), take);
+        at += take;
+        if (take == piece.size())
+            waiting_.pop_front();
+        else
+            piece = piece.slice(take);
+    }
+    waiting_bytes_ -= bytes;
+    std::memset(buffer.data() + bytes, 0, align_up(bytes) - bytes);
+    return buffer.view().first(align_up(bytes));
+}
+
 Task<Result<void>> FileObjectWriter::flush(std::size_t bytes) {
     if (claim_ == Claim::kOrdinary) MR_CO_TRY_VOID(co_await storage_.admit(bytes));
-    const ByteView blocks = buffer_.view().first(align_up(bytes));
+    std::optional<WriteBuffers::Lease> lease;
+    if (align_up(bytes) >= TransferBuffer::kHugeFrom) {
+        Permits::Permit permit = co_await storage_.write_buffers_.wait();
+        lease.emplace(storage_.write_buffers_, std::move(permit));
+    }
+    const ByteView blocks = gather(bytes, lease ? lease->buffer() : small_buffer_);
     Result<void> wrote = co_await file_->write_at(written_, blocks);
     while (!wrote && co_await storage_.make_space(wrote.error().code(), claim_, blocks.size())) {
         wrote = co_await file_->write_at(written_, blocks);
     }
     if (!wrote) co_return co_await storage_.explain(wrote.error());
     written_ += bytes;
-    used_ -= bytes;
-    std::memmove(buffer_.data(), buffer_.data() + bytes, used_);
     co_return ok();
 }
 
@@ -71,10 +85,7 @@ Task<Result<void>> FileObjectWriter::finish() {
 }
 
 Task<Result<void>> FileObjectWriter::publish() {
-    if (used_ > 0) {
-        std::memset(buffer_.data() + used_, 0, align_up(used_) - used_);
-        MR_CO_TRY_VOID(co_await flush(used_));
-    }
+    if (waiting_bytes_ > 0) MR_CO_TRY_VOID(co_await flush(waiting_bytes_));
     // The last write was rounded up.
     if (written_ % kDirectAlignment != 0) MR_CO_TRY_VOID(co_await file_->truncate(written_));
     MR_CO_TRY_VOID(co_await file_->sync());

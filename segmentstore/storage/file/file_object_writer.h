@@ -4,10 +4,11 @@
 // Thread rule: the storage's executor.
 #pragma once
 
+#include <deque>
 #include <memory>
 #include <string>
 
-#include "common/runtime/aligned_buffer.h"
+#include "common/runtime/transfer_buffer.h"
 #include "segmentstore/storage/file/file_storage.h"
 
 namespace millrace::storage {
@@ -23,13 +24,14 @@ public:
     // Writes all complete blocks, and keeps the remainder buffered.
     Task<Result<void>> hand_over() override;
     Task<Result<void>> finish() override;
-    std::uint64_t size() const override { return written_ + used_; }
+    std::uint64_t size() const override { return written_ + waiting_bytes_; }
 
 private:
-    // Large enough for efficient writes, small enough to allocate for each open object.
-    static constexpr std::size_t kBufferBytes = 1024 * 1024;
+    static constexpr std::size_t kWriteBytes = TransferBuffer::kHugePageBytes;
 
-    // Writes the first `bytes` of the buffer.
+    // Moves the first `bytes` of waiting_ into the buffer, and returns them with zeros up to the end of their block.
+    ByteView gather(std::size_t bytes, TransferBuffer& buffer);
+    // Writes the first `bytes` of waiting_.
     Task<Result<void>> flush(std::size_t bytes);
     Task<Result<void>> flush_or_discard(std::size_t bytes);
     Task<Result<void>> publish();
@@ -40,8 +42,9 @@ private:
     const ObjectName name_;
     const Claim claim_;
     std::unique_ptr<File> file_;
-    AlignedBuffer buffer_{kBufferBytes};
-    std::size_t used_ = 0;
+    std::deque<Bytes> waiting_;  // appended, but not written yet
+    std::size_t waiting_bytes_ = 0;
+    TransferBuffer small_buffer_;  // large writes use the storage's buffers
     std::uint64_t written_ = 0;
 };
 

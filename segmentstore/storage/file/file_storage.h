@@ -15,6 +15,7 @@
 #include "common/runtime/permits.h"
 #include "common/runtime/reserve_file.h"
 #include "common/runtime/runtime.h"
+#include "segmentstore/storage/file/write_buffers.h"
 #include "segmentstore/storage/long_term_storage.h"
 
 namespace millrace::storage {
@@ -79,6 +80,7 @@ private:
     // Two concurrent reads keep a disk busy. More would only delay object writes, and the journal if it shares the
     // disk.
     Permits reads_{2};
+    WriteBuffers write_buffers_;
     std::set<std::string> directories_;  // known to exist, durably
     ReserveFile reserve_;
     std::uint64_t keep_free_ = 0;

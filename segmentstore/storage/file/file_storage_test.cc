@@ -131,6 +131,26 @@ TEST_P(FileStorageTest, KeepsObjectsOnASimulatedDisk) {
     EXPECT_TRUE(done.ok()) << done.error().to_string();
 }
 
+TEST(FileStorage, MoreLargeWritersThanBuffersEachGetTheirOwnBytes) {
+    sim::World world{1};
+    sim::Node& node = world.add_node("a");
+    ASSERT_TRUE(world.run([&] { return FileStorage::format(node.runtime(), "/lts"); }).ok());
+    const auto storage = std::move(*world.run([&] { return FileStorage::open(node.runtime(), "/lts"); }));
+    const Bytes all{pattern(3'000'000)};
+    constexpr std::size_t kWriters = 2 * WriteBuffers::kCount + 1;
+    std::size_t intact = 0;
+    for (std::size_t i = 0; i < kWriters; ++i) {
+        world.spawn([&, i]() -> Task<void> {
+            const ObjectName name{kName.container, kName.epoch, i + 1};
+            std::vector<Bytes> pieces{all.slice(i)};
+            EXPECT_TRUE((co_await write_object(*storage, name, std::move(pieces))).ok());
+            const Result<Bytes> stored = co_await storage->read(name, 0, all.size());
+            if (stored && *stored == all.slice(i)) ++intact;
+        });
+    }
+    EXPECT_TRUE(world.run_until([&] { return intact == kWriters; }, std::chrono::minutes{1}));
+}
+
 TEST_P(FileStorageTest, KeepsObjectsOnThisMachinesDisk) {
     std::string root = ::testing::TempDir() + "millrace-storage-XXXXXX";
     ASSERT_NE(::mkdtemp(root.data()), nullptr);
