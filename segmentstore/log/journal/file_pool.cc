@@ -283,15 +283,18 @@ void FilePool::give_back(SealedFile file) {
 
 Task<void> FilePool::dispose_of(SealedFile file) {
     const Result<void> looked = co_await check_disk();
-    while (preparing_ && !stopped_) co_await changed_.wait();
     // An older process's file may share blocks with a copy-on-write clone, so overwriting it could need new space.
     const bool ours = file.item.file_seq >= first_seq_;
-    // On a nearly full disk, free the space instead: long-term storage, for example, may need it.
-    const bool disk_has_room = !looked || disk_free_ >= keep_free_bytes_;
-    const bool fits = ours && disk_has_room && file.disk_bytes == options_.file_bytes &&
-                      (options_.total_bytes_max == 0 || total_bytes_ <= options_.total_bytes_max);
+    const auto fits = [&] {
+        // On a nearly full disk, free the space instead: long-term storage, for example, may need it.
+        const bool disk_has_room = !looked || disk_free_ >= keep_free_bytes_;
+        return ours && disk_has_room && file.disk_bytes == options_.file_bytes &&
+               (options_.total_bytes_max == 0 || total_bytes_ <= options_.total_bytes_max);
+    };
+    // A fill can take seconds, and a removal need not wait for it.
+    while (preparing_ && !stopped_ && fits()) co_await changed_.wait();
     std::string name = file_name(file.item.file_seq);
-    if (fits && !stopped_) {
+    if (fits() && !stopped_) {
         preparing_ = true;
         bool kept = false;
         if (ready_.size() < kReadyMax)

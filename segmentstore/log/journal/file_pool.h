@@ -59,7 +59,7 @@ public:
     // Records which file the journal is writing.
     void set_active(std::uint64_t seq) { active_seq_ = seq; }
     // Records how much of that file is used, from 0 to 1. The pool paces the creation of the next file by it.
-    void set_active_used(double share) { pace_.active_used = share; }
+    void set_active_used(double share) { pace_.set_active_used(share); }
     // Starts creating the next file if it is due.
     void prepare_in_background();
     // Recycles or removes a retired file.

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "common/runtime/transfer_buffer.h"
 #include "segmentstore/log/journal/journal_variant.h"
 
 namespace millrace::log {
@@ -11,22 +12,17 @@ namespace millrace::log {
 namespace {
 
 constexpr std::size_t kWindowBytes = 1024 * 1024;
-// A sync of the journal waits for the zeros that the disk is writing, so a background fill takes small steps. It takes
-// large ones only to catch up with a fast writer.
-struct FillStep {
-    std::size_t bytes;
-    std::chrono::milliseconds pause;
-};
-constexpr FillStep kSmallStep{128 * 1024, std::chrono::milliseconds{1}};
-constexpr FillStep kLargeStep{512 * 1024, std::chrono::milliseconds{2}};
+// A sync of the journal waits for the zeros that the disk is writing. A background fill therefore takes few, large
+// steps, and takes each one only when the writers' progress calls for it. It then delays few commits.
+constexpr std::size_t kFillStepBytes = 1024 * 1024;
+constexpr std::size_t kFillStepsMin = 8;
 // The fill aims to end when this share of the active file is used.
 constexpr double kFilledAtShare = 0.75;
-
-// `used_before` is the share of the active file that was used when the fill began.
-FillStep next_step(const FillPace& pace, double used_before, double filled) {
-    const bool behind = pace.active_used - used_before > filled * (kFilledAtShare - used_before);
-    return pace.urgent || behind ? kLargeStep : kSmallStep;
-}
+// Pauses are limited, singly and in total, because retired files wait for the end of a fill before they are recycled.
+constexpr std::chrono::milliseconds kFillPauseMax{100};
+constexpr std::chrono::milliseconds kFillPausesMax{6400};
+// The pause while the journal writes nothing.
+constexpr std::chrono::milliseconds kFillPauseIdle{2};
 
 Task<Result<void>> fill_with_zeros(Runtime runtime, File& file, std::uint64_t length, FillPace& pace) {
     if (pace.urgent) co_return co_await file.zero_fill(length);
@@ -34,18 +30,27 @@ Task<Result<void>> fill_with_zeros(Runtime runtime, File& file, std::uint64_t le
         MR_CO_TRY_VOID(co_await file.allocate(length));
         pace.claimed(length);
     }
-    AlignedBuffer zeros{kLargeStep.bytes};
-    std::memset(zeros.data(), 0, zeros.size());
+    const std::size_t step = std::min<std::uint64_t>(kFillStepBytes, align_up(length / kFillStepsMin));
+    TransferBuffer zeros;
+    zeros.ensure(step);
+    std::memset(zeros.data(), 0, step);
     const double used_before = pace.active_used;
+    const auto steps = static_cast<std::int64_t>((length + step - 1) / step);
+    const std::chrono::milliseconds pause_max = std::min(kFillPauseMax, kFillPausesMax / steps);
+    bool is_idle = false;
     for (std::uint64_t at = 0; at < length;) {
-        const FillStep step = next_step(pace, used_before, static_cast<double>(at) / static_cast<double>(length));
-        const std::size_t piece = std::min<std::uint64_t>(step.bytes, length - at);
+        const double used = pace.active_used;
+        const std::size_t piece = std::min<std::uint64_t>(step, length - at);
         MR_CO_TRY_VOID(co_await file.write_at(at, zeros.view().first(piece)));
         at += piece;
-        if (!pace.urgent && !pace.cancelled) {
-            co_await pace.changed.wait_until(runtime.clock, runtime.clock.now() + step.pause);
+        const double filled = static_cast<double>(at) / static_cast<double>(length);
+        pace.next_step_at = used_before + filled * (kFilledAtShare - used_before);
+        if (at < length && !pace.urgent && !pace.cancelled && pace.active_used < pace.next_step_at) {
+            const auto pause = is_idle ? kFillPauseIdle : pause_max;
+            co_await pace.changed.wait_until(runtime.clock, runtime.clock.now() + pause);
         }
         if (pace.cancelled) co_return Error{ErrorCode::kClosed, "the journal is closing"};
+        is_idle = pace.active_used == used;
     }
     co_return ok();
 }

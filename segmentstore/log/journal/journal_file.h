@@ -28,7 +28,15 @@ struct FillPace {
     std::function<void(std::uint64_t bytes)> claimed = nullptr;
     // The share of the active file that is used, from 0 to 1. Appends need the new file when it reaches 1.
     double active_used = 0;
+    // The fill's next step is due when active_used reaches this value.
+    double next_step_at = 0;
     Signal changed;
+
+    void set_active_used(double share) {
+        const bool was_due = active_used >= next_step_at;
+        active_used = share;
+        if (!was_due && share >= next_step_at) changed.notify_all();
+    }
 };
 
 // Makes directory/<file_seq>.wal of header.file_bytes bytes, durably, and opens it for writing.
