@@ -12,6 +12,8 @@
 #include <unordered_map>
 #include <vector>
 
+#include <boost/unordered/unordered_flat_map.hpp>
+
 #include "client/client_core.h"
 #include "client/writer/segment_writer.h"
 #include "client/writer/staging.h"
@@ -91,7 +93,7 @@ private:
     Permits one_note_{1};  // notes must reach the controller in order
 
     std::unordered_map<SegmentId, SegmentRange> ranges_;  // the segments that keys are routed to
-    std::unordered_map<SegmentId, std::unique_ptr<SegmentWriter>> segments_;
+    boost::unordered_flat_map<SegmentId, std::unique_ptr<SegmentWriter>, std::hash<SegmentId>> segments_;
     // Writers of sealed segments whose coroutines are about to end.
     std::vector<std::unique_ptr<SegmentWriter>> retired_;
     bool stopping_ = false;

@@ -67,6 +67,7 @@ Result<std::shared_ptr<const AppendWriter>> AppendAssembler::setup_append(const 
                           "SetupAppend of more than " + std::to_string(kMaxWriters) + " writers on one connection");
     }
     auto writer = std::make_shared<const AppendWriter>(AppendWriter{message.writer_id, message.segment});
+    recent_ = nullptr;  // the map may move its elements
     writers_.insert_or_assign(message.writer_id, State{writer, 0});
     return writer;
 }

@@ -12,7 +12,8 @@
 #include <optional>
 #include <span>
 #include <string>
-#include <unordered_map>
+
+#include <boost/unordered/unordered_flat_map.hpp>
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
@@ -104,7 +105,7 @@ private:
     template <class Message>
     Result<Append> conditional(const Message& message, Bytes data);
 
-    std::unordered_map<WriterId, State> writers_;  // elements have stable addresses
+    boost::unordered_flat_map<WriterId, State, std::hash<WriterId>> writers_;
     State* recent_ = nullptr;  // caches the last frame's writer, which usually sends the next frame too
     std::optional<AppendBlock> block_;
 };

@@ -11,7 +11,8 @@
 #include <memory>
 #include <span>
 #include <string>
-#include <unordered_map>
+
+#include <boost/unordered/unordered_flat_map.hpp>
 
 #include "common/runtime/gate.h"
 #include "common/transport/connection.h"
@@ -117,7 +118,7 @@ private:
     transport::Connection connection_;
     wire::AppendAssembler assembler_;
     std::size_t block_bytes_ = 0;  // the size of the open append block
-    std::unordered_map<WriterId, std::shared_ptr<SessionWriter>> writers_;
+    boost::unordered_flat_map<WriterId, std::shared_ptr<SessionWriter>, std::hash<WriterId>> writers_;
     std::shared_ptr<SessionWriter> recent_;  // the writer of the last append
     AppendRun run_;                          // always empty while this session is suspended
 
