@@ -18,7 +18,7 @@ Bands bundled(const Bands& segments) {
     Bands bands;
     bands.reserve(std::min(segments.size(), Heatmap::kBandsMax));
     for (std::size_t i = 0; i < segments.size(); ++i) {
-        if (i * Heatmap::kBandsMax / segments.size() >= bands.size()) {
+        if (i * Heatmap::kBandsMax >= bands.size() * segments.size()) {
             bands.push_back(segments[i]);
             continue;
         }

@@ -23,6 +23,9 @@ constexpr std::chrono::seconds kRetryStreamAfter{5};
 constexpr std::chrono::minutes kForgetGroupAfter{1};
 // The limit on bands in the histories of all streams. This many take about 16 MiB.
 constexpr std::size_t kHistoryBands = 512 * 1024;
+// A round leaves the event loop to appends for a moment, once it has handled this many segments.
+constexpr std::size_t kSegmentsPerTurn = 5'000;
+constexpr std::chrono::milliseconds kRestBetweenTurns{1};
 
 }  // namespace
 
@@ -38,6 +41,7 @@ Scaler::Scaler(Runtime runtime, store::StreamStore& store, workflow::Engine& eng
 }
 
 void Scaler::report(const cluster::LoadReport& report) {
+    if (held_reports_) return held_reports_->push_back(report);
     const MonotonicTime now = runtime_.clock.now();
     const double seconds = std::chrono::duration<double>{report.interval}.count();
     for (std::uint32_t group = 0; group < cluster::kNameGroups; ++group) {
@@ -65,7 +69,8 @@ Task<void> Scaler::run() {
         next = runtime_.clock.now() + kRoundTimeout;
         forget_old();
         co_await for_streams(stale_streams(), &Scaler::read_record);
-        co_await for_streams(end_round(), &Scaler::start_scale);
+        std::vector<std::string> planned = co_await end_round();
+        co_await for_streams(std::move(planned), &Scaler::start_scale);
         update_metrics();
     }
 }
@@ -95,7 +100,7 @@ std::vector<std::string> Scaler::stale_streams() const {
     return names;
 }
 
-std::vector<std::string> Scaler::end_round() {
+Task<std::vector<std::string>> Scaler::end_round() {
     std::size_t bands = 1;
     // A column itself costs as much as two bands.
     for (const auto& [name, watched] : streams_)
@@ -105,8 +110,15 @@ std::vector<std::string> Scaler::end_round() {
     const MonotonicTime now = runtime_.clock.now();
     const std::int64_t ms = now_ms();
     std::vector<std::string> planned;
+    std::size_t segments = 0;
+    held_reports_.emplace();
     for (auto& [name, watched] : streams_) {
         if (watched.load.is_dormant()) continue;
+        if (segments >= kSegmentsPerTurn) {
+            segments = 0;
+            co_await sleep_for(runtime_.clock, kRestBetweenTurns);
+        }
+        segments += watched.load.rates().size();
         const std::size_t hot_keys = watched.load.hot_keys();
         watched.plan = watched.load.end_round(groups_[watched.group].measured, ms, columns);
         if (watched.plan && now >= watched.retry_at) planned.push_back(name.to_string());
@@ -116,7 +128,9 @@ std::vector<std::string> Scaler::end_round() {
         }
     }
     for (Group& group : groups_) std::ranges::fill(group.measured, 0);
-    return planned;
+    const std::vector<cluster::LoadReport> held = *std::exchange(held_reports_, std::nullopt);
+    for (const cluster::LoadReport& late : held) report(late);
+    co_return planned;
 }
 
 void Scaler::update_metrics() {

@@ -56,7 +56,7 @@ private:
     void forget_old();
     std::vector<std::string> stale_streams() const;
     // Returns the streams that have a plan.
-    std::vector<std::string> end_round();
+    Task<std::vector<std::string>> end_round();
     void update_metrics();
     Task<void> for_streams(std::vector<std::string> names, Step step);
     Task<Result<void>> read_record(StreamName name);
@@ -71,6 +71,8 @@ private:
     ScalingMetrics metrics_;
     std::map<StreamName, Watched> streams_;  // only run() removes entries
     std::vector<Group> groups_;
+    // Set while end_round() runs. The reports that arrive meanwhile belong to the next round.
+    std::optional<std::vector<cluster::LoadReport>> held_reports_;
     MonotonicTime quiet_until_;  // suppresses warnings until then
     Signal reported_;
     Gate gate_;

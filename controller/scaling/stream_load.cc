@@ -79,8 +79,10 @@ void StreamLoad::remember_replaced(const stream::Epoch& next) {
 }
 
 cluster::Heatmap::Band StreamLoad::take_rates(std::int32_t number, KeyRange keys, double seconds) {
-    const auto found = amounts_.extract(number);
-    const Amount amount = found ? found.mapped() : Amount{};
+    const auto found = amounts_.find(number);
+    if (found == amounts_.end()) return {.keys = keys};
+    const Amount amount = found->second;
+    amounts_.erase(found);
     return {.keys = keys,
             .events_per_second = static_cast<float>(amount.events / seconds),
             .bytes_per_second = static_cast<float>(amount.bytes / seconds)};

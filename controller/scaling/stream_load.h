@@ -8,8 +8,9 @@
 #include <map>
 #include <optional>
 #include <span>
-#include <unordered_map>
 #include <vector>
+
+#include <boost/unordered/unordered_flat_map.hpp>
 
 #include "common/cluster/load_report.h"
 #include "controller/scaling/load_history.h"
@@ -70,10 +71,10 @@ private:
     std::uint64_t nonce_ = 0;
     std::uint32_t epoch_ = 0;
     records::ConfigRecord config_;
-    std::vector<Place> places_;                         // sorted by key range
-    Bands rates_;                                       // in the same order as places_
-    std::unordered_map<std::int32_t, Amount> amounts_;  // the load since the last round, by segment number
-    std::map<std::int32_t, Replaced> replaced_;         // keyed by segment number
+    std::vector<Place> places_;                                // sorted by key range
+    Bands rates_;                                              // in the same order as places_
+    boost::unordered_flat_map<std::int32_t, Amount> amounts_;  // the load since the last round, by segment number
+    std::map<std::int32_t, Replaced> replaced_;                // keyed by segment number
     bool just_scaled_ = false;
     int idle_rounds_ = 0;
     std::optional<Planner> planner_;

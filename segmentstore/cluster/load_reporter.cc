@@ -4,14 +4,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/runtime/executor.h"
-
 namespace millrace::segmentstore {
 
 namespace {
 
 // The reporter lets appends proceed after it has handled this many segments.
 constexpr std::size_t kReportedPerTurn = 500;
+constexpr std::chrono::microseconds kRestBetweenTurns{500};
 
 // Leaves one row for each segment, however many transactions it had.
 void add_up(std::vector<cluster::LoadReport::Segment>& rows) {
@@ -58,7 +57,7 @@ Task<void> LoadReporter::run() {
 }
 
 Task<cluster::LoadReport> LoadReporter::collect(bool roll_call) {
-    // All loads must cover the same interval, so copy them at once. The slower work on the names can then take turns.
+    // Each load must cover about the same interval, so copy them all first. The slower work on the names follows.
     std::string names;
     std::vector<std::pair<std::size_t, container::SegmentLoad>> loads;  // with the length of the name
     cluster::LoadReport report;
@@ -72,7 +71,7 @@ Task<cluster::LoadReport> LoadReporter::collect(bool roll_call) {
     for (const auto& [length, load] : loads) {
         add_load(rest.substr(0, length), load, report);
         rest.remove_prefix(length);
-        if (++handled % kReportedPerTurn == 0) co_await yield();
+        if (++handled % kReportedPerTurn == 0) co_await sleep_for(clock_, kRestBetweenTurns);
     }
     handled = 0;
     for (auto& [name, stream] : report.streams) {
@@ -80,7 +79,7 @@ Task<cluster::LoadReport> LoadReporter::collect(bool roll_call) {
         handled += stream.segments.size();
         if (handled < kReportedPerTurn) continue;
         handled = 0;
-        co_await yield();
+        co_await sleep_for(clock_, kRestBetweenTurns);
     }
     co_return report;
 }

@@ -16,6 +16,10 @@ namespace millrace::segmentstore {
 
 namespace {
 
+// take_load() leaves the event loop to appends for a moment, once the containers have reported this many segments.
+constexpr std::size_t kLoadsPerTurn = 500;
+constexpr std::chrono::milliseconds kRestBetweenLoads{1};
+
 Error refuse(std::string what) { return Error{ErrorCode::kInvalidArgument, std::move(what)}; }
 
 std::uint64_t window_bytes(const SegmentStoreOptions& options) {
@@ -340,10 +344,21 @@ Task<std::vector<ContainerId>> SegmentStoreImpl::take_load(bool roll_call, conta
     const auto pass = background_.enter();
     if (!pass) co_return measured;
     co_await visit(commons_.container_loops, [&](Shard& shard) -> Task<void> {
-        shard.containers().for_each([&](container::Container& one) {
-            if (one.take_load(roll_call, visit_segment)) measured.push_back(one.id());
-        });
-        co_return;
+        std::vector<ContainerId> open;
+        shard.containers().for_each([&open](container::Container& one) { open.push_back(one.id()); });
+        std::size_t visited = 0;
+        for (const ContainerId id : open) {
+            if (visited >= kLoadsPerTurn) {
+                visited = 0;
+                co_await sleep_for(shard.runtime().clock, kRestBetweenLoads);
+            }
+            const ContainerHandle one = shard.containers().find(id);
+            const auto count_and_visit = [&](std::string_view name, const container::SegmentLoad& load) {
+                ++visited;
+                visit_segment(name, load);
+            };
+            if (one && one->take_load(roll_call, count_and_visit)) measured.push_back(id);
+        }
     });
     std::ranges::sort(measured);
     co_return measured;
