@@ -108,11 +108,9 @@ public:
     SetupOutcome setup_append(std::string_view name, WriterId writer);
     // Whether this is still the writer's newest handle.
     bool owns(const WriterHandle& handle) const;
-    // The container copies pieces smaller than this. A larger piece keeps its underlying buffer alive.
-    static constexpr std::size_t kCopiedBelow = LogWriter::kCopiedBelow;
-    // Appends all pieces contiguously and atomically. The event numbers must be above all that were admitted for this
-    // writer before. With an `expected_offset`, the segment must have exactly that length: otherwise the outcome is
-    // kConditionFailed, and the event numbers are not used up.
+    // Appends a copy of all pieces, contiguously and atomically. The event numbers must be above all that were admitted
+    // for this writer before. With an `expected_offset`, the segment must have exactly that length: otherwise the
+    // outcome is kConditionFailed, and the event numbers are not used up.
     AppendOutcome append(const WriterHandle& handle, const EventNumbers& events, std::span<const Bytes> pieces,
                          std::optional<std::int64_t> expected_offset = {});
     // Appends all of `source` to `target`, changes the target's attributes and deletes the source, in one step.

@@ -9,6 +9,8 @@ namespace millrace::container {
 namespace {
 
 constexpr std::size_t kSmallestBlock = 256;
+// The cache adopts a block only if that is this many times as large as the room that then stays unused before it.
+constexpr std::size_t kAdoptedPerUnused = 8;
 
 std::size_t charge_for(std::size_t capacity) {
     return capacity < SegmentCache::kMinBlock ? capacity + DataCache::kBlockOverheadBytes : capacity;
@@ -71,12 +73,14 @@ void DataCache::drop_oldest_read() {
     entries_.pop_front();
 }
 
-DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity) {
+DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity,
+                                                 std::shared_ptr<std::byte[]> memory) {
     make_room(charge_for(capacity));
     Block block;
     block.owner = &owner;
     block.begin = begin;
-    block.memory = std::shared_ptr<std::byte[]>(new std::byte[capacity]);  // uninitialised on purpose
+    block.memory = std::move(memory);
+    if (!block.memory) block.memory.reset(new std::byte[capacity]);  // uninitialised on purpose
     block.capacity = capacity;
     blocks_.push_back(std::move(block));
     block_bytes_ += charge_for(capacity);
@@ -130,29 +134,48 @@ void SegmentCache::count_unmoved(bool more) {
     }
 }
 
-void SegmentCache::append(std::int64_t offset, const Bytes& bytes) {
+std::size_t SegmentCache::room_at(std::int64_t offset) const {
+    if (blocks_.empty()) return 0;
+    const Block& last = *blocks_.back();
+    return last.begin + static_cast<std::int64_t>(last.used) < offset ? 0 : last.capacity - last.used;
+}
+
+std::size_t SegmentCache::next_block_bytes(std::size_t needed) const {
+    std::size_t capacity = kMinBlock;
+    if (!blocks_.empty() && !blocks_.back()->adopted)
+        capacity = std::min(kMaxBlock, std::bit_floor(blocks_.back()->capacity) * 2);
+    while (capacity < needed && capacity < kMaxBlock) capacity *= 2;
+    return std::min(capacity, std::max(needed, cache_.fair_block_bytes()));
+}
+
+void SegmentCache::append(std::int64_t offset, AppendedPiece piece) {
+    const Bytes& bytes = piece.bytes;
     cache_.count_filled(bytes.size());
     if (bytes.empty() || bytes.size() > cache_.budget() / 4) {
         // This append is too large to cache, and the older bytes are of little use without it.
         if (!bytes.empty()) clear();
         return;
     }
+    if (piece.block && room_at(offset) <= bytes.size() / kAdoptedPerUnused) {
+        const auto block = cache_.new_block(*this, offset, bytes.size(), std::move(piece.block));
+        block->used = bytes.size();
+        block->crc = piece.crc;
+        block->adopted = true;
+        blocks_.push_back(block);
+        return;
+    }
     std::size_t done = 0;
     while (done < bytes.size()) {
-        const bool usable = !blocks_.empty() && blocks_.back()->used < blocks_.back()->capacity &&
-                            blocks_.back()->begin + static_cast<std::int64_t>(blocks_.back()->used) >= offset;
-        if (!usable) {
+        const std::int64_t at = offset + static_cast<std::int64_t>(done);
+        if (room_at(at) == 0) {
+            // The rest of a large append leaves no room, so that the cache can adopt the next one.
             const std::size_t left = bytes.size() - done;
-            std::size_t capacity = kMinBlock;
-            if (!blocks_.empty()) capacity = std::min(kMaxBlock, std::bit_floor(blocks_.back()->capacity) * 2);
-            while (capacity < left && capacity < kMaxBlock) capacity *= 2;
-            capacity = std::min(capacity, std::max(left, cache_.fair_block_bytes()));
-            const auto block = cache_.new_block(*this, offset + static_cast<std::int64_t>(done), capacity);
+            const auto block = cache_.new_block(*this, at, piece.block ? left : next_block_bytes(left));
             blocks_.push_back(block);
         }
         if (blocks_.back()->moved) cache_.set_moved(blocks_.back(), false);
         Block& last = *blocks_.back();
-        MR_CHECK(last.begin + static_cast<std::int64_t>(last.used) == offset + static_cast<std::int64_t>(done));
+        MR_CHECK(last.begin + static_cast<std::int64_t>(last.used) == at);
         const std::size_t take = std::min(last.capacity - last.used, bytes.size() - done);
         std::memcpy(last.memory.get() + last.used, bytes.data() + done, take);
         last.used += take;
@@ -160,11 +183,22 @@ void SegmentCache::append(std::int64_t offset, const Bytes& bytes) {
     }
 }
 
-Bytes SegmentCache::find(std::int64_t offset, std::size_t length) const {
-    if (blocks_.empty() || offset < blocks_.front()->begin) return {};
+const SegmentCache::Block* SegmentCache::block_at(std::int64_t offset) const {
     const auto after = std::upper_bound(blocks_.begin(), blocks_.end(), offset,
                                         [](std::int64_t at, const auto& block) { return at < block->begin; });
-    const Block& block = **std::prev(after);
+    return after == blocks_.begin() ? nullptr : &**std::prev(after);
+}
+
+std::optional<std::uint32_t> SegmentCache::checksum_of(std::int64_t offset, std::size_t length) const {
+    const Block* const block = block_at(offset);
+    if (block == nullptr || !block->adopted || block->begin != offset || block->used != length) return std::nullopt;
+    return block->crc;
+}
+
+Bytes SegmentCache::find(std::int64_t offset, std::size_t length) const {
+    const Block* const found = block_at(offset);
+    if (found == nullptr) return {};
+    const Block& block = *found;
     const auto inside = static_cast<std::size_t>(offset - block.begin);
     if (inside >= block.used) return {};
     const std::size_t take = std::min(length, block.used - inside);

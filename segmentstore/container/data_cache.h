@@ -2,8 +2,8 @@
 //
 // Caches recently appended bytes and read-back data for all segments of one event loop, within one budget. The cache
 // first evicts read-back data and tiered blocks, oldest first. It evicts untiered blocks last, because tiering must
-// then read them from the log again. The cache copies appended bytes into per-segment blocks. A slice would pin the
-// whole received frame, and frames count against another budget, for which connections wait.
+// then read them from the log again. The cache copies small appends into per-segment blocks. A large append
+// arrives in blocks already, which the cache shares with the log's entry.
 // Thread rule: one executor. Lifetime: the cache outlives its SegmentCaches.
 #pragma once
 
@@ -22,6 +22,7 @@
 #include "common/model/ids.h"
 #include "common/runtime/clock.h"
 #include "common/runtime/permits.h"
+#include "segmentstore/container/appended_piece.h"
 #include "segmentstore/log/durable_log.h"
 #include "segmentstore/tiering/pace.h"
 
@@ -101,12 +102,16 @@ private:
         std::shared_ptr<std::byte[]> memory;
         std::size_t capacity = 0;
         std::size_t used = 0;
+        std::uint32_t crc = 0;       // the checksum of all its bytes, if `adopted`
+        bool adopted = false;        // the block came from an AppendedPiece, so it is full
         bool moved = false;          // the block is in moved_
         std::uint64_t moved_at = 0;  // the value of uses_ when the block was moved
     };
     using Blocks = std::list<Block>;
 
-    Blocks::iterator new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity);
+    // Allocates the memory unless the caller brings it.
+    Blocks::iterator new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity,
+                               std::shared_ptr<std::byte[]> memory = nullptr);
     void make_room(std::size_t bytes);
     void count_filled(std::size_t bytes);
     void drop(Blocks::iterator block);
@@ -151,9 +156,12 @@ public:
     ~SegmentCache() { clear(); }
 
     // REQUIRES: `offset` is not before the end of the last append.
-    void append(std::int64_t offset, const Bytes& bytes);
+    void append(std::int64_t offset, const Bytes& bytes) { append(offset, AppendedPiece{bytes}); }
+    void append(std::int64_t offset, AppendedPiece piece);
     // Returns up to `length` contiguous bytes at `offset` without copying them, or nothing on a cache miss.
     Bytes find(std::int64_t offset, std::size_t length) const;
+    // Returns the CRC-32C of these bytes if the cache knows it without reading them.
+    std::optional<std::uint32_t> checksum_of(std::int64_t offset, std::size_t length) const;
     // Drops blocks that lie wholly before `offset`.
     void drop_before(std::int64_t offset);
     // Records that the bytes before `offset` were handed to long-term storage. The cache evicts blocks wholly before
@@ -173,6 +181,11 @@ private:
         return block->begin + static_cast<std::int64_t>(block->used) <= offset;
     }
     void count_unmoved(bool more);
+    // The last block that begins at or before `offset`, or null.
+    const Block* block_at(std::int64_t offset) const;
+    // How many bytes at `offset` the last block can still take.
+    std::size_t room_at(std::int64_t offset) const;
+    std::size_t next_block_bytes(std::size_t needed) const;
 
     DataCache& cache_;
     // Sorted by offset; moved blocks come first.

@@ -6,6 +6,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/crc32c_pieces.h"
 #include "common/runtime/mutant.h"
+#include "segmentstore/container/data_cache.h"
 
 namespace millrace::container {
 
@@ -34,7 +35,7 @@ Task<void> LogWriter::close() {
 }
 
 std::size_t LogWriter::add(Lsn lsn, const Operation& operation, std::span<const Bytes> data,
-                           std::vector<OperationPart>& parts, Fifo<Bytes>& held) {
+                           std::vector<OperationPart>& parts, Fifo<AppendedPiece>& held) {
     MR_CHECK(!failed_ && parts.empty());
     // Force a boundary between operations. The open entry, if any, holds the rest of the last split operation.
     if (cut_entries_ >= kMaxCutEntries && entries_.back().state == State::kOpen) close_entry(entries_.back());
@@ -43,12 +44,12 @@ std::size_t LogWriter::add(Lsn lsn, const Operation& operation, std::span<const 
     head_.clear();
     const std::uint32_t of_head = encode_operation_head(operation, data_bytes, head_);
     const bool combines = data_bytes >= kCombinedFrom;
-    set_operation_checksum(head_, combines ? checksum_slices(data, of_head) : crc32c_of_pieces(data, of_head));
+    set_operation_checksum(head_, combines ? cut_and_checksum(data, of_head) : crc32c_of_pieces(data, of_head));
 
     std::size_t left = head_.size() + data_bytes;
     std::size_t next_slice = 0;
     // `shared` is empty when the bytes must be copied. `sliced` says that slices_ has their checksums.
-    const auto put = [&](const Bytes& shared, ByteView bytes, Fifo<Bytes>* copies_held, bool sliced) {
+    const auto put = [&](const Bytes& shared, ByteView bytes, Fifo<AppendedPiece>* copies_held, bool sliced) {
         while (!bytes.empty()) {
             Entry& entry = open_entry(parts.empty() ? 0 : std::min(left, kMaxEntryBytes - kEntryHeaderBytes));
             const auto position = static_cast<std::uint32_t>(entry.bytes);
@@ -83,33 +84,51 @@ std::size_t LogWriter::add(Lsn lsn, const Operation& operation, std::span<const 
         }
     };
     put(Bytes{}, head_.view(), nullptr, false);
-    for (const Bytes& piece : data) {
-        if (piece.size() < kCopiedBelow) {
-            put(Bytes{}, piece.view(), &held, combines);
-        } else {
-            put(piece, piece.view(), nullptr, combines);
-            held.push_back(piece);
+    if (combines) {
+        for (AppendedPiece& piece : pieces_) {
+            put(piece.block ? piece.bytes : Bytes{}, piece.bytes.view(), &held, true);
+            if (piece.block) held.push_back(std::move(piece));
         }
+        pieces_.clear();
+    } else {
+        for (const Bytes& piece : data) put(Bytes{}, piece.view(), &held, false);
     }
     wake();
     return head_.size() + data_bytes;
 }
 
-// Both the operation and its entries have a checksum that covers the data. Reading the data once is enough, because
-// each of them can be combined from the checksums of the slices.
-std::uint32_t LogWriter::checksum_slices(std::span<const Bytes> data, std::uint32_t crc) {
+// The operation, its entries and later its extents each have a checksum that covers the data. Reading the data once is
+// enough, because all of them can be combined from the checksums of the slices.
+std::uint32_t LogWriter::cut_and_checksum(std::span<const Bytes> data, std::uint32_t crc) {
     constexpr std::size_t kRoom = kMaxEntryBytes - kEntryHeaderBytes;
     const bool is_open = !entries_.empty() && entries_.back().state == State::kOpen;
     std::size_t used = (is_open ? entries_.back().bytes - kEntryHeaderBytes : 0) + head_.size();
     slices_.clear();
-    for (const Bytes& piece : data) {
-        for (ByteView rest = piece.view(); !rest.empty();) {
+    const auto add_piece = [&](ByteView bytes, bool own_block) {
+        AppendedPiece& piece = pieces_.emplace_back(Bytes{nullptr, bytes});
+        for (ByteView rest = bytes; !rest.empty();) {
             const ByteView part = rest.first(std::min(rest.size(), kRoom - used % kRoom));
             const Slice slice{static_cast<std::uint32_t>(part.size()), crc32c(part)};
             slices_.push_back(slice);
-            crc = crc32c_combine(crc, slice.crc, slice.bytes);
+            piece.crc = crc32c_combine(piece.crc, slice.crc, slice.bytes);
             used += part.size();
             rest = rest.subspan(part.size());
+        }
+        crc = crc32c_combine(crc, piece.crc, static_cast<std::uint32_t>(bytes.size()));
+        if (!own_block) return;
+        // The checksum has just brought these bytes into the processor's cache.
+        piece.block.reset(new std::byte[bytes.size()]);
+        std::memcpy(piece.block.get(), bytes.data(), bytes.size());
+        piece.bytes = Bytes{piece.block, ByteView{piece.block.get(), bytes.size()}};
+    };
+    for (const Bytes& whole : data) {
+        // The blocks have equal sizes, so that the last one is not tiny.
+        ByteView rest = whole.view();
+        for (std::size_t left = (rest.size() + SegmentCache::kMaxBlock - 1) / SegmentCache::kMaxBlock; left > 0;
+             --left) {
+            const std::size_t size = rest.size() / left;
+            add_piece(rest.first(size), whole.size() >= kOwnBlocksFrom);
+            rest = rest.subspan(size);
         }
     }
     return crc;
@@ -129,7 +148,7 @@ LogWriter::Entry& LogWriter::open_entry(std::size_t continuing_bytes) {
     return entry;
 }
 
-void LogWriter::copy_in(Entry& entry, ByteView bytes, Fifo<Bytes>* held) {
+void LogWriter::copy_in(Entry& entry, ByteView bytes, Fifo<AppendedPiece>* held) {
     while (!bytes.empty()) {
         if (chunk_used_ == kChunkBytes) {
             close_run(entry);
@@ -138,7 +157,7 @@ void LogWriter::copy_in(Entry& entry, ByteView bytes, Fifo<Bytes>* held) {
         }
         const std::size_t take = std::min(bytes.size(), kChunkBytes - chunk_used_);
         std::memcpy(chunk_.get() + chunk_used_, bytes.data(), take);
-        if (held != nullptr) held->emplace_back(chunk_, ByteView{chunk_.get() + chunk_used_, take});
+        if (held != nullptr) held->emplace_back(Bytes{chunk_, ByteView{chunk_.get() + chunk_used_, take}});
         chunk_used_ += take;
         run_end_ = chunk_used_;
         entry.bytes += take;

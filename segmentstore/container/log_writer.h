@@ -21,6 +21,7 @@
 #include "common/runtime/clock.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
+#include "segmentstore/container/appended_piece.h"
 #include "segmentstore/container/entry.h"
 #include "segmentstore/log/durable_log.h"
 
@@ -56,14 +57,15 @@ public:
     // Commits what was added, unless the log fails or is full; then stops.
     Task<void> close();
 
-    // The writer copies smaller pieces, so that they merge into one and do not pin their receive buffers.
-    static constexpr std::size_t kCopiedBelow = 64 * 1024;
+    // The writer copies all data, so that no receive buffer waits for the disk. Small pieces merge in a common chunk.
+    // A piece of this size or more gets blocks of its own, which the cache keeps afterwards.
+    static constexpr std::size_t kOwnBlocksFrom = 32 * 1024;
 
     // Encodes and queues one operation, and returns its size in the log. Appends its future log locations to `parts`,
-    // and the buffers that hold its data until the commit to `held`.
+    // and the copy of its data to `held`.
     // REQUIRES: LSNs rise; `parts` is empty; not stopped(); the limits of encode_operation().
     std::size_t add(Lsn lsn, const Operation& operation, std::span<const Bytes> data, std::vector<OperationPart>& parts,
-                    Fifo<Bytes>& held);
+                    Fifo<AppendedPiece>& held);
 
     bool full() const { return full_; }
     bool stopped() const { return failed_; }
@@ -90,12 +92,12 @@ private:
         std::uint32_t crc = 0;
     };
 
-    // Fills slices_ for the data that will follow head_. Returns `crc`, continued over that data.
-    std::uint32_t checksum_slices(std::span<const Bytes> data, std::uint32_t crc);
+    // Fills pieces_ and slices_ for the data that will follow head_. Returns `crc`, continued over that data.
+    std::uint32_t cut_and_checksum(std::span<const Bytes> data, std::uint32_t crc);
     // Returns the entry being filled. A new entry starts with `continuing_bytes` of the current operation.
     Entry& open_entry(std::size_t continuing_bytes);
     // Copies `bytes` into the chunk. Appends the copy to `held` unless that is null.
-    void copy_in(Entry& entry, ByteView bytes, Fifo<Bytes>* held);
+    void copy_in(Entry& entry, ByteView bytes, Fifo<AppendedPiece>* held);
     void close_run(Entry& entry);
     void close_entry(Entry& entry);
     Entry* next_to_send();
@@ -119,6 +121,7 @@ private:
 
     // These belong to the operation that add() works on. They are members so that they keep their memory.
     ByteBuffer head_;
+    std::vector<AppendedPiece> pieces_;  // those without a block still point to the caller's memory
     std::vector<Slice> slices_;
 
     std::shared_ptr<std::byte[]> chunk_;

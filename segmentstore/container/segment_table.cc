@@ -97,9 +97,9 @@ void SegmentTable::apply_append(TableChange& change) {
     segment.attributes[change.attribute].committed = change.value;
     std::int64_t offset = segment.committed.length;
     for (; change.pieces > 0; --change.pieces) {
-        const Bytes piece = pieces.take_front();
-        segment.cache.append(offset, piece);
-        offset += static_cast<std::int64_t>(piece.size());
+        const auto size = static_cast<std::int64_t>(pieces.front().bytes.size());
+        segment.cache.append(offset, pieces.take_front());
+        offset += size;
     }
     segment.committed.length += static_cast<std::int64_t>(change.data_bytes);
     segment.times.note(change.wall_ms, segment.committed.length);

@@ -61,7 +61,7 @@ public:
     // Queues of the appends' log locations and data, in append order. apply() consumes them from the front. Replay
     // queues no data, so it does not fill the cache.
     Fifo<Extent> extents;
-    Fifo<Bytes> pieces;
+    Fifo<AppendedPiece> pieces;
 
     // Applies a committed operation. REQUIRES: it is the next one, and fits the state: the container admitted it on
     // this state, or replay has checked it.

@@ -22,9 +22,8 @@ class AppendRun {
 public:
     // Larger appends gain nothing from merging.
     static constexpr std::size_t kSmallBelow = 4 * 1024;
-    // Small enough that the container copies the data, so the run can reuse its buffer immediately.
+    // The container copies the data, so the run can reuse its buffer immediately.
     static constexpr std::size_t kBytesMax = 32 * 1024;
-    static_assert(kBytesMax < container::Container::kCopiedBelow);
 
     // A conditional append is answered on its own.
     static bool may_hold(const wire::Append& append) {

@@ -138,8 +138,6 @@ void Handler::store(const std::shared_ptr<SessionWriter>& writer, Appends& appen
     if (permit.has_expired(shared_.runtime.clock) || permit.is_full()) return refuse_unpermitted(writer, appends);
     container::AppendOutcome outcome;
     if (shared_.credits.reserve_available()) {
-        // The container copies smaller pieces itself.
-        appends.unpin_data(container::Container::kCopiedBelow);
         outcome =
             writer->container->append(writer->handle, appends.events, appends.data.pieces(), appends.expected_offset);
     } else {

@@ -46,12 +46,10 @@ void Appends::own_data() {
     for (const Bytes& piece : borrowed.pieces()) data.add(Bytes::copy_of(piece.view()));
 }
 
-void Appends::unpin_data(std::size_t from_bytes) {
+void Appends::unpin_data() {
     // A slice pins its whole receive buffer or frame.
     const std::size_t pinned = std::max(frame_bytes, transport::ConnectionOptions{}.receive_buffer_bytes);
-    const auto needs_copy = [&](const Bytes& piece) {
-        return piece.size() >= from_bytes && piece.size() < pinned / kMaxPinned;
-    };
+    const auto needs_copy = [&](const Bytes& piece) { return piece.size() < pinned / kMaxPinned; };
     if (std::ranges::none_of(data.pieces(), needs_copy)) return;
     const wire::AppendData slices = std::exchange(data, {});
     for (const Bytes& piece : slices.pieces()) data.add(needs_copy(piece) ? Bytes::copy_of(piece.view()) : piece);

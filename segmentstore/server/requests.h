@@ -53,8 +53,8 @@ struct Appends {
 
     // Copies borrowed data, so that it can wait or go to another loop.
     void own_data();
-    // Copies each piece of at least `from_bytes` that would keep a much larger receive buffer alive.
-    void unpin_data(std::size_t from_bytes);
+    // Copies each piece that would keep a much larger receive buffer alive.
+    void unpin_data();
 
     wire::FrameType type = wire::FrameType::kAppendBlockEnd;
     container::EventNumbers events;

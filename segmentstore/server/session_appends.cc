@@ -87,7 +87,7 @@ void Session::take(wire::FrameType type, wire::Append append, std::size_t frame_
     if (is_paid && AppendRun::may_hold(append)) return run_.begin(recent_, append);
     Appends appends = Appends::of_one(type, std::move(append), frame_bytes);
     if (is_paid) return pass_on(recent_, std::move(appends));
-    appends.unpin_data(0);
+    appends.unpin_data();
     limits_.delay(type, recent_->permit, cost, bytes, [this, writer = recent_, held = std::move(appends)]() mutable {
         handler_.forget_throttle_check();
         pass_on(writer, std::move(held));

@@ -78,8 +78,10 @@ container::Lsn Archive::append(Appender& appender, const Bytes& bytes) {
 
 container::Lsn Archive::append_change(ByteBuffer& change) {
     if (!changelog_.handle) changelog_ = open_appender(kChangelog);
-    const bool is_copied = change.size() < container::Container::kCopiedBelow;
-    return append(changelog_, is_copied ? Bytes{nullptr, change.view()} : Bytes{std::exchange(change, {})});
+    // The caller reuses a small buffer, but each container would waste a large one.
+    constexpr std::size_t kReusedBytesMax = 64 * 1024;
+    return append(changelog_,
+                  change.size() <= kReusedBytesMax ? Bytes{nullptr, change.view()} : Bytes{std::exchange(change, {})});
 }
 
 Task<Result<void>> Archive::restore(std::string directory) {

@@ -143,6 +143,26 @@ TEST_F(DataObject, GivesBackWhatWasPutIn) {
     });
 }
 
+TEST_F(DataObject, CombinesKnownChecksumsAndNeverSplitsTheirBytes) {
+    constexpr std::size_t kPiece = 300'000;
+    const Bytes data{pattern(5 * kPiece, 1)};
+    world.run([&]() -> Task<void> {
+        auto writer = co_await DataObjectWriter::create(*storage, kObject);
+        for (std::size_t at = 0; at < data.size(); at += kPiece) {
+            const Bytes piece = data.slice(at, kPiece);
+            const auto crc = at == kPiece ? std::nullopt : std::optional{crc32c(piece)};
+            (*writer)->collect(7, "s/t/0", static_cast<std::int64_t>(at), piece, crc);
+        }
+        // The writer trusts the checksum. So a reader notices bytes that were damaged in memory.
+        (*writer)->collect(9, "s/t/1", 0, data.slice(0, 100), crc32c(data.slice(1, 100)));
+        const auto footer = co_await (*writer)->finish();
+        EXPECT_EQ(footer->extents.size(), 3u);
+        EXPECT_TRUE(*co_await read_extent(*storage, kObject, footer->extents[0]) == data.slice(0, 3 * kPiece));
+        EXPECT_TRUE(*co_await read_extent(*storage, kObject, footer->extents[1]) == data.slice(3 * kPiece));
+        EXPECT_TRUE((co_await read_extent(*storage, kObject, footer->extents[2])).error().is(ErrorCode::kCorrupt));
+    });
+}
+
 TEST_F(DataObject, DamageIsNoticedAndNamed) {
     ObjectFooter footer;
     world.run([&]() -> Task<void> {

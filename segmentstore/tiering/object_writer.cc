@@ -2,8 +2,10 @@
 #include "segmentstore/tiering/object_writer.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/base/crc32c.h"
+#include "common/base/crc32c_pieces.h"
 
 namespace millrace::tiering {
 
@@ -27,35 +29,52 @@ Task<Result<std::unique_ptr<DataObjectWriter>>> DataObjectWriter::create(storage
 
 Task<Result<void>> DataObjectWriter::add(std::uint64_t segment, std::string name, std::int64_t offset,
                                          std::vector<Bytes> pieces) {
+    for (const Bytes& piece : pieces) {
+        collect(segment, name, offset, piece);
+        offset += static_cast<std::int64_t>(piece.size());
+    }
+    co_return co_await flush();
+}
+
+void DataObjectWriter::collect(std::uint64_t segment, std::string_view name, std::int64_t offset, Bytes data,
+                               std::optional<std::uint32_t> crc) {
     if (footer_.segments.empty() || footer_.segments.back().segment != segment) {
         MR_CHECK(footer_.segments.empty() || footer_.segments.back().segment < segment);
-        footer_.segments.push_back({segment, std::move(name)});
+        footer_.segments.push_back({segment, std::string{name}});
     }
-    std::uint64_t position = writer_->size();
-    std::vector<Bytes> cut;
-    for (const Bytes& piece : pieces) {
-        for (std::size_t at = 0; at < piece.size();) {
-            std::vector<StoredExtent>& extents = footer_.extents;
-            // Contiguous bytes extend the last extent, up to its size limit.
-            const bool follows = !extents.empty() && extents.back().segment == segment &&
-                                 extents.back().offset + extents.back().length == offset &&
-                                 extents.back().length < kMaxExtentBytes;
-            if (!follows) extents.push_back({segment, offset, position, 0, 0});
-            StoredExtent& extent = extents.back();
-            const std::size_t take = std::min(piece.size() - at, kMaxExtentBytes - extent.length);
-            const Bytes part = piece.slice(at, take);
-            extent.crc = crc32c(part.view(), extent.crc);
-            extent.length += static_cast<std::uint32_t>(take);
-            offset += static_cast<std::int64_t>(take);
-            position += take;
-            at += take;
-            cut.push_back(part);
-        }
+    // A checksum cannot be split, so its bytes must stay in one extent.
+    if (data.size() > kMaxExtentBytes) crc.reset();
+    const std::size_t room_needed = crc ? data.size() : 1;
+    std::vector<StoredExtent>& extents = footer_.extents;
+    for (ByteView rest = data.view(); !rest.empty();) {
+        // Contiguous bytes extend the last extent, up to its size limit.
+        const bool follows = !extents.empty() && extents.back().segment == segment &&
+                             extents.back().offset + extents.back().length == offset &&
+                             extents.back().length + room_needed <= kMaxExtentBytes;
+        if (!follows) extents.push_back({segment, offset, size(), 0, 0});
+        StoredExtent& extent = extents.back();
+        const auto take = static_cast<std::uint32_t>(std::min(rest.size(), kMaxExtentBytes - extent.length));
+        extent.crc = crc ? crc32c_combine(extent.crc, *crc, take) : crc32c(rest.first(take), extent.crc);
+        extent.length += take;
+        offset += take;
+        collected_bytes_ += take;
+        rest = rest.subspan(take);
     }
-    co_return co_await writer_->append(std::move(cut));
+    collected_.push_back(std::move(data));
+}
+
+Task<Result<void>> DataObjectWriter::flush() {
+    collected_bytes_ = 0;
+    return writer_->append(std::exchange(collected_, {}));
+}
+
+Task<Result<void>> DataObjectWriter::hand_over() {
+    MR_CO_TRY_VOID(co_await flush());
+    co_return co_await writer_->hand_over();
 }
 
 Task<Result<ObjectFooter>> DataObjectWriter::finish() {
+    MR_CO_TRY_VOID(co_await flush());
     std::vector<Bytes> end{Bytes{encode_object_end(footer_, writer_->size())}};
     MR_CO_TRY_VOID(co_await writer_->append(std::move(end)));
     MR_CO_TRY_VOID(co_await writer_->finish());

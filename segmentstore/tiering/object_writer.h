@@ -5,7 +5,9 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "segmentstore/storage/object_storage.h"
@@ -23,17 +25,27 @@ public:
     // Adds any number of contiguous bytes of a segment, starting at `offset`. Call it in order of segment key, then
     // offset.
     Task<Result<void>> add(std::uint64_t segment, std::string name, std::int64_t offset, std::vector<Bytes> pieces);
-    Task<Result<void>> hand_over() { return writer_->hand_over(); }
+    // Like add(), but only collects the bytes until the next flush(). A caller that has their checksum passes it in
+    // `crc`, and the writer then need not read them.
+    void collect(std::uint64_t segment, std::string_view name, std::int64_t offset, Bytes data,
+                 std::optional<std::uint32_t> crc = std::nullopt);
+    // Appends the collected bytes to the object.
+    Task<Result<void>> flush();
+    // Like flush(), and also sends them to the storage; see ObjectWriter::hand_over().
+    Task<Result<void>> hand_over();
     // Makes the object durable and returns its footer.
     Task<Result<ObjectFooter>> finish();
 
-    std::uint64_t size() const { return writer_->size(); }
+    std::uint64_t size() const { return writer_->size() + collected_bytes_; }
+    std::size_t collected_bytes() const { return collected_bytes_; }
 
 private:
     explicit DataObjectWriter(std::unique_ptr<storage::ObjectWriter> writer) : writer_{std::move(writer)} {}
 
     std::unique_ptr<storage::ObjectWriter> writer_;
     ObjectFooter footer_;
+    std::vector<Bytes> collected_;
+    std::size_t collected_bytes_ = 0;
 };
 
 // Reads and verifies one extent. Errors: kCorrupt (names the object and the position), those of ObjectStorage::read().
