@@ -98,6 +98,7 @@ Task<void> Container::close() {
 
 // After this call, nothing more commits.
 void Container::end() {
+    table_.finish_window();
     forget_give_up();
     reader_.stop_proofs();
     settlement_.end();
@@ -244,6 +245,7 @@ AppendOutcome Container::append(const WriterHandle& handle, const EventNumbers& 
                                 std::optional<std::int64_t> expected_offset) {
     if (stopped_ || !handle) return {};
     const std::shared_ptr<Segment>& segment = handle.segment_;
+    prefetch(segment.get());
     const auto record = segment->attributes.find(handle.writer_);
     if (record == segment->attributes.end() || record->second.owner != handle.owner_) {
         return {Status::kInvalidEventNumber, Lsn{}, 0};  // a newer set-up took over; set-ups are not logged

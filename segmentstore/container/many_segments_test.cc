@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Tests what keeps a container fast with many segments: small cache blocks, and snapshots that are rare and in pieces.
+// Tests what keeps a container fast with many segments: small cache blocks, rare snapshots, and passes in pieces.
 #include <gtest/gtest.h>
 
 #include <deque>
+#include <set>
 
+#include "segmentstore/container/merges.h"
 #include "segmentstore/container/testing/container_fixture.h"
 #include "segmentstore/container/testing/fake_storage.h"
 #include "segmentstore/tiering/snapshot_encoder.h"
@@ -44,6 +46,28 @@ public:
     explicit RandomTable(std::uint64_t seed) : random_{seed} {}
     ~RandomTable() { table.forget_cached(); }
 
+    // Applies a window that holds everything so far, as tiering would have written it.
+    void tier() {
+        const Lsn planned = next(table.committed());
+        const ObjectId object{OwnerEpoch{1}, planned.number()};
+        apply_of_storage(OperationType::kObjectPlanned, ObjectPlanned{object, false});
+        WindowTiered window{.object = object, .cursor = {log::Index{planned.number()}, planned}, .runs = {}};
+        table.for_each([&](const std::shared_ptr<Segment>& segment) {
+            if (segment->merged) return;
+            std::int64_t begin = std::max(segment->tiered.end(), segment->committed.start_offset);
+            const auto add_run_up_to = [&](std::int64_t end) {
+                if (begin < end)
+                    window.runs.push_back({segment->key, begin, 0, static_cast<std::uint32_t>(end - begin), 0});
+            };
+            for (const TieredExtent& adopted : adoptable_extents(*segment, planned)) {
+                add_run_up_to(adopted.offset);
+                begin = std::max(begin, adopted.end());
+            }
+            add_run_up_to(segment->committed.length);
+        });
+        apply_of_storage(OperationType::kWindowTiered, std::move(window));
+    }
+
     void change() {
         const Lsn lsn = next(table.committed());
         TableChange change;
@@ -82,6 +106,13 @@ public:
     }
 
 private:
+    void apply_of_storage(OperationType type, Operation::What what) {
+        TableChange change;
+        change.type = type;
+        change.of_storage = std::make_unique<Operation>(0, std::move(what));
+        table.apply(change, next(table.committed()));
+    }
+
     std::shared_ptr<Segment> take_any() {
         std::swap(names_[random_.next() % names_.size()], names_.back());
         const std::shared_ptr<Segment> segment = table.find(names_.back());
@@ -114,6 +145,45 @@ TEST(SnapshotEncoder, EncodesTheStateOfItsFirstMomentWhateverChangesBetweenThePi
         EXPECT_GT(pieces, 1);
         ASSERT_EQ(in_pieces, at_once) << "seed " << seed;
     }
+}
+
+// Whether a reader finds a place for each byte of the segment.
+bool is_readable(const Segment& segment) {
+    for (std::int64_t at = segment.committed.start_offset; at < segment.committed.length; at += 10) {
+        if (!source_at(segment, at) && !segment.tiered.find(at) && !segment.extents.find(at)) return false;
+    }
+    return true;
+}
+
+std::set<SegmentKey> untiered_keys(const SegmentTable& table) {
+    std::set<SegmentKey> keys;
+    for (const auto& segment : table.untiered()) keys.insert(segment->key);
+    return keys;
+}
+
+TEST(SegmentTable, AWindowInPiecesEndsLikeAWindowAtOnceWhateverCommitsMeanwhile) {
+    int commits_in_between = 0;
+    for (std::uint64_t seed = 1; seed <= 50; ++seed) {
+        RandomTable at_once{seed}, in_pieces{seed};
+        in_pieces.table.spread_windows();
+        const auto change_both = [&] {
+            at_once.change();
+            in_pieces.change();
+        };
+        for (int window = 0; window < 6; ++window) {
+            for (int i = 0; i < 60; ++i) change_both();
+            at_once.tier();
+            in_pieces.tier();
+            for (; in_pieces.table.continue_window(seed % 4 + 1); ++commits_in_between) {
+                in_pieces.table.for_each([&](const auto& segment) { ASSERT_TRUE(is_readable(*segment)) << seed; });
+                change_both();
+            }
+            ASSERT_EQ(untiered_keys(in_pieces.table), untiered_keys(at_once.table)) << "seed " << seed;
+            const ByteBuffer expected = tiering::SnapshotEncoder{at_once.table, {}}.next_piece(SIZE_MAX);
+            ASSERT_EQ(tiering::SnapshotEncoder(in_pieces.table, {}).next_piece(SIZE_MAX), expected) << "seed " << seed;
+        }
+    }
+    EXPECT_GT(commits_in_between, 300);
 }
 
 // A container whose snapshot is several times as large as a window.

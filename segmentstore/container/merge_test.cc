@@ -30,6 +30,7 @@ protected:
     void SetUp() override {
         options.storage = &storage;
         options.tiering.window_bytes = std::uint64_t{2048} << random.between(0, 8);
+        options.tiering.turn = {};
         ASSERT_TRUE(open().ok());
     }
     void TearDown() override {

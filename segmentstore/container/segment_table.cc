@@ -10,6 +10,16 @@
 
 namespace millrace::container {
 
+namespace {
+
+// Whether the operation reads or changes the extents in long-term storage, or the objects that hold them.
+bool depends_on_windows(OperationType type) {
+    using enum OperationType;
+    return type != kAppend && type != kCreateSegment && type != kSealSegment && type != kSetAttribute;
+}
+
+}  // namespace
+
 bool TableChange::sets_policy() const {
     return type == OperationType::kSetAttribute && attribute.bytes == policy_attribute().bytes;
 }
@@ -35,6 +45,7 @@ std::shared_ptr<Segment> SegmentTable::add(const std::string& name, SegmentKey k
 }
 
 void SegmentTable::apply(TableChange& change, Lsn lsn) {
+    if (window_ && depends_on_windows(change.type)) finish_window();
     committed_ = lsn;
     wall_ms_ = std::max(wall_ms_, change.wall_ms);
     if (change.type == OperationType::kObjectPlanned) {
@@ -42,7 +53,7 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
         return objects_.plan(planned.object, planned.snapshot, lsn);
     }
     if (change.type == OperationType::kWindowTiered) {
-        return apply_tiered(std::get<WindowTiered>(change.of_storage->what), lsn);
+        return apply_tiered(std::get<WindowTiered>(std::move(change.of_storage->what)), lsn);
     }
     bytes_ += change.bytes;
     Segment& segment = *change.segment;
@@ -136,49 +147,6 @@ void SegmentTable::forget_name(const Segment& segment) {
     // A new segment may have the name already.
     const auto named = by_name_.find(segment.name);
     if (named != by_name_.end() && named->second.get() == &segment) by_name_.erase(named);
-}
-
-void SegmentTable::apply_tiered(const WindowTiered& tiered, Lsn lsn) {
-    if (watcher_ != nullptr) by_key_.for_each([this](const auto& segment) { before_change(*segment); });
-    // A target's new runs lie between the extents that it adopts, so both are collected first.
-    std::unordered_map<SegmentKey, std::vector<TieredExtent>> of_targets;
-    for (std::size_t i = 0; merged_sources_ > 0 && i < untiered_.size(); ++i) {
-        const std::shared_ptr<Segment>& segment = untiered_[i];
-        if (segment->sources.empty() || is_merged_by(*segment, tiered.cursor.lsn)) continue;
-        of_targets[segment->key] = adopt_sources(*segment, tiered.cursor.lsn, lsn);
-    }
-    std::uint64_t live = 0;
-    for (std::size_t i = 0; i < tiered.runs.size(); ++i) {
-        const WindowTiered::Run& run = tiered.runs[i];
-        if (i + kPrefetchAhead < tiered.runs.size()) prefetch(by_key_.peek(tiered.runs[i + kPrefetchAhead].segment));
-        const std::shared_ptr<Segment> segment = find(run.segment);
-        if (!segment) continue;  // the segment was deleted meanwhile
-        const TieredExtent extent{tiered.object, run.offset, run.position, run.length, run.crc};
-        if (extent.end() <= segment->committed.start_offset) continue;  // truncated meanwhile
-        if (const auto target = of_targets.find(run.segment); target != of_targets.end()) {
-            target->second.push_back(extent);
-        } else {
-            segment->tiered.add(extent);
-        }
-        ++live;
-    }
-    for (auto& [key, collected] : of_targets) {
-        std::ranges::sort(collected, {}, &TieredExtent::offset);
-        Segment& target = *by_key_.find(key);
-        for (const TieredExtent& extent : collected) target.tiered.add(extent);
-    }
-    if (tiered.object != ObjectId{})
-        objects_.written(tiered.object, live, lsn);
-    else
-        objects_.none_written(lsn);
-    std::erase_if(untiered_, [&](const std::shared_ptr<Segment>& segment) {
-        const std::int64_t begin = segment->extents.begin_of(tiered.cursor.index);
-        segment->extents.drop_before(begin);
-        if (begin < segment->extents.end() && !segment->committed.deleted) return false;
-        segment->untiered = false;
-        return true;
-    });
-    cursor_ = tiered.cursor;
 }
 
 void SegmentTable::begin_at(LogPosition cursor, std::int64_t wall_ms) {

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -71,6 +72,14 @@ public:
     // Notes in the target's extents which log entry holds the merge, so that tiering can tell when it has passed the
     // merge.
     void locate_merge(const std::shared_ptr<Segment>& target, const MergeSegment& merge, log::Index entry);
+
+    // After this call, apply() may leave the work of a WindowTiered to continue_window(), because a window can hold
+    // thousands of segments. Readers find each byte in one of its two places meanwhile. apply() itself finishes the
+    // window before an operation that depends on it. objects() and untiered() are exact only once it is finished.
+    void spread_windows() { spreads_windows_ = true; }
+    // Applies the window to at most this many more segments. Returns whether work remains.
+    bool continue_window(std::size_t segments);
+    void finish_window() { continue_window(SIZE_MAX); }
 
     // Starts restoring from a snapshot. REQUIRES: nothing was applied yet.
     void begin_at(LogPosition cursor, std::int64_t wall_ms);
@@ -142,7 +151,14 @@ private:
     void end_sources(Segment& target, TheirExtents fate, Lsn lsn, const std::function<bool(const Segment&)>& ends);
     // Takes over the extents of the sources that were merged by `merged_by`, and returns those that are still needed.
     std::vector<TieredExtent> adopt_sources(Segment& target, Lsn merged_by, Lsn lsn);
-    void apply_tiered(const WindowTiered& tiered, Lsn lsn);
+    // Defined in segment_table_windows.cc.
+    void apply_tiered(WindowTiered tiered, Lsn lsn);
+    // Returns the run's segment, or null if it was deleted or truncated while the window was written.
+    Segment* segment_needing(const WindowTiered::Run& run) const;
+    void add_runs_between_sources();
+    void add_next_run();
+    void drop_next_log_extents();
+
     void release(const std::vector<TieredExtent>& dropped, Lsn lsn);
 
     DataCache& cache_;
@@ -151,6 +167,16 @@ private:
     SegmentsByKey by_key_;  // the committed state
     Watcher* watcher_ = nullptr;
     std::vector<std::shared_ptr<Segment>> untiered_;
+    // The window that continue_window() works on. It first adds all runs, and then visits untiered_ from its end.
+    struct Window {
+        WindowTiered tiered;
+        Lsn lsn;
+        std::size_t untiered_left = 0;
+        std::size_t runs_added = 0;
+        std::uint64_t live_runs = 0;
+    };
+    std::optional<Window> window_;
+    bool spreads_windows_ = false;
     std::size_t merged_sources_ = 0;  // the number of merged sources in by_key_
     ObjectTable objects_;
     LogPosition cursor_;

@@ -44,7 +44,7 @@ public:
         return at < entries_.size() && entries_[at].key == key ? entries_[at].segment : nullptr;
     }
     // Like find(), but does not touch the segment's memory to count a reference.
-    const Segment* peek(SegmentKey key) const {
+    Segment* peek(SegmentKey key) const {
         const std::size_t at = place_of(key);
         return at < entries_.size() && entries_[at].key == key ? entries_[at].segment.get() : nullptr;
     }

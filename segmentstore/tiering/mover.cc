@@ -8,20 +8,15 @@
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
-#include "segmentstore/container/merges.h"
-#include "segmentstore/tiering/object_writer.h"
+#include "segmentstore/tiering/window_writer.h"
 
 namespace millrace::tiering {
 
 using container::LogPosition;
-using container::Segment;
 using container::WindowTiered;
 
 namespace {
 
-constexpr std::size_t kPieceBytes = 1024 * 1024;
-// The bytes written between two pauses. The value is small because other writers wait for the same disk.
-constexpr std::size_t kEvenWriteBytes = 256 * 1024;
 constexpr int kRetryFactorMax = 30;
 // A large snapshot waits until the windows since the last one are this many times its size. Snapshots then add at most
 // a quarter to the bytes that tiering writes, and a start replays at most four times as much as the snapshot holds.
@@ -39,8 +34,9 @@ Mover::Mover(ContainerId id, const Parts& parts, const TieringOptions& options)
     : parts_{parts},
       options_{options},
       steps_{parts.container, id, parts.clock},
+      turns_{parts.clock, parts.pace, options.turn},
       windows_{options_, parts.pace},
-      snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_, options_} {}
+      snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_, turns_, options_} {}
 
 Task<Result<void>> Mover::load_snapshot() {
     MR_CO_TRY_VOID(co_await snapshots_.load());
@@ -84,10 +80,12 @@ void Mover::tier_now() {
     // The caller repeats this call while it needs space. Each new request also shortens the backoff after a failure.
     retry_soon_ = retry_soon_ || !tier_now_;
     tier_now_ = true;
+    turns_.set_hurry(true);
     wake_.notify_all();
 }
 
 void Mover::set_space_short(bool is_short) {
+    if (is_short) turns_.set_hurry(true);
     if (std::exchange(space_short_, is_short) == is_short) return;
     if (is_short && !snapshot_postponed_ && !snapshots_.awaits_proof()) return;
     proof_due_ = is_short;
@@ -104,7 +102,9 @@ std::string Mover::trouble() const {
 
 void Mover::start(const Executor& executor, Gate* gate) {
     windows_.replay_ended();
-    if (gate != nullptr) gate->spawn(executor, [this] { return run(); });
+    if (gate == nullptr) return;
+    parts_.table.spread_windows();
+    gate->spawn(executor, [this] { return run(); });
 }
 
 Task<void> Mover::run() {
@@ -174,6 +174,7 @@ Task<Result<bool>> Mover::do_next() {
     }
     if (const auto end = windows_.due(tier_now_, parts_.clock.now()); end && !parts_.container.full()) {
         urgent_window_ = std::exchange(tier_now_, false);
+        turns_.set_hurry(urgent_window_ || space_short_);
         Result<void> moved = co_await move_window(*end);
         snapshot_postponed_ = moved && !urgent_window_;
         if (moved) co_return true;
@@ -191,12 +192,18 @@ Task<Result<bool>> Mover::do_next() {
 bool Mover::snapshot_can_wait() const {
     if (!anchored() || tier_now_ || space_short_ || parts_.clock.now() >= proved_at_ + postponed_at_most(options_))
         return false;
+    const std::uint64_t moved = windows_.cursor_bytes() - snapshot_cursor_bytes_;
+    // A backlog makes windows small, and a snapshot then takes as long as a window. Leave out every second one. Leaving
+    // out more would make the journal grow.
+    const bool has_backlog = parts_.pace.is_urgent() && windows_.due(false, parts_.clock.now());
+    if (has_backlog && windows_moved_ % 2 == 1 && moved < options_.window_bytes) return true;
     const std::uint64_t size = anchored()->body_bytes;
-    return size >= options_.large_snapshot_bytes &&
-           windows_.cursor_bytes() - snapshot_cursor_bytes_ < kWindowBytesPerSnapshotByte * size;
+    return size >= options_.large_snapshot_bytes && moved < kWindowBytesPerSnapshotByte * size;
 }
 
 Task<Result<void>> Mover::take_snapshot() {
+    // The log gets no space from an urgent window until its snapshot is anchored.
+    turns_.set_hurry(tier_now_ || urgent_window_ || space_short_);
     MR_CO_TRY_VOID(co_await snapshots_.take(windows_.newest().position));
     snapshot_due_ = false;
     snapshot_cursor_bytes_ = windows_.cursor_bytes();
@@ -213,14 +220,20 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     WindowTiered tiered;
     tiered.cursor = end.position;
     windows_.keep(end);
-    Pace::Move move{parts_.pace, parts_.clock.now()};
-    if (auto ranges = ranges_before(end.position, 1); !ranges.empty()) {
+    std::optional<Pace::Move> move{std::in_place, parts_.pace, parts_.clock.now()};
+    const auto on_moved = [&](std::size_t bytes) {
+        progress_at_ = parts_.clock.now();
+        move->moved(bytes, *progress_at_);
+        parts_.container.on_progress();
+    };
+    WindowWriter window{{parts_.container, parts_.table, turns_, [&] { return is_urgent(*move); }, on_moved,
+                         [&](std::size_t bytes) { return pause(*move, bytes); }},
+                        end.position};
+    if (window.has_bytes()) {
         MR_CO_TRY(tiered.object, co_await steps_.data.make(parts_.log.epoch()));
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataPlanned, MR_RARE("container.lingers_with_data_planned")));
-        // Segments may have been deleted, truncated or appended to meanwhile.
-        ranges = ranges_before(end.position);
-        MR_CO_TRY(tiered.runs, co_await write_object(tiered.object, std::move(ranges), move));
+        MR_CO_TRY(tiered.runs, co_await write_object(tiered.object, window));
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataStored, MR_RARE("container.lingers_with_data_stored")));
     } else {
@@ -233,6 +246,10 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     const auto bytes = std::accumulate(tiered.runs.begin(), tiered.runs.end(), std::uint64_t{0},
                                        [](std::uint64_t sum, const auto& run) { return sum + run.length; });
     MR_CO_TRY_VOID(co_await parts_.container.commit(container::OperationType::kWindowTiered, std::move(tiered)));
+    move.reset();  // the commit has taken these bytes out of the backlog, and they must not count twice
+    for (turns_.begin(); parts_.table.continue_window(1);) {
+        if (turns_.is_over()) co_await turns_.rest();
+    }
     MR_CO_TRY_VOID(
         co_await steps_.reached(TieringStep::kWindowCommitted, MR_RARE("container.lingers_with_window_committed")));
     ++windows_moved_;
@@ -240,27 +257,7 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     co_return ok();
 }
 
-std::vector<Mover::Range> Mover::ranges_before(const LogPosition& end, std::size_t enough) const {
-    std::vector<Range> ranges;
-    const auto& untiered = parts_.table.untiered();
-    for (std::size_t i = 0; i < untiered.size() && ranges.size() < enough; ++i) {
-        container::prefetch_ahead(untiered, i);
-        const std::shared_ptr<Segment>& segment = untiered[i];
-        if (segment->committed.deleted || is_merged_by(*segment, end.lsn)) continue;
-        Range range{segment, std::max(segment->tiered.end(), segment->committed.start_offset),
-                    segment->extents.begin_of(end.index)};
-        for (const container::TieredExtent& adopted : adoptable_extents(*segment, end.lsn)) {
-            if (range.begin < adopted.offset) ranges.push_back({segment, range.begin, adopted.offset});
-            range.begin = std::max(range.begin, adopted.end());
-        }
-        if (range.begin < range.end) ranges.push_back(range);
-    }
-    std::ranges::sort(ranges, {}, [](const Range& range) { return std::pair{range.segment->key, range.begin}; });
-    return ranges;
-}
-
-Task<Result<std::vector<WindowTiered::Run>>> Mover::write_object(container::ObjectId object, std::vector<Range> ranges,
-                                                                 Pace::Move& move) {
+Task<Result<std::vector<WindowTiered::Run>>> Mover::write_object(container::ObjectId object, WindowWriter& window) {
     // An urgent window frees more space in the log than it takes in the storage.
     const storage::Claim claim = urgent_window_ ? storage::Claim::kMakesRoom : storage::Claim::kOrdinary;
     auto created = co_await DataObjectWriter::create(*parts_.storage, steps_.name_of(object), claim);
@@ -269,32 +266,7 @@ Task<Result<std::vector<WindowTiered::Run>>> Mover::write_object(container::Obje
         co_return std::move(created).error();
     }
     const auto writer = std::move(*created);
-    std::size_t since_pause = 0;
-    for (const auto& [segment, begin, end] : ranges) {
-        for (std::int64_t at = begin; at < end;) {
-            if (since_pause >= kEvenWriteBytes && !is_urgent(move)) {
-                MR_CO_TRY_VOID(co_await writer->hand_over());
-                co_await pause(move, std::exchange(since_pause, 0));
-            }
-            if (parts_.container.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
-            const auto wanted = std::min<std::size_t>(kPieceBytes, static_cast<std::size_t>(end - at));
-            const std::shared_ptr<Segment> source = segment;
-            MR_CO_TRY(const Bytes data, co_await parts_.container.read_committed(source, at, wanted));
-            if (data.empty()) {  // nobody needs bytes that were deleted or truncated meanwhile
-                if (source->committed.deleted) break;
-                at = source->committed.start_offset;
-                continue;
-            }
-            std::vector<Bytes> pieces{data};
-            MR_CO_TRY_VOID(co_await writer->add(source->key.number(), source->name, at, std::move(pieces)));
-            at += static_cast<std::int64_t>(data.size());
-            since_pause += data.size();
-            container::mark_moved(*source, at);
-            progress_at_ = parts_.clock.now();
-            move.moved(data.size(), *progress_at_);
-            parts_.container.on_progress();
-        }
-    }
+    MR_CO_TRY_VOID(co_await window.write(*writer));
     // An owner that was replaced must not make an object visible.
     MR_CO_TRY_VOID(co_await parts_.container.prove_ownership());
     steps_.data.use_up();

@@ -8,7 +8,7 @@
 //   4. a snapshot of the state after that is written, planned like any object
 //   5. the log is truncated to the window's end and anchors the snapshot, in one step
 //   6. objects that the anchored snapshot proves dead are removed
-// Steps 4 to 6 follow several windows at once if the snapshot is large.
+// Steps 4 to 6 follow several windows at once if the snapshot is large, or if tiering has a backlog.
 // A crash between two steps can leave objects that nothing refers to, but the log knows their names.
 // Thread rule: the container's executor. Lifetime: the gate given to start() is closed before destruction.
 #pragma once
@@ -27,9 +27,12 @@
 #include "segmentstore/tiering/pace.h"
 #include "segmentstore/tiering/snapshots.h"
 #include "segmentstore/tiering/steps.h"
+#include "segmentstore/tiering/turns.h"
 #include "segmentstore/tiering/windows.h"
 
 namespace millrace::tiering {
+
+class WindowWriter;
 
 class Mover {
 public:
@@ -73,12 +76,6 @@ public:
     std::uint64_t snapshots_anchored() const { return snapshots_anchored_; }
 
 private:
-    struct Range {
-        std::shared_ptr<container::Segment> segment;
-        std::int64_t begin = 0;
-        std::int64_t end = 0;
-    };
-
     void update_untiered();
     void prove_deaths_soon();
     Task<void> run();
@@ -91,16 +88,15 @@ private:
     bool snapshot_can_wait() const;
     Task<Result<void>> take_snapshot();
     Task<Result<void>> move_window(Windows::End end);
-    // The bytes that a window up to `end` must write, by segment and offset. Stops once it has `enough` ranges.
-    std::vector<Range> ranges_before(const container::LogPosition& end, std::size_t enough = SIZE_MAX) const;
     Task<Result<std::vector<container::WindowTiered::Run>>> write_object(container::ObjectId object,
-                                                                         std::vector<Range> ranges, Pace::Move& move);
+                                                                         WindowWriter& window);
     bool is_urgent(const Pace::Move& move) const { return urgent_window_ || tier_now_ || move.is_urgent(); }
     Task<void> pause(const Pace::Move& move, std::size_t bytes);
 
     const Parts parts_;
     const TieringOptions options_;
     Steps steps_;
+    Turns turns_;
     Windows windows_;
     Snapshots snapshots_;
 

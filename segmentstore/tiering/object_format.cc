@@ -14,6 +14,7 @@ namespace {
 constexpr std::string_view kHeaderMagic{"mr-objct", 8};
 constexpr std::string_view kTrailerMagic{"mr-objnd", 8};
 constexpr std::size_t kExtentBytes = 32;
+constexpr std::size_t kSegmentHeadBytes = 8 + 2;  // the key and the length of the name
 
 Error object_corrupt(std::string what) { return {ErrorCode::kCorrupt, std::move(what)}; }
 
@@ -79,7 +80,10 @@ Result<ObjectHeader> decode_object_header(ByteView bytes) {
 }
 
 ByteBuffer encode_object_end(const ObjectFooter& footer, std::uint64_t footer_begin) {
+    std::size_t bytes = footer.extents.size() * kExtentBytes + kObjectTrailerBytes;
+    for (const StoredSegment& segment : footer.segments) bytes += kSegmentHeadBytes + segment.name.size();
     ByteBuffer out;
+    out.reserve(bytes);
     LittleEndianWriter writer{out};
     for (const StoredSegment& segment : footer.segments) {
         MR_CHECK(!segment.name.empty() && segment.name.size() <= kMaxSegmentNameBytes);
@@ -128,7 +132,7 @@ Result<ObjectFooter> decode_object_footer(ByteView bytes, const ObjectTrailer& t
     if (bytes.size() != trailer.footer_bytes || crc32c(bytes) != trailer.footer_crc) {
         return object_corrupt("the footer of the object fails its checksum");
     }
-    if (trailer.extents > bytes.size() / kExtentBytes || trailer.segments > bytes.size() / 10) {
+    if (trailer.extents > bytes.size() / kExtentBytes || trailer.segments > bytes.size() / kSegmentHeadBytes) {
         return object_corrupt("the footer of the object is too short for its list");
     }
     LittleEndianReader reader{bytes};

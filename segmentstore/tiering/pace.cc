@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/tiering/pace.h"
 
+#include <algorithm>
+
 #include "common/base/check.h"
 
 namespace millrace::tiering {
@@ -10,6 +12,16 @@ void Pace::change_untiered(std::uint64_t before, std::uint64_t now) {
     untiered_bytes_ = untiered_bytes_ - before + now;
     untiered_containers_ = untiered_containers_ - (before > 0 ? 1 : 0) + (now > 0 ? 1 : 0);
     urgent_ = untiered_bytes_ >= (urgent_ ? cache_bytes_ / 8 : cache_bytes_ / 2);
+}
+
+MonotonicTime Pace::book_turn(MonotonicTime now, std::chrono::nanoseconds turn) {
+    if (urgent_ || cache_bytes_ == 0) return now;
+    const double untiered = static_cast<double>(untiered_bytes_) / static_cast<double>(cache_bytes_);
+    const double rests = kRestsPerTurn * std::clamp(2 - 4 * untiered, 0.0, 1.0);
+    const auto rest = std::chrono::duration_cast<std::chrono::nanoseconds>(rests * turn);
+    const MonotonicTime begin = std::max(now, turns_booked_until_) + rest;
+    turns_booked_until_ = begin + turn;
+    return begin;
 }
 
 std::chrono::nanoseconds Pace::Move::pause(std::size_t bytes) const {

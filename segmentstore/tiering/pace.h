@@ -21,6 +21,10 @@ public:
     // All untiered bytes should move within this time, unless they are urgent.
     static constexpr std::chrono::milliseconds kEvenlyWithin{250};
     static constexpr std::chrono::milliseconds kPauseMax{100};
+    // The size of a write that is not urgent. It is small because the journal waits for the same disk.
+    static constexpr std::size_t kEvenWriteBytes = 256 * 1024;
+    // Without a backlog, the event loop rests from tiering this many times as long as a turn takes.
+    static constexpr int kRestsPerTurn = 3;
 
     explicit Pace(std::size_t cache_bytes) : cache_bytes_{cache_bytes} {}
     Pace(const Pace&) = delete;
@@ -36,6 +40,13 @@ public:
         return bytes >= kMinMoved && untiered_bytes_ >= cache_bytes_ / 4 &&
                bytes >= untiered_bytes_ / untiered_containers_;
     }
+
+    // Whether tiering has a backlog. Turns true when half of the cache is untiered, and false again below an eighth.
+    bool is_urgent() const { return urgent_; }
+
+    // Returns when a container that has just had a turn may begin its next one (see turns.h). The containers take turns
+    // one after another. The rests shrink as the untiered bytes grow from a quarter to half of the cache.
+    MonotonicTime book_turn(MonotonicTime now, std::chrono::nanoseconds turn);
 
     // Exists while a container moves a window.
     class Move {
@@ -56,7 +67,7 @@ public:
             pace_.moved_bytes_ += bytes;
             pace_.progress_at_ = now;
         }
-        // Whether to skip pauses. Turns true when half of the cache is untiered, and false again below an eighth.
+        // Whether to skip pauses.
         bool is_urgent() const { return pace_.urgent_; }
         // How long to pause after writing `bytes`, if the move is not urgent.
         std::chrono::nanoseconds pause(std::size_t bytes) const;
@@ -81,6 +92,7 @@ private:
     std::size_t moves_ = 0;
     std::uint64_t moved_bytes_ = 0;  // the bytes written so far by the moves in progress
     MonotonicTime progress_at_;
+    MonotonicTime turns_booked_until_;
 };
 
 }  // namespace millrace::tiering

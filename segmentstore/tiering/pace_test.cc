@@ -57,5 +57,18 @@ TEST(Pace, PausesMovesWhileTheCacheHasRoom) {
     EXPECT_EQ(move.pause(1), 0us);
 }
 
+TEST(Pace, GivesOutTurnsOneAfterAnotherWithRestsThatShrinkAsTheBacklogGrows) {
+    Pace pace{16 << 20};
+    const MonotonicTime now{1s};
+    pace.change_untiered(0, 4 << 20);
+    EXPECT_EQ(pace.book_turn(now, 1ms), now + 3ms);
+    EXPECT_EQ(pace.book_turn(now, 1ms), now + 7ms) << "a second container waits for the first one's turn and rest";
+    pace.change_untiered(4 << 20, 6 << 20);
+    EXPECT_EQ(pace.book_turn(now + 1s, 1ms), now + 1s + 1500us);
+    pace.change_untiered(6 << 20, 8 << 20);
+    EXPECT_EQ(pace.book_turn(now + 1s, 1ms), now + 1s);
+    pace.change_untiered(8 << 20, 0);
+}
+
 }  // namespace
 }  // namespace millrace::tiering

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "common/base/crc32c.h"
-#include "common/runtime/executor.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/tiering/object_format.h"
@@ -75,13 +74,20 @@ Task<Result<void>> Snapshots::write_state(storage::ObjectWriter& writer, contain
     SnapshotEncoder encoder{table_, cursor};
     anchor.lsn = encoder.head().lsn;
     std::vector<Bytes> pieces{Bytes{encode_object_header({ObjectKind::kSnapshot, steps_.name_of(anchor.snapshot)})}};
+    std::uint64_t handed_over = 0;
+    turns_.begin();
     while (true) {
         pieces.emplace_back(encoder.next_piece(options_.snapshot_piece_bytes));
         anchor.body_bytes += pieces.back().size();
         anchor.body_crc = crc32c(pieces.back().view(), anchor.body_crc);
         if (encoder.done()) break;
         MR_CO_TRY_VOID(co_await writer.append(std::exchange(pieces, {})));
-        co_await yield();
+        if (anchor.body_bytes - handed_over >= Pace::kEvenWriteBytes) {
+            handed_over = anchor.body_bytes;
+            MR_CO_TRY_VOID(co_await writer.hand_over());
+            turns_.begin();
+        }
+        if (turns_.is_over()) co_await turns_.rest();
         if (steps_.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
     }
     pieces.emplace_back(container::encode_snapshot_end(anchor.body_bytes, anchor.body_crc));

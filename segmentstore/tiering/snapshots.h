@@ -14,6 +14,7 @@
 #include "segmentstore/log/durable_log.h"
 #include "segmentstore/storage/object_storage.h"
 #include "segmentstore/tiering/steps.h"
+#include "segmentstore/tiering/turns.h"
 
 namespace millrace::tiering {
 
@@ -21,8 +22,8 @@ class Snapshots {
 public:
     // `storage` may be null: then only an empty log can be opened.
     Snapshots(Clock& clock, log::DurableLog& log, storage::ObjectStorage* storage, container::SegmentTable& table,
-              Steps& steps, const TieringOptions& options)
-        : clock_{clock}, log_{log}, storage_{storage}, table_{table}, steps_{steps}, options_{options} {}
+              Steps& steps, Turns& turns, const TieringOptions& options)
+        : clock_{clock}, log_{log}, storage_{storage}, table_{table}, steps_{steps}, turns_{turns}, options_{options} {}
 
     // Fills the table from the snapshot that the log names. kCorrupt: that snapshot is missing or damaged.
     Task<Result<void>> load();
@@ -67,6 +68,7 @@ private:
     storage::ObjectStorage* const storage_;
     container::SegmentTable& table_;
     Steps& steps_;
+    Turns& turns_;
     const TieringOptions& options_;
     std::optional<container::Anchor> anchored_;
     std::optional<Unanchored> unanchored_;

@@ -37,8 +37,10 @@ struct TieringOptions {
     std::uint64_t window_bytes = 64ull * 1024 * 1024;
     // The longest time that data waits for its window to fill.
     std::chrono::nanoseconds max_age = std::chrono::minutes{5};
-    // The container encodes this many bytes of a snapshot at a time, and serves requests in between.
-    std::size_t snapshot_piece_bytes = 32 * 1024;
+    // A pass over the segments lets the event loop serve requests after this long. With 0, it does so after each step.
+    std::chrono::nanoseconds turn = std::chrono::microseconds{200};
+    // The container encodes this many bytes of a snapshot in one step.
+    std::size_t snapshot_piece_bytes = 8 * 1024;
     // A snapshot of this size or more is too expensive to take after every window.
     std::uint64_t large_snapshot_bytes = 256 * 1024;
     // A replaced owner may still write an object that it had planned. The new owner checks for such objects again after

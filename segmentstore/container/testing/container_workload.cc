@@ -28,8 +28,9 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     tiering_.window_bytes = random.between(4, 400) * 1024;
     tiering_.max_age = std::chrono::milliseconds{random.between(1, 40)};
     tiering_.retry = std::chrono::milliseconds{random.between(1, 10)};
-    // Some seeds treat their few segments like thousands: snapshots come in pieces, and not after every window.
+    // Some seeds treat their few segments like thousands: passes rest after each one, and snapshots are rare.
     if (tiering_.window_bytes % 3 == 0) {
+        tiering_.turn = {};
         tiering_.snapshot_piece_bytes = 1;
         tiering_.large_snapshot_bytes = 0;
     }

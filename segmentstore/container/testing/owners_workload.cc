@@ -81,7 +81,8 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
     tiering_.window_bytes = random.between(4, 400) * 1024;
     tiering_.max_age = std::chrono::milliseconds{random.between(1, 40)};
     tiering_.retry = std::chrono::milliseconds{random.between(1, 10)};
-    tiering_.late_objects = 3s;  // no owner is paused for longer
+    if (tiering_.window_bytes % 3 == 0) tiering_.turn = {};  // a takeover may land in the middle of a pass
+    tiering_.late_objects = 3s;                              // no owner is paused for longer
     client_.names = {0, 1, 2, 3};
     client_.large_one_in = random.one_in(2) ? 40 : 1000;
     client_.large_bytes_max = 3'000'000;

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Writes the segment data of one window to an object: finds the bytes, and copies them at the pace of the event loop
+// and the disk. Thread rule: the container's executor. Lifetime: its parts outlive it.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "segmentstore/container/segment_table.h"
+#include "segmentstore/tiering/object_writer.h"
+#include "segmentstore/tiering/steps.h"
+#include "segmentstore/tiering/turns.h"
+
+namespace millrace::tiering {
+
+class WindowWriter {
+public:
+    struct Parts {
+        TieredContainer& container;
+        const container::SegmentTable& table;
+        Turns& turns;
+        // Whether the window must move as fast as possible.
+        std::function<bool()> is_urgent;
+        // Called when this many more bytes have gone to the object.
+        std::function<void(std::size_t)> on_moved;
+        // Leaves the disk to other work, after a write of this many bytes.
+        std::function<Task<void>(std::size_t)> pause;
+    };
+    // The window ends before `end`.
+    WindowWriter(Parts parts, container::LogPosition end) : parts_{std::move(parts)}, end_{end} {}
+
+    // Whether any segment still needs bytes of the window.
+    bool has_bytes() const;
+    // Adds these bytes to the object, but does not finish it. Errors: kClosed, those of reading and writing.
+    Task<Result<void>> write(DataObjectWriter& object);
+
+private:
+    struct Range {
+        container::SegmentKey key;  // a copy, so that sorting does not touch the segment's memory
+        std::shared_ptr<container::Segment> segment;
+        std::int64_t begin = 0;
+        std::int64_t end = 0;
+    };
+
+    // Appends the segment's ranges that the object must hold.
+    void add_ranges(const std::shared_ptr<container::Segment>& segment, std::vector<Range>& ranges) const;
+    // Returns the ranges of all segments, by segment and offset.
+    Task<std::vector<Range>> find_ranges();
+    // Collects the next bytes of the range if they are cached, and skips bytes that nobody needs any more. Returns
+    // false if the next bytes must be read from the log.
+    static bool collect_cached(Range& range, DataObjectWriter& object);
+    Task<Result<void>> collect_from_log(Range& range, DataObjectWriter& object);
+    Task<Result<void>> write_collected(DataObjectWriter& object);
+
+    const Parts parts_;
+    const container::LogPosition end_;
+};
+
+}  // namespace millrace::tiering
