@@ -16,7 +16,8 @@ void Pace::change_untiered(std::uint64_t before, std::uint64_t now) {
 
 MonotonicTime Pace::book_turn(MonotonicTime now, std::chrono::nanoseconds turn) {
     if (urgent_ || cache_bytes_ == 0) return now;
-    const double untiered = static_cast<double>(untiered_bytes_) / static_cast<double>(cache_bytes_);
+    const std::uint64_t unmoved = untiered_bytes_ - std::min(untiered_bytes_, moved_bytes_);
+    const double untiered = static_cast<double>(unmoved) / static_cast<double>(cache_bytes_);
     const double rests = kRestsPerTurn * std::clamp(2 - 4 * untiered, 0.0, 1.0);
     const auto rest = std::chrono::duration_cast<std::chrono::nanoseconds>(rests * turn);
     const MonotonicTime begin = std::max(now, turns_booked_until_) + rest;
