@@ -7,6 +7,8 @@ namespace millrace::bench {
 namespace {
 
 constexpr std::size_t kLoneAppends = 5000;
+// Each lone append takes a block of the journal, so this many fill one of its files.
+constexpr std::size_t kAppendsPerFile = 16 * 1024;
 constexpr std::size_t kBytesToReuseFiles = 300 * kMiB;
 
 // A new journal fills its next file with zeros while it takes appends. After this load it reuses its files instead, as
@@ -20,10 +22,10 @@ void make_journal_reuse_files(std::uint16_t port) {
     appenders.front()->clean_up();
 }
 
-Latencies lone_latencies(std::uint16_t port, std::size_t segment) {
+Latencies lone_latencies(std::uint16_t port, std::size_t segment, std::size_t appends = kLoneAppends) {
     const auto appender = frame_appender(port, bench_segment(segment), kSmallEvent, Framing::kBlocks);
     (void)lone_appends(*appender, kLoneAppends / 5);
-    Latencies latencies = lone_appends(*appender, kLoneAppends);
+    Latencies latencies = lone_appends(*appender, appends);
     appender->clean_up();
     return latencies;
 }
@@ -34,6 +36,8 @@ void measure_lone(StoreBench& bench) {
     std::printf("lone: 100 B, one under way\n");
     Figure of_limits{bench.log, "B2", "append p50 of sync and ping-pong", at_most(1.25)};
     Figure tail_of_limits{bench.log, "B2", "append p99 of sync and ping-pong", at_most(1.5)};
+    Figure growing_of_limits{bench.log, "B2", "append p99 of sync and ping-pong, while the journal grows by a file",
+                             at_most(1.5)};
     Figure reused_of_limits{bench.log, "B2", "append p99 of sync and ping-pong, journal files reused", at_most(1.5)};
     Figure append_p50{bench.log, "B2", "append p50, us"};
     Figure append_p99{bench.log, "B2", "append p99, us"};
@@ -45,6 +49,7 @@ void measure_lone(StoreBench& bench) {
         bench.servers.clear_store();
         const Running server = bench.servers.start(Kind::kStore);
         const Latencies latencies = lone_latencies(server.port, 1);
+        growing_of_limits.add(lone_latencies(server.port, 3, kAppendsPerFile).at(0.99) / (sync_p99 + ping));
         make_journal_reuse_files(server.port);
         reused_p99.add(lone_latencies(server.port, 2).at(0.99));
         server.process->terminate();
@@ -60,7 +65,8 @@ void measure_lone(StoreBench& bench) {
         std::fflush(stdout);
     }
     bench.servers.clear_store();
-    for (const Figure* each : {&of_limits, &tail_of_limits, &reused_of_limits, &append_p50, &append_p99, &reused_p99})
+    for (const Figure* each :
+         {&of_limits, &tail_of_limits, &growing_of_limits, &reused_of_limits, &append_p50, &append_p99, &reused_p99})
         each->print();
 }
 
