@@ -9,7 +9,7 @@ namespace millrace::container {
 namespace {
 
 constexpr std::size_t kSmallestBlock = 256;
-// The cache adopts a block only if that is this many times as large as the room that then stays unused before it.
+// Adopting a block wastes the room that is left in the previous one. The new block must be this many times as large.
 constexpr std::size_t kAdoptedPerUnused = 8;
 
 std::size_t charge_for(std::size_t capacity) {

@@ -45,7 +45,7 @@ public:
     bool is_urgent() const { return urgent_; }
 
     // Returns when a container that has just had a turn may begin its next one (see turns.h). The containers take turns
-    // one after another. The rests shrink as the untiered bytes grow from a quarter to half of the cache.
+    // one after another. The rests shrink as the bytes still to move grow from a quarter to half of the cache.
     MonotonicTime book_turn(MonotonicTime now, std::chrono::nanoseconds turn);
 
     // Exists while a container moves a window.

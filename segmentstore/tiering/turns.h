@@ -21,7 +21,7 @@ public:
     // Call this after a wait, so that the wait does not count as work.
     void begin() { began_ = clock_.now(); }
     bool is_over() const { return clock_.now() - began_ >= length_; }
-    // While `hurry` is set, a rest only lets the work run that is ready.
+    // While `hurry` is set, a rest does not sleep, but only lets other waiting work run.
     void set_hurry(bool hurry) { hurry_ = hurry; }
 
     // Waits for the next turn. Anything may change meanwhile, and the container may stop.
