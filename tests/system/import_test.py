@@ -12,7 +12,7 @@ import unittest
 from backup_test import commands_of, run_commands
 from harness import MILLRACE, PATIENCE_S, Server, run, spawn, wait_for
 from nodes import PORTS, ClusterCase
-from released_test import RELEASES, is_part_of, split_events
+from released_test import FIRST_RELEASE, is_part_of, split_events
 from secure import Secrets, SecureNodes, owner_of, secure_server
 
 
@@ -40,9 +40,9 @@ class ImportTest(ClusterCase):
         return "cluster", "import", data, *place
 
     def unpack(self, name):
-        with tarfile.open(f"{RELEASES[0]}{name}.tar.xz") as packed:
+        with tarfile.open(f"{FIRST_RELEASE}{name}.tar.xz") as packed:
             packed.extractall(self.path(name))
-        with open(f"{RELEASES[0]}{name}.json", encoding="utf-8") as file:
+        with open(f"{FIRST_RELEASE}{name}.json", encoding="utf-8") as file:
             return self.path(f"{name}/data"), json.load(file)
 
     def check_released(self, nodes, expected):

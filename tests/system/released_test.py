@@ -10,18 +10,30 @@ import re
 import struct
 import subprocess
 import tarfile
+import tempfile
 import unittest
 
-from harness import MILLRACE, PATIENCE_S, Server, SystemTest, run, wait_for
+from bookies import HAS_ZOOKEEPER
+from harness import MILLRACE, PATIENCE_S, Result, Server, SystemTest, run, wait_for
 
-RELEASES = sorted(glob.glob(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "released", "*", "")))
-assert RELEASES
+HERE = os.path.dirname(os.path.abspath(__file__))
+RELEASES = sorted(glob.glob(os.path.join(HERE, "..", "released", "*", "")))
+# Names of commits do not sort by age, so a test that needs this release's data names it.
+FIRST_RELEASE = os.path.join(HERE, "..", "released", "06a9192", "")
+assert FIRST_RELEASE in RELEASES
+CLUSTER_ARCHIVE = "cluster.tar.xz"
 NEW_EVENTS = [b"written by today's version %d" % number for number in range(100)]
 
 
 def text_of(release, name):
     with open(os.path.join(release, name), encoding="utf-8") as file:
         return file.read()
+
+
+def files_of_releases(pattern):
+    found = [path for release in RELEASES for path in sorted(glob.glob(release + pattern))]
+    assert found, pattern
+    return found
 
 
 def rows_of(page):
@@ -38,7 +50,8 @@ class Command:
     def __init__(self, section):
         usage = re.search(r"^    millrace (.*)$", section, re.MULTILINE).group(1)
         self.required = re.sub(r"\[.*?\]", "", usage).split()
-        self.takes_server_settings = "(settings.md#server)" in section
+        # A link to a part of the settings page stands for all settings of that part.
+        self.groups_of_settings = set(re.findall(r"\(settings\.md#([a-z-]+)\)", section))
         settings = re.search(r"^\[Settings\]\(.*?\): (.*)$", section, re.MULTILINE)
         self.settings = set(re.findall(r"`(--[a-z-]+)`", settings.group(1))) if settings else set()
         self.options = {}
@@ -57,12 +70,16 @@ def commands_of(page):
 
 
 def settings_of(page):
-    """By heading, 'server' or 'client': name -> (default, values)."""
+    """By heading, 'server', 'node' or 'client': name -> (default, values)."""
     parts = re.split(r"^## (\w+)$", page, flags=re.MULTILINE)[1:]
     return {
         heading.lower(): {name: (default.strip("`"), values) for name, default, values, _ in rows_of(body)}
         for heading, body in zip(parts[::2], parts[1::2], strict=True)
     }
+
+
+def value_of(default):
+    return "" if default == "required" else default
 
 
 def edges_of(values):
@@ -81,6 +98,9 @@ class InterfaceTest(SystemTest):
             for part, rows in json.loads(self.done(run("settings", "--output", "json")).out).items()
         }
         settings["client"]["output"] = "table"  # this call has just overridden it
+        # The JSON leaves out the settings that only a node has.
+        of_node = settings_of(self.done(run("settings", "--markdown")).out.decode())["node"]
+        settings["node"] = {name: value_of(default) for name, (default, _) in of_node.items()}
         for release in RELEASES:
             changed = {}  # defaults
 
@@ -99,7 +119,7 @@ class InterfaceTest(SystemTest):
                 self.assertEqual(
                     now.required, still_required, f"{name}: a call of the release has all that is required"
                 )
-                self.assertTrue(now.takes_server_settings or not released.takes_server_settings, name)
+                self.assertLessEqual(released.groups_of_settings, now.groups_of_settings, name)
                 self.assertLessEqual(released.settings, now.settings, name)
                 for option, was in released.options.items():
                     self.assertIn(option, now.options, name)
@@ -111,7 +131,7 @@ class InterfaceTest(SystemTest):
                 self.assertGreater(len(released), 4)
                 for name, (default, _) in released.items():
                     self.assertIn(name, settings[part])
-                    compare(f"setting {name}", default if default != "required" else "", settings[part][name])
+                    compare(f"setting {name}", value_of(default), settings[part][name])
 
             corrected = json.loads(text_of(release, "corrected.json"))
             for what, correction in corrected.items():
@@ -119,27 +139,30 @@ class InterfaceTest(SystemTest):
             self.assertEqual(changed, corrected, "defaults changed; a correction needs a reason in corrected.json")
 
     def test_every_value_that_a_setting_took(self):
-        """Each setting still accepts its released minimum and maximum, as a flag, as a variable and in a file."""
+        """Each setting still accepts its released limits and words, as a flag, as a variable and in a file."""
+        commands = {
+            "server": ["standalone", "--print-settings", "--data-dir", "/d"],
+            # `bookkeeper-tls = on` needs TLS.
+            "node": ["node", "--print-settings", "--data-dir", "/d", "--security", "on", "--secrets-dir", "/s"],
+            "client": ["settings"],
+        }
         for release in RELEASES:
-            for part, command in (
-                ("server", ["standalone", "--print-settings", "--data-dir", "/d"]),
-                ("client", ["settings"]),
-            ):
-                released = settings_of(text_of(release, "settings.md"))[part]
-                for edge in (0, -1):
-                    # No two ports may be the same.
-                    chosen = {
-                        name: edges[edge]
-                        for name, (_, values) in released.items()
-                        if (edges := edges_of(values)) and not name.endswith("-port")
-                    }
-                    self.assertTrue(chosen)
+            for part, released in settings_of(text_of(release, "settings.md")).items():
+                command = commands[part]
+                # No two ports may be the same.
+                accepted = {
+                    name: edges
+                    for name, (_, values) in released.items()
+                    if (edges := edges_of(values)) and not name.endswith("-port")
+                }
+                for edge in range(max(map(len, accepted.values()))):
+                    chosen = {name: edges[min(edge, len(edges) - 1)] for name, edges in accepted.items()}
                     variables = {"MILLRACE_" + name.upper().replace("-", "_"): value for name, value in chosen.items()}
                     self.done(run(*command, environment=variables))
                     with open(self.path("settings.conf"), "w", encoding="utf-8") as file:
                         file.writelines(f"{name} = {value}\n" for name, value in chosen.items())
                     self.done(run(*command, "--config", self.path("settings.conf")))
-                    if part == "server":
+                    if part != "client":
                         self.done(
                             run(*command, *(word for name, value in chosen.items() for word in ("--" + name, value)))
                         )
@@ -223,96 +246,165 @@ def split_events(read):
     return events
 
 
-class DataTest(SystemTest):
-    def events_of(self, stream, *options):
-        read = self.done(run("read", stream, "--framing", "length", *options, controller=self.server_.controller)).out
-        return split_events(read)
+def expectations_of(archive):
+    """Reads either form of an archive's JSON file (see tests/released/README.md)."""
+    with open(archive.replace(".tar.xz", ".json"), encoding="utf-8") as file:
+        expected = json.load(file)
+    if "streams" in expected:
+        return {"commands": {}} | expected
+    # A plain read prints one line for each event, so it also describes its stream.
+    streams = {
+        command.split()[1]: {"events": output["lines"], "description": {"state": "active"}} | output
+        for command, output in expected.items()
+        if re.fullmatch(r"read \S+", command)
+    }
+    assert streams, archive
+    return {"streams": streams, "positions": [], "commands": expected}
 
-    def assert_holds(self, expected, events, what):
-        digest = hashlib.sha256(b"\n".join(sorted(events))).hexdigest()
-        self.assertEqual((len(events), digest), (expected["events"], expected["sha256_of_sorted"]), what)
+
+def count_and_digest(items):
+    return len(items), hashlib.sha256(b"\n".join(sorted(items))).hexdigest()
+
+
+class DataCase(SystemTest):
+    """The checks that a server's directory and a cluster's directory share."""
+
+    controller = None
+
+    def cli(self, *arguments, stdin=b""):
+        return self.done(run(*arguments, controller=self.controller, stdin=stdin)).out
+
+    def lines_of(self, command):
+        return self.cli(*command.split()).split(b"\n")[:-1]
+
+    def events_of(self, stream, *options):
+        return split_events(self.cli("read", stream, "--framing", "length", *options))
 
     def description_of(self, stream):
-        return json.loads(
-            self.done(run("stream", "describe", stream, "--output", "json", controller=self.server_.controller)).out
-        )
+        return json.loads(self.cli("stream", "describe", stream, "--output", "json"))
+
+    def assert_holds(self, expected, events, what):
+        self.assertEqual(count_and_digest(events), (expected["events"], expected["sha256_of_sorted"]), what)
+
+    def assert_prints(self, expected, command):
+        printed = count_and_digest(self.lines_of(command))
+        self.assertEqual(printed, (expected["lines"], expected["sha256_of_sorted"]), command)
+
+    def unpack(self, archive):
+        """Returns the archive's only directory. Two releases may have archives of the same name."""
+        directory = tempfile.mkdtemp(dir=self.directory)
+        with tarfile.open(archive) as packed:
+            packed.extractall(directory)
+        (name,) = os.listdir(directory)
+        return os.path.join(directory, name)
+
+    def check_opens_whole_and_goes_on(self, archive, restart):
+        expected = expectations_of(archive)
+        for stream, content in expected["streams"].items():
+            # The new server finishes a change that was in progress when the released server died.
+            wait_for(
+                lambda: is_part_of(content["description"], self.description_of(stream)), f"{stream} is as described"
+            )
+            self.assert_holds(content, self.events_of(stream), stream)
+            # A seek must not skip events, even those of a release that kept no time index.
+            self.assert_holds(content, self.events_of(stream, "--from", "2020-01-01T00:00:00Z"), stream)
+        for position in expected["positions"]:
+            self.assert_holds(
+                position, self.events_of(position["stream"], "--from", position["text"]), position["text"]
+            )
+        for command, output in expected["commands"].items():
+            self.assert_prints(output, command)
+
+        active = [stream for stream in expected["streams"] if self.description_of(stream)["state"] == "active"]
+        for stream in active:
+            self.cli("write", stream, "--key", "new", "--framing", "length", stdin=with_lengths(NEW_EVENTS))
+        restart()
+        for stream, content in expected["streams"].items():
+            events = self.events_of(stream)
+            if stream in active:
+                self.assertEqual([event for event in events if event in NEW_EVENTS], NEW_EVENTS, stream)
+                events = [event for event in events if event not in NEW_EVENTS]
+            self.assert_holds(content, events, stream)
+        for command, output in expected["commands"].items():
+            if "--group" in command:
+                # The first run has moved the group to the end of the released events.
+                self.assertEqual(self.lines_of(command), NEW_EVENTS, command)
+            elif not command.startswith("read "):
+                self.assert_prints(output, command)
+
+
+class DataTest(DataCase):
+    def serve(self, data, *options):
+        self.server_ = Server(data, *options)
+        self.addCleanup(self.server_.close)
+        self.controller = self.server_.start().controller
+
+    def serve_as_released(self, archive, data):
+        settings = archive.replace(".tar.xz", ".conf")
+        self.serve(data, *(["--config", settings] if os.path.exists(settings) else []))
+
+    def crash_and_restart(self):
+        self.server_.kill()
+        self.server_.start()
 
     def assert_clean(self, directory):
         report = json.loads(self.done(run("admin", "verify", directory, "--output", "json")).out)
         self.assertEqual(report["damage"], [])
 
-    def unpack(self, archive):
-        directory = self.path(os.path.basename(archive).split(".")[0])
-        with tarfile.open(archive) as packed:
-            packed.extractall(directory)
-        return os.path.join(directory, "data")
-
     def test_data_directories_open_whole_and_go_on(self):
-        archives = [archive for release in RELEASES for archive in sorted(glob.glob(release + "*.tar.xz"))]
-        self.assertGreaterEqual(len(archives), 2)
+        archives = [path for path in files_of_releases("*.tar.xz") if os.path.basename(path) != CLUSTER_ARCHIVE]
+        self.assertEqual({os.path.dirname(path) + os.sep for path in archives}, set(RELEASES))
         for archive in archives:
             with self.subTest(archive=archive):
                 data = self.unpack(archive)
                 self.assert_clean(data)
-                with open(archive.replace(".tar.xz", ".json"), encoding="utf-8") as file:
-                    expected = json.load(file)
-                self.server_ = Server(data)
-                self.addCleanup(self.server_.close)
-                self.server_.start()
-                for stream, content in expected["streams"].items():
-                    # The new server finishes a change that was in progress when the released server died.
-                    wait_for(
-                        lambda: is_part_of(content["description"], self.description_of(stream)),
-                        f"{stream} is as described",
-                    )
-                    self.assert_holds(content, self.events_of(stream), stream)
-                    # The release kept no time index, and a seek must not skip its events.
-                    self.assert_holds(content, self.events_of(stream, "--from", "2020-01-01T00:00:00Z"), stream)
-                for position in expected["positions"]:
-                    self.assert_holds(
-                        position, self.events_of(position["stream"], "--from", position["text"]), position["text"]
-                    )
-
-                active = [stream for stream in expected["streams"] if self.description_of(stream)["state"] == "active"]
-                for stream in active:
-                    self.done(
-                        run(
-                            "write",
-                            stream,
-                            "--key",
-                            "new",
-                            "--framing",
-                            "length",
-                            controller=self.server_.controller,
-                            stdin=with_lengths(NEW_EVENTS),
-                        )
-                    )
-                self.server_.kill()
-                self.server_.start()
-                for stream, content in expected["streams"].items():
-                    events = self.events_of(stream)
-                    if stream in active:
-                        self.assertEqual([event for event in events if event in NEW_EVENTS], NEW_EVENTS, stream)
-                        events = [event for event in events if event not in NEW_EVENTS]
-                    self.assert_holds(content, events, stream)
+                self.serve_as_released(archive, data)
+                self.check_opens_whole_and_goes_on(archive, self.crash_and_restart)
                 self.assertEqual(self.server_.terminate(), 0)
                 self.assert_clean(data)
 
+    def test_rest_routes_keep_their_descriptions_and_answer(self):
+        # Other tests import this module, and must not need YAML for that.
+        from released_rest import breaks_between, call_every_route
+
+        for path in files_of_releases("openapi.yaml"):
+            with self.subTest(path=path):
+                released = text_of(*os.path.split(path))
+                archive = os.path.join(os.path.dirname(path), "standalone.tar.xz")
+                self.serve_as_released(archive, self.unpack(archive))
+                self.assertEqual(breaks_between(released, self.server_.get("/api/v1/openapi.yaml")[1]), [])
+                self.assertEqual(call_every_route(released, self.server_.http), set(), "routes without a call")
+                self.assertEqual(self.server_.terminate(), 0)
+
+    def test_the_comparison_of_rest_routes_finds_breaks(self):
+        from released_rest import breaks_between
+
+        released = text_of(*os.path.split(files_of_releases("openapi.yaml")[0]))
+        for old, new in (
+            ("  /ping:", "  /pong:"),
+            ("name: filter_value", "name: filter_text"),
+            ("name: since_ms, in: query", "name: since_ms, required: true, in: query"),
+            ("maximum: 500, default: 50", "maximum: 499, default: 50"),
+            ("maximum: 500, default: 50", "maximum: 500, default: 51"),
+            ("required: [at]", "required: [at, why]"),
+            ("required: [head]", "required: []"),
+            ("head: {type: string}", "head: {type: integer}"),
+            ("enum: [LIMITED_DAYS, LIMITED_SIZE_MB]", "enum: [LIMITED_DAYS]"),
+        ):
+            with self.subTest(new=new):
+                self.assertTrue(breaks_between(released, released.replace(old, new)))
+        extended = released.replace("head: {type: string}", "head: {type: string}, more: {type: string}")
+        self.assertEqual(breaks_between(released, extended.replace("maximum: 500,", "maximum: 501,")), [])
+
     def test_released_scopes_take_transactions_and_tables_and_can_be_deleted(self):
-        data = self.unpack(RELEASES[0] + "changes.tar.xz")
-        self.server_ = Server(data)
-        self.addCleanup(self.server_.close)
-        self.server_.start()
-
-        def cli(*arguments, stdin=b""):
-            return self.done(run(*arguments, controller=self.server_.controller, stdin=stdin)).out
-
+        data = self.unpack(FIRST_RELEASE + "changes.tar.xz")
+        self.serve(data)
+        cli = self.cli
         before = self.events_of("more/bytes")
         cli("write", "more/bytes", "--atomic", "--framing", "length", stdin=with_lengths(NEW_EVENTS))
         cli("table", "create", "more/table")
         cli("table", "put", "more/table", "key", "value")
-        self.server_.kill()
-        self.server_.start()
+        self.crash_and_restart()
         self.assertCountEqual(self.events_of("more/bytes"), before + NEW_EVENTS)
         self.assertEqual(cli("table", "get", "more/table", "key"), b"value\n")
         cli("scope", "delete", "more", "--recursive")
@@ -322,9 +414,7 @@ class DataTest(SystemTest):
 
     def test_a_stored_scaling_policy_takes_effect(self):
         """The released server stored a target of 1,000 events per second, and never acted on it."""
-        self.server_ = Server(self.unpack(RELEASES[0] + "changes.tar.xz"), "--scaling-window-seconds", "1s")
-        self.addCleanup(self.server_.close)
-        self.server_.start()
+        self.serve(self.unpack(FIRST_RELEASE + "changes.tar.xz"), "--scaling-window-seconds", "1s")
         lines = b"".join(b"%d\n" % number for number in range(20000))
 
         def splits_under_load():
@@ -335,10 +425,7 @@ class DataTest(SystemTest):
 
     def test_retention_goes_on_with_recorded_places(self):
         """The stream keeps 20 KB and has 21,800 bytes. The released server recorded a cut after the first 7,200."""
-        data = self.unpack(RELEASES[0] + "changes.tar.xz")
-        self.server_ = Server(data, "--retention-period-seconds", "1s")
-        self.addCleanup(self.server_.close)
-        self.server_.start()
+        self.serve(self.unpack(FIRST_RELEASE + "changes.tar.xz"), "--retention-period-seconds", "1s")
         self.assertEqual(self.description_of("more/by-size")["segments"][0]["start_offset"], 64690)
         self.done(
             run(
@@ -356,6 +443,38 @@ class DataTest(SystemTest):
             lambda: self.description_of("more/by-size")["segments"][0]["start_offset"] == 71890,
             "the stream is truncated there",
         )
+
+
+@unittest.skipUnless(HAS_ZOOKEEPER, "needs Debian's package zookeeper")
+class ClusterDataTest(DataCase):
+    def script(self, command, directory):
+        done = subprocess.run(
+            [os.path.join(HERE, "..", "..", "scripts", "cluster.sh"), command, directory],
+            env={**os.environ, "MILLRACE": os.path.abspath(MILLRACE)},
+            capture_output=True,
+            text=True,
+        )
+        return self.done(Result(done.returncode, done.stdout, done.stderr)).out
+
+    def start(self, directory):
+        """The cluster keeps the ports and the options that its cluster.json names."""
+        self.controller = self.script("start", directory).strip().removeprefix("ready controllers=")
+        self.cli("cluster", "wait-healthy", "--timeout-seconds", "100")
+
+    def test_cluster_directories_open_whole_and_go_on(self):
+        for archive in files_of_releases(CLUSTER_ARCHIVE):
+            with self.subTest(archive=archive):
+                directory = self.unpack(archive)
+
+                def restart():
+                    self.script("stop", directory)
+                    self.start(directory)
+
+                try:
+                    self.start(directory)
+                    self.check_opens_whole_and_goes_on(archive, restart)
+                finally:
+                    self.script("stop", directory)
 
 
 if __name__ == "__main__":

@@ -16,35 +16,35 @@ Reply = collections.namedtuple("Reply", "status headers body")
 Operation = collections.namedtuple("Operation", "method path definition")
 
 
-def resolved(node, document):
-    """Replaces references, and forbids unlisted fields, so that a field that the file omits fails a test."""
+def resolved(node, document, strict):
+    """Replaces references. `strict` forbids unlisted fields, so that a field that the file omits fails a test."""
     if isinstance(node, list):
-        return [resolved(item, document) for item in node]
+        return [resolved(item, document, strict) for item in node]
     if not isinstance(node, dict):
         return node
-    copy = {key: resolved(value, document) for key, value in node.items() if key != "$ref"}
+    copy = {key: resolved(value, document, strict) for key, value in node.items() if key != "$ref"}
     if "$ref" in node:
         _, _, kind, name = node["$ref"].split("/")
-        return resolved(document["components"][kind][name], document) | copy
-    return {"additionalProperties": False} | copy if "properties" in copy else copy
+        return resolved(document["components"][kind][name], document, strict) | copy
+    return {"additionalProperties": False} | copy if strict and "properties" in copy else copy
 
 
-def operations():
-    document = yaml.safe_load(OPENAPI.read_text())
+def operations(text, strict=True):
+    document = yaml.safe_load(text)
     return {
-        definition["operationId"]: Operation(method.upper(), path, resolved(definition, document))
+        definition["operationId"]: Operation(method.upper(), path, resolved(definition, document, strict))
         for path, methods in document["paths"].items()
         for method, definition in methods.items()
         if method != "parameters"
     }
 
 
-OPERATIONS = operations()
+OPERATIONS = operations(OPENAPI.read_text())
 
 
 class Rest:
-    def __init__(self, address, tls=None, authorization=None):
-        self.address, self.tls = address, tls
+    def __init__(self, address, tls=None, authorization=None, described=OPERATIONS):
+        self.address, self.tls, self.described = address, tls, described
         self.headers = {"Authorization": authorization} if authorization else {}
         self.succeeded = set()
 
@@ -64,7 +64,7 @@ class Rest:
 
     def ask(self, name, body=None, headers=None, **values):
         """`values` fill the path, and the rest go into the query. Bytes in `body` go out as they are."""
-        method, path, definition = OPERATIONS[name]
+        method, path, definition = self.described[name]
         query = {key: value for key, value in values.items() if f"{{{key}}}" not in path}
         target = path.format(**{key: urllib.parse.quote(str(value), safe="") for key, value in values.items()})
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
