@@ -17,7 +17,7 @@
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   security    Java and Python with tokens that expire often, also on a cluster; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, and the screenshot of the docs
-#   upgrade     a rolling upgrade of a cluster from the last commit of feature level 1, which it builds from git
+#   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git
 #   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
@@ -117,7 +117,9 @@ night_console() {
     CONSOLE_LONG=1 /usr/bin/python3 -B "$system/console_test.py"
 }
 night_upgrade() {
-    local commit=46bfaef older=$root/build/older
+    local commit=a318d55
+    # The name has the commit, so that the build of an earlier release is never reused.
+    local older=$root/build/older-$commit
     scripts/build.sh release millrace
     if [[ ! -x $older/build/release/bin/millrace ]]; then
         mkdir -p "$older"

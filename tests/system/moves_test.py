@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Planned changes of a cluster of real nodes under load: moves, drains, joins, restarts and upgrades.
 
-The tests print how long clients waited, and assert no times. OLDER_MILLRACE names an executable of feature level 1 for
-the upgrade test, which is skipped without it.
+The tests print how long clients waited, and assert no times. OLDER_MILLRACE names the executable of the last release
+for the upgrade tests, which are skipped without it.
 """
 
 import json
@@ -27,8 +27,7 @@ class MovesCase(ClusterCase):
 
     def stop(self, nodes, number):
         self.assertEqual(nodes[number].terminate(), 0)
-        # A controller of level 1 reports no places.
-        assigned = [place["assigned"] for place in nodes.status().get("places", [])]
+        assigned = [place["assigned"] for place in nodes.status()["places"]]
         self.assertNotIn(number, assigned, "the node hands its containers over before it ends")
 
     def report(self, text):
@@ -110,11 +109,18 @@ class RollingRestartTest(MovesCase, JavaCases):
         self.report(f"{outcome}; C++ writer to reader: {load.follower.longest_s:.2f} s; Java writers: {waits}")
 
 
-@needs_apache_bookies
 @unittest.skipUnless(OLDER, "needs OLDER_MILLRACE")
 class RollingUpgradeTest(MovesCase):
-    def test_two_versions_serve_together(self):
-        nodes = self.cluster(log="bookkeeper", session_s=SESSION_S)
+    def test_two_versions_serve_together_on_built_in_bookies(self):
+        self.upgrade("built-in")
+
+    @needs_apache_bookies
+    def test_two_versions_serve_together_on_apache_bookies(self):
+        self.upgrade("bookkeeper")
+
+    def upgrade(self, log):
+        """The new version may have the feature level of the older one, or a higher one."""
+        nodes = self.cluster(log=log, session_s=SESSION_S)
         for number in NUMBERS:
             nodes.add(number, executable=OLDER)
         nodes.start()
@@ -131,27 +137,41 @@ class RollingUpgradeTest(MovesCase):
         def ask(number, *command):
             return run("cluster", *command, controller=nodes[number].controller)
 
+        old_level = nodes.status()["level"]
         replace(1, MILLRACE)
-        self.refused(ask(1, "finish-upgrade"), 1, "node 2 runs an older version")
-        self.refused(ask(1, "set", "log", "both"), 1, "finish-upgrade")
-        self.refused(ask(2, "finish-upgrade"), 1, "older Millrace")
+        levels = {node["id"]: node["level"] for node in nodes.status()["nodes"]}
+        new_level = levels[1]
+        self.assertEqual((levels[2], levels[3]), (old_level, old_level))
+        self.assertGreaterEqual(new_level, old_level)
+        if new_level > old_level:
+            self.refused(ask(1, "finish-upgrade"), 1, "node 2 runs an older version")
+        else:
+            self.done(ask(1, "finish-upgrade"))
+        # An older controller knows no higher level, so it has nothing to raise.
+        self.done(ask(2, "finish-upgrade"))
+        self.assertEqual(nodes.status()["level"], old_level)
         self.assertIn(b"3 ", subprocess.check_output([OLDER, "cluster", "status", "--controller", nodes[1].controller]))
         # Until the upgrade is finished, a node can go back.
         replace(1, OLDER)
         for number in NUMBERS:
             replace(number, MILLRACE)
-        self.assertEqual(nodes.status()["level"], 1)
+        self.assertEqual(nodes.status()["level"], old_level)
         self.done(nodes.run("cluster", "finish-upgrade"))
-        self.assertEqual(nodes.status()["level"], 2)
+        self.assertEqual(nodes.status()["level"], new_level)
 
-        late = nodes.add(4, executable=OLDER)
-        late.launch()
-        self.assertEqual(late.wait(), 1)
-        self.assertIn("belongs to a newer version of Millrace", late.log_tail())
-        del nodes.nodes[4]
-        late.close()
+        if new_level > old_level:
+            late = nodes.add(4, executable=OLDER)
+            late.launch()
+            self.assertEqual(late.wait(), 1)
+            self.assertIn("belongs to a newer version of Millrace", late.log_tail())
+            del nodes.nodes[4]
+            late.close()
+        else:
+            # The level has not changed, so a node can still go back.
+            replace(3, OLDER)
 
-        self.done(nodes.run("cluster", "set", "log", "built-in"))
+        if log != "built-in":
+            self.done(nodes.run("cluster", "set", "log", "built-in"))
         self.wait_healthy(nodes)
         self.assertEqual([node["logs_on_bookkeeper"] for node in nodes.status()["nodes"]], [0, 0, 0])
         load.wait_for_every_key()

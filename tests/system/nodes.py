@@ -4,13 +4,11 @@
 The nodes use their built-in bookies unless a test asks for Apache's. CLUSTER_LOG=bookkeeper changes that default.
 """
 
-import functools
 import json
 import os
 import random
 import shutil
 import signal
-import subprocess
 import tempfile
 import time
 import traceback
@@ -60,12 +58,6 @@ def run_seeded(name, work, parent=None):
     return 0
 
 
-@functools.cache
-def knows_log_setting(executable):
-    """An older executable has no such setting, and always uses Apache's bookies."""
-    return b"--log " in subprocess.check_output([executable, "node", "--help"])
-
-
 def ensemble_for(log, directory):
     """ZooKeeper, and three of Apache's bookies if the log needs them. Not started."""
     return Ensemble(os.path.join(directory, "ensemble"), count=0 if log == "built-in" else 3)
@@ -109,7 +101,7 @@ class Nodes:
         settings["--zookeeper-session-seconds"] = self.session_s
         if kind.COMMAND != ("controller",):
             settings["--storage"] = storage or self.storage
-            if self.log != "built-in" and knows_log_setting(executable):
+            if self.log != "built-in":
                 settings["--log"] = self.log
         words = [str(word) for setting in settings.items() for word in setting]
         node = kind(os.path.join(self.directory, f"node{number}"), *words, *self.options, *options, ports=PORTS)
