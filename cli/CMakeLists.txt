@@ -27,7 +27,7 @@ target_sources(millrace_cli PRIVATE stream_json.cc rest/api.cc rest/call.cc rest
 file(READ rest/openapi.yaml openapi)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS rest/openapi.yaml)
 configure_file(rest/openapi.h.in ${CMAKE_CURRENT_BINARY_DIR}/include/cli/rest/openapi.h @ONLY)
-target_sources(millrace_cli PRIVATE top_command.cc top_view.cc)
+target_sources(millrace_cli PRIVATE top_command.cc top_view.cc arguments.cc group_json.cc json_text.cc status_json.cc terminal.cc text_table.cc)
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
 # A new commit recompiles only one small file.
 set(commit_header ${CMAKE_CURRENT_BINARY_DIR}/include/cli/commit.h)

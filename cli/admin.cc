@@ -2,7 +2,6 @@
 //
 // millrace admin verify|journal|containers|segments|extents|objects: these commands inspect a data directory, even
 // while a server runs on it.
-#include "cli/command.h"
 
 #include <algorithm>
 #include <memory>
@@ -14,9 +13,12 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/admin_table.h"
+#include "cli/commands.h"
+#include "cli/json_text.h"
 #include "cli/machine.h"
 #include "cli/migrate_commands.h"
 #include "cli/reader_lock.h"
+#include "common/base/text.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"

@@ -9,6 +9,9 @@
 
 #include <nlohmann/json.hpp>
 
+#include "cli/json_text.h"
+#include "cli/text_table.h"
+
 namespace millrace::cli {
 
 bool AdminTable::print(const CommandLine& line) const {

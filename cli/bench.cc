@@ -9,7 +9,10 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/commands.h"
 #include "cli/machine.h"
+#include "cli/text_table.h"
+#include "common/base/text.h"
 #include "common/wire/event.h"
 
 namespace millrace::cli {

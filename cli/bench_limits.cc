@@ -20,9 +20,10 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/histogram.h"
 #include "cli/machine.h"
+#include "cli/text_table.h"
 #include "common/runtime/aligned_buffer.h"
 
 namespace millrace::cli {

@@ -6,7 +6,7 @@
 
 #include <CLI/CLI.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/machine.h"
 #include "cli/null_controller.h"
 #include "cli/null_server.h"

@@ -7,6 +7,7 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/bench.h"
+#include "cli/commands.h"
 
 namespace millrace::cli {
 namespace {

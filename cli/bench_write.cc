@@ -9,6 +9,7 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/bench.h"
+#include "cli/commands.h"
 #include "cli/machine.h"
 #include "common/config/units.h"
 

@@ -6,11 +6,14 @@
 #include <string>
 #include <vector>
 
+#include "cli/arguments.h"
 #include "cli/command.h"
 #include "cli/histogram.h"
 #include "cli/key_rule.h"
 #include "cli/line_reader.h"
 #include "cli/machine.h"
+#include "cli/text_table.h"
+#include "common/base/text.h"
 
 namespace millrace::cli {
 namespace {

@@ -9,9 +9,10 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/cluster_status.h"
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/controller_call.h"
 #include "cli/node/cluster_operator.h"
+#include "cli/status_json.h"
 #include "client/control/controller_client.h"
 
 namespace millrace::cli {

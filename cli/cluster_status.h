@@ -9,7 +9,6 @@
 
 namespace millrace::cli {
 
-std::string status_as_json(const cluster::Status& status);
 std::string status_as_text(const cluster::Status& status);
 
 }  // namespace millrace::cli

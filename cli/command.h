@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Shared code of all commands: client options, output and exit codes.
-// Exit codes: 0 done, 1 refused or failed, 2 wrong usage; a server also has 74.
+// Shared code of all commands: client options, output and errors.
 // An error is one sentence on stderr that names the cause.
 #pragma once
 
@@ -16,12 +15,10 @@
 #include <vector>
 
 #include "cli/client_settings.h"
+#include "cli/exit_codes.h"
 #include "common/base/result.h"
-#include "common/model/key_range.h"
 #include "common/model/segment_name.h"
 #include "millrace/client.h"
-
-#include <nlohmann/json_fwd.hpp>
 
 namespace CLI {
 class App;
@@ -29,12 +26,6 @@ class Option;
 }  // namespace CLI
 
 namespace millrace::cli {
-
-inline constexpr int kDone = 0;
-inline constexpr int kFailed = 1;
-inline constexpr int kUsage = 2;
-// A disk that acknowledgements depend on failed: restart the process (EX_IOERR of sysexits.h).
-inline constexpr int kDiskFailed = 74;
 
 // The parsed command line. Parsing only chooses an action. run() calls it afterwards, so nothing happens until the
 // whole line is validated.
@@ -52,34 +43,6 @@ struct CommandLine {
 
     bool json() const { return client.output->word == "json"; }
 };
-
-// Adds all commands, and the help text and options of `root` itself.
-void add_commands(CLI::App& root, CommandLine& line);
-// Each adds its commands to `root`; `line` outlives the parse and the action.
-void add_standalone_command(CLI::App& root, CommandLine& line);
-void add_node_commands(CLI::App& root, CommandLine& line);
-void add_cluster_commands(CLI::App& root, CommandLine& line);
-void add_settings_command(CLI::App& root, CommandLine& line);
-void add_metrics_command(CLI::App& root, CommandLine& line);
-void add_wire_check_command(CLI::App& root, CommandLine& line);
-void add_scope_commands(CLI::App& root, CommandLine& line);
-void add_stream_commands(CLI::App& root, CommandLine& line);
-void add_stream_epochs_command(CLI::App& stream, CommandLine& line);
-void add_stream_heatmap_command(CLI::App& stream, CommandLine& line);
-void add_group_commands(CLI::App& root, CommandLine& line);
-void add_table_commands(CLI::App& root, CommandLine& line);
-void add_write_command(CLI::App& root, CommandLine& line);
-void add_transaction_commands(CLI::App& root, CommandLine& line);
-void add_read_command(CLI::App& root, CommandLine& line);
-void add_admin_commands(CLI::App& root, CommandLine& line);
-void add_bench_commands(CLI::App& root, CommandLine& line);
-void add_completion_command(CLI::App& root, CommandLine& line);
-void add_version_command(CLI::App& root, CommandLine& line);
-void add_bench_write_command(CLI::App& bench, CommandLine& line);
-void add_bench_latency_command(CLI::App& bench, CommandLine& line);
-void add_bench_read_command(CLI::App& bench, CommandLine& line);
-void add_bench_limits_command(CLI::App& bench, CommandLine& line);
-void add_bench_null_server_command(CLI::App& bench, CommandLine& line);
 
 // --controller, --output, --timeout and --config, which all client commands have.
 void add_client_options(CLI::App& command, CommandLine& line);
@@ -114,20 +77,4 @@ int with_stream(const CommandLine& line, const std::string& text, Act act) {
 bool print_line(const CommandLine& line, std::string_view text);
 // Prints a confirmation for people. Returns kDone even if stdout was closed from the start, because nobody reads it.
 int report_done(const CommandLine& line, std::string_view text);
-// Returns valid UTF-8 even if a string in `json`, such as a file name, is invalid.
-std::string json_text(const nlohmann::ordered_json& json, int indent = -1);
-// Pads the columns to equal width and separates them with two spaces. The first row is the header.
-std::string format_table(const std::vector<std::vector<std::string>>& rows);
-// 1234567 -> "1,234,567"
-std::string with_commas(std::uint64_t number);
-
-// "4294967297" or "1.1" (epoch.number).
-Result<SegmentId> parse_segment_id(std::string_view text);
-Result<std::vector<SegmentId>> parse_segment_ids(std::string_view text);
-// "0-0.25,0.25-0.5". Bounds in [0, 1], each range not empty.
-Result<std::vector<KeyRange>> parse_key_ranges(std::string_view text);
-// Parses a literal position, or the first line of a file given as "@FILE". With `stream`, the position must belong to
-// it.
-Result<Position> parse_position(const std::string& text, const std::optional<StreamName>& stream);
-
 }  // namespace millrace::cli

@@ -44,12 +44,6 @@ void for_each_command(const CLI::App& root,
 
 bool is_group(const CLI::App& command) { return !command_names(command).empty(); }
 
-std::string join(const std::vector<std::string>& words, const std::string& between) {
-    std::string text;
-    for (const std::string& word : words) text += (text.empty() ? "" : between) + word;
-    return text;
-}
-
 std::vector<const CLI::Option*> flags_of(const CLI::App& command) {
     return command.get_options([](const CLI::Option* option) { return !option->get_lnames().empty(); });
 }

@@ -24,8 +24,6 @@ void for_each_command(const CLI::App& root,
                       const std::function<void(const std::vector<std::string>& words, const CLI::App& command)>& each);
 bool is_group(const CLI::App& command);
 
-std::string join(const std::vector<std::string>& words, const std::string& between);
-
 // Options that begin with "--", in the order in which help shows them.
 std::vector<const CLI::Option*> flags_of(const CLI::App& command);
 // Positional arguments, such as SCOPE/STREAM and FILE.

@@ -12,9 +12,10 @@
 
 #include <CLI/CLI.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/completion.h"
 #include "cli/reference_page.h"
+#include "common/base/text.h"
 
 namespace millrace::cli {
 namespace {

@@ -3,7 +3,7 @@
 // All commands, in the order in which help shows them.
 #include <CLI/CLI.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/migrate_commands.h"
 #include "cli/security/secrets_command.h"
 #include "cli/top_command.h"

@@ -10,6 +10,7 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/command_tree.h"
+#include "common/base/text.h"
 
 namespace millrace::cli {
 namespace {

@@ -7,13 +7,15 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/command.h"
-#include "cli/command_tree.h"
+#include "cli/commands.h"
 #include "cli/group_description.h"
+#include "cli/group_json.h"
 #include "cli/group_read.h"
+#include "cli/json_text.h"
 #include "cli/machine.h"
 #include "cli/saved_file.h"
 #include "cli/stream_place.h"
+#include "common/base/text.h"
 #include "common/config/units.h"
 
 namespace millrace::cli {

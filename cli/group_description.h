@@ -9,7 +9,6 @@
 
 namespace millrace::cli {
 
-std::string group_as_json(const GroupName& name, const GroupDescription& group);
 std::string group_as_tables(const GroupName& name, const GroupDescription& group);
 
 }  // namespace millrace::cli

@@ -96,14 +96,6 @@ std::uint64_t segments_in(const HeatmapView::Column& column) {
     return segments;
 }
 
-void clip_columns(std::vector<HeatmapView::Column>& columns, std::int64_t begin_ms) {
-    for (HeatmapView::Column& column : columns) {
-        column.begin_ms = std::max(column.begin_ms, begin_ms);
-        begin_ms = std::max(begin_ms, column.end_ms);
-    }
-    std::erase_if(columns, [](const HeatmapView::Column& column) { return column.end_ms <= column.begin_ms; });
-}
-
 std::string short_number(double number) {
     constexpr std::array kSuffixes{"", "k", "M", "G"};
     std::size_t suffix = 0;

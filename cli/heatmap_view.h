@@ -50,8 +50,6 @@ struct HeatmapView {
 };
 
 std::uint64_t segments_in(const HeatmapView::Column& column);
-// Removes everything before `begin_ms`, and columns that span no time.
-void clip_columns(std::vector<HeatmapView::Column>& columns, std::int64_t begin_ms);
 // "0.25", "950", "1.25k", "40M"
 std::string short_number(double number);
 // The next number at or above `number` that suits the end of an axis; 1 for 0.

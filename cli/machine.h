@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The command line's direct use of the operating system: descriptors, clocks, signals and limits. Lower layers reach
+// The executable's direct use of the operating system: descriptors, clocks, signals and limits. Lower layers reach
 // these only through the runtime's interfaces. Any thread unless a function says otherwise.
 #pragma once
 
@@ -33,16 +33,6 @@ std::int64_t now_ns();
 std::int64_t unix_now_ms();
 // Returns at once when `when` has passed.
 void sleep_until_ns(std::int64_t when);
-
-bool is_terminal(int descriptor);
-struct TerminalSize {
-    std::size_t columns = 80;
-    std::size_t lines = 50;
-};
-// The size of the descriptor's terminal. Falls back to COLUMNS and LINES, then to the default.
-TerminalSize terminal_size(int descriptor);
-// Whether the environment's locale uses UTF-8.
-bool locale_is_utf8();
 
 // Turns an errno value into an Error with the matching code and a text like "<what>: No such file or directory".
 Error system_error(const std::string& what, int number);

@@ -8,11 +8,12 @@
 
 #include <CLI/CLI.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/engine_metrics.h"
 #include "cli/node/node_metrics.h"
 #include "cli/rpc_metrics.h"
 #include "cli/security/security_metrics.h"
+#include "cli/text_table.h"
 #include "common/auth/authenticator.h"
 #include "common/limits/limits_metrics.h"
 #include "common/loops/placement.h"

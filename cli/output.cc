@@ -15,6 +15,8 @@
 #include <string>
 #include <utility>
 
+#include "cli/terminal.h"
+
 namespace millrace::cli {
 namespace {
 

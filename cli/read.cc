@@ -8,7 +8,7 @@
 
 #include <CLI/CLI.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/event_printer.h"
 #include "cli/group_read.h"
 #include "cli/machine.h"

@@ -11,6 +11,7 @@
 #include "cli/command_tree.h"
 #include "cli/node_settings.h"
 #include "cli/server_settings.h"
+#include "common/base/text.h"
 
 namespace millrace::cli {
 namespace {

@@ -10,11 +10,12 @@
 
 #include "cli/client_login.h"
 #include "cli/client_profile.h"
-#include "cli/command.h"
 #include "cli/command_tree.h"
+#include "cli/commands.h"
 #include "cli/machine.h"
 #include "cli/reference_page.h"
 #include "cli/settings_options.h"
+#include "common/base/text.h"
 #include "common/config/nearest.h"
 
 namespace millrace::cli {

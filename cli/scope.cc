@@ -8,8 +8,8 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/command.h"
-#include "cli/command_tree.h"
+#include "cli/commands.h"
+#include "common/base/text.h"
 
 namespace millrace::cli {
 namespace {

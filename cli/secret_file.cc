@@ -10,6 +10,7 @@
 #include <cerrno>
 
 #include "cli/machine.h"
+#include "cli/terminal.h"
 
 namespace millrace::cli {
 namespace {

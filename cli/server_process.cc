@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "cli/command.h"
+#include "cli/exit_codes.h"
 #include "cli/machine.h"
 #include "cli/memory_limit.h"
 #include "cli/rest/api.h"

@@ -7,7 +7,7 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/node_settings.h"
 #include "cli/server_settings.h"
 #include "cli/settings_options.h"

@@ -7,9 +7,11 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/client_settings.h"
+#include "cli/json_text.h"
 #include "cli/machine.h"
 #include "cli/node_settings.h"
 #include "cli/server_settings.h"
+#include "cli/text_table.h"
 
 namespace millrace::cli {
 

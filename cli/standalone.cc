@@ -10,7 +10,7 @@
 
 #include <CLI/CLI.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/machine.h"
 #include "cli/server_process.h"
 #include "cli/server_settings.h"

@@ -8,11 +8,13 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/command.h"
-#include "cli/command_tree.h"
+#include "cli/arguments.h"
+#include "cli/commands.h"
 #include "cli/machine.h"
 #include "cli/stream_json.h"
 #include "cli/stream_policy.h"
+#include "cli/text_table.h"
+#include "common/base/text.h"
 
 namespace millrace::cli {
 namespace {

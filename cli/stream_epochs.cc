@@ -8,9 +8,10 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/epoch_picture.h"
 #include "cli/machine.h"
+#include "cli/terminal.h"
 
 namespace millrace::cli {
 namespace {

@@ -5,10 +5,26 @@
 
 #include <nlohmann/json.hpp>
 
-#include "cli/command.h"
-#include "cli/stream_policy.h"
+#include "cli/json_text.h"
 
 namespace millrace::cli {
+
+nlohmann::ordered_json to_json(const ScalingPolicy& policy) {
+    if (policy.by == ScalingPolicy::By::kHand) return {{"type", "fixed"}};
+    return {{"type", policy.by == ScalingPolicy::By::kEvents ? "events" : "kib"},
+            {"target_rate", policy.target_rate},
+            {"scale_factor", policy.split_max}};
+}
+
+nlohmann::ordered_json to_json(const RetentionPolicy& policy) {
+    if (policy.by == RetentionPolicy::By::kNothing) return {{"type", "none"}};
+    const bool time = policy.by == RetentionPolicy::By::kMilliseconds;
+    const std::string unit = time ? "_ms" : "_bytes";
+    nlohmann::ordered_json json{{"type", time ? "time" : "size"}, {"keep_at_least" + unit, policy.least}};
+    json["keep_at_most" + unit] = nullptr;
+    if (policy.most != 0) json["keep_at_most" + unit] = policy.most;
+    return json;
+}
 
 std::string description_json(const StreamName& name, const StreamDescription& stream) {
     auto segments = nlohmann::ordered_json::array();
@@ -32,12 +48,13 @@ std::string description_json(const StreamName& name, const StreamDescription& st
                      2);
 }
 
-std::string heatmap_json(const StreamName& name, const HeatmapView& view) {
+std::string heatmap_json(const StreamName& name, const ScalingPolicy& policy,
+                         const std::vector<cluster::Heatmap::Column>& heatmap) {
     const auto rounded = [](double rate) { return std::round(rate * 1000) / 1000; };
     auto columns = nlohmann::ordered_json::array();
-    for (const HeatmapView::Column& column : view.columns) {
+    for (const cluster::Heatmap::Column& column : heatmap) {
         auto bands = nlohmann::ordered_json::array();
-        for (const HeatmapView::Band& band : column.bands) {
+        for (const cluster::Heatmap::Band& band : column.bands) {
             bands.push_back({{"min_key", band.keys.low},
                              {"max_key", band.keys.high},
                              {"segments", band.segments},
@@ -48,7 +65,7 @@ std::string heatmap_json(const StreamName& name, const HeatmapView& view) {
     }
     return json_text({{"scope", name.scope},
                       {"stream", name.stream},
-                      {"scaling", to_json(view.policy)},
+                      {"scaling", to_json(policy)},
                       {"columns", std::move(columns)}});
 }
 

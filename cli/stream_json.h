@@ -4,13 +4,23 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
-#include "cli/heatmap_view.h"
+#include <nlohmann/json_fwd.hpp>
+
+#include "common/cluster/heatmap.h"
 #include "millrace/stream_manager.h"
 
 namespace millrace::cli {
 
+// {"type": "fixed"}, {"type": "events", "target_rate": 1000, "scale_factor": 2}
+nlohmann::ordered_json to_json(const ScalingPolicy& policy);
+// {"type": "none"}, {"type": "time", "keep_at_least_ms": 86400000, "keep_at_most_ms": null}, {"type": "size",
+// "keep_at_least_bytes": ...}
+nlohmann::ordered_json to_json(const RetentionPolicy& policy);
+
 std::string description_json(const StreamName& name, const StreamDescription& stream);
-std::string heatmap_json(const StreamName& name, const HeatmapView& view);
+std::string heatmap_json(const StreamName& name, const ScalingPolicy& policy,
+                         const std::vector<cluster::Heatmap::Column>& heatmap);
 
 }  // namespace millrace::cli

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cli/arguments.h"
 #include "cli/machine.h"
 
 namespace millrace::cli {

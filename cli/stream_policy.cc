@@ -3,14 +3,12 @@
 
 #include <CLI/CLI.hpp>
 #include <chrono>
-#include <nlohmann/json.hpp>
 
 #include "common/config/units.h"
 
 namespace millrace::cli {
 namespace {
 
-using Json = nlohmann::ordered_json;
 using Scaling = ScalingPolicy::By;
 using Retention = RetentionPolicy::By;
 
@@ -135,23 +133,6 @@ Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config) {
         return wrong("--keep-at-most is less than --keep-at-least");
     }
     return config;
-}
-
-Json to_json(const ScalingPolicy& policy) {
-    if (policy.by == Scaling::kHand) return {{"type", "fixed"}};
-    return {{"type", policy.by == Scaling::kEvents ? "events" : "kib"},
-            {"target_rate", policy.target_rate},
-            {"scale_factor", policy.split_max}};
-}
-
-Json to_json(const RetentionPolicy& policy) {
-    if (policy.by == Retention::kNothing) return {{"type", "none"}};
-    const bool time = policy.by == Retention::kMilliseconds;
-    const std::string unit = time ? "_ms" : "_bytes";
-    Json json{{"type", time ? "time" : "size"}, {"keep_at_least" + unit, policy.least}};
-    json["keep_at_most" + unit] = nullptr;
-    if (policy.most != 0) json["keep_at_most" + unit] = policy.most;
-    return json;
 }
 
 std::string spelled(const ScalingPolicy& policy) {

@@ -6,8 +6,6 @@
 #include <optional>
 #include <string>
 
-#include <nlohmann/json_fwd.hpp>
-
 #include "common/base/result.h"
 #include "millrace/stream_manager.h"
 
@@ -37,11 +35,6 @@ void add_policy_options(CLI::App& command, PolicyWords& words);
 // Applies the options to `config`. kInvalidArgument: an amount is malformed or does not suit the policy.
 Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config);
 
-// {"type": "fixed"}, {"type": "events", "target_rate": 1000, "scale_factor": 2}
-nlohmann::ordered_json to_json(const ScalingPolicy& policy);
-// {"type": "none"}, {"type": "time", "keep_at_least_ms": 86400000, "keep_at_most_ms": null}, {"type": "size",
-// "keep_at_least_bytes": ...}
-nlohmann::ordered_json to_json(const RetentionPolicy& policy);
 // "scaled by hand", "to be split at 1000 events/s (scale factor 2)"
 std::string spelled(const ScalingPolicy& policy);
 // "no retention", "to keep at least 168h and at most 720h"

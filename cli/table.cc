@@ -4,10 +4,12 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/command.h"
-#include "cli/command_tree.h"
+#include "cli/commands.h"
+#include "cli/json_text.h"
 #include "cli/machine.h"
 #include "cli/table_input.h"
+#include "cli/text_table.h"
+#include "common/base/text.h"
 
 namespace millrace::cli {
 namespace {

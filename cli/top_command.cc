@@ -8,6 +8,7 @@
 
 #include "cli/controller_call.h"
 #include "cli/machine.h"
+#include "cli/terminal.h"
 #include "cli/top_view.h"
 #include "client/control/controller_client.h"
 #include "common/runtime/gate.h"

@@ -12,7 +12,11 @@
 #include "cli/cluster_status.h"
 #include "cli/command.h"
 #include "cli/heatmap_view.h"
+#include "cli/json_text.h"
+#include "cli/status_json.h"
 #include "cli/table_text.h"
+#include "cli/text_table.h"
+#include "common/base/text.h"
 
 namespace millrace::cli {
 namespace {

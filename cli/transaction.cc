@@ -4,8 +4,10 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/controller_call.h"
+#include "cli/json_text.h"
+#include "cli/text_table.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 

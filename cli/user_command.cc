@@ -6,8 +6,10 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/json_text.h"
 #include "cli/security/users_file_settings.h"
 #include "cli/settings_options.h"
+#include "cli/text_table.h"
 #include "cli/user_command_io.h"
 #include "common/auth/roles.h"
 

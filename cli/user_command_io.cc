@@ -12,6 +12,7 @@
 #include "cli/machine.h"
 #include "cli/saved_file.h"
 #include "cli/secret_file.h"
+#include "cli/terminal.h"
 #include "common/auth/text.h"
 
 namespace millrace::cli {

@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "cli/command.h"
+#include "common/base/text.h"
 #include "common/wire/event.h"
 
 namespace millrace::cli {

@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/atomic_write.h"
-#include "cli/command.h"
+#include "cli/commands.h"
 #include "cli/key_rule.h"
 #include "cli/length_reader.h"
 #include "cli/line_reader.h"

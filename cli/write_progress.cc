@@ -6,6 +6,8 @@
 
 #include "cli/command.h"
 #include "cli/machine.h"
+#include "cli/terminal.h"
+#include "common/base/text.h"
 #include "common/wire/event.h"
 
 namespace millrace::cli {

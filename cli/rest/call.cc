@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "cli/command.h"
+#include "cli/json_text.h"
 
 namespace millrace::cli::rest {
 namespace {

@@ -3,11 +3,10 @@
 // Millrace's own routes about the server and about one stream, under /api/v1.
 #include <algorithm>
 
-#include "cli/cluster_status.h"
-#include "cli/command.h"
 #include "cli/rest/openapi.h"
 #include "cli/rest/routes.h"
 #include "cli/security/http_guard.h"
+#include "cli/status_json.h"
 #include "cli/stream_json.h"
 #include "cli/version.h"
 #include "client/streams/stream_admin.h"
@@ -112,10 +111,10 @@ Answer get_heatmap(Call& call) {
     MR_CO_TRY(const std::string reply,
               co_await call.client.controller.call(std::string{cluster::kHeatmapMethod}, request));
     MR_CO_TRY(cluster::Heatmap heatmap, cluster::decode_heatmap(reply));
-    HeatmapView view{.title = stream.to_string(), .columns = std::move(heatmap.columns), .policy = config.scaling};
-    clip_columns(view.columns, since_ms);
+    clip_columns(heatmap.columns, since_ms);
     // A full heatmap has 15,000 bands, which would hold up the event loop.
-    std::string text = co_await run_blocking(call.client.runtime.blocking, [&] { return heatmap_json(stream, view); });
+    std::string text = co_await run_blocking(call.client.runtime.blocking,
+                                             [&] { return heatmap_json(stream, config.scaling, heatmap.columns); });
     co_return json_text_reply(std::move(text));
 }
 

@@ -3,14 +3,14 @@
 // The routes of Pravega's controller, under /v1.
 #include <algorithm>
 
-#include "cli/command.h"
-#include "cli/command_tree.h"
+#include "cli/json_text.h"
 #include "cli/rest/pravega_config.h"
 #include "cli/rest/routes.h"
 #include "client/control/call_into.h"
 #include "client/group/group_admin.h"
 #include "client/streams/at_once.h"
 #include "client/streams/stream_admin.h"
+#include "common/base/text.h"
 
 namespace millrace::cli::rest {
 namespace {

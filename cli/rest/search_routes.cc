@@ -4,13 +4,13 @@
 #include <algorithm>
 #include <span>
 
-#include "cli/command.h"
-#include "cli/command_tree.h"
-#include "cli/group_description.h"
+#include "cli/group_json.h"
+#include "cli/json_text.h"
 #include "cli/rest/routes.h"
 #include "client/group/group_admin.h"
 #include "client/streams/at_once.h"
 #include "client/streams/stream_admin.h"
+#include "common/base/text.h"
 #include "common/cluster/rates.h"
 
 namespace millrace::cli::rest {

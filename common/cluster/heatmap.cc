@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/cluster/heatmap.h"
 
+#include <algorithm>
+
 #include "common/cluster/records.h"
 
 namespace millrace::cluster {
@@ -69,6 +71,14 @@ Result<Heatmap> decode_heatmap(const std::string& bytes) {
         heatmap.columns.push_back(std::move(column));
     }
     return heatmap;
+}
+
+void clip_columns(std::vector<Heatmap::Column>& columns, std::int64_t begin_ms) {
+    for (Heatmap::Column& column : columns) {
+        column.begin_ms = std::max(column.begin_ms, begin_ms);
+        begin_ms = std::max(begin_ms, column.end_ms);
+    }
+    std::erase_if(columns, [](const Heatmap::Column& column) { return column.end_ms <= column.begin_ms; });
 }
 
 }  // namespace millrace::cluster

@@ -53,4 +53,7 @@ std::string encode(const Heatmap& heatmap);
 Result<HeatmapRequest> decode_heatmap_request(const std::string& bytes);
 Result<Heatmap> decode_heatmap(const std::string& bytes);
 
+// Removes everything before `begin_ms`, and columns that span no time.
+void clip_columns(std::vector<Heatmap::Column>& columns, std::int64_t begin_ms);
+
 }  // namespace millrace::cluster

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The list of all commands.
+#pragma once
+
+#include "cli/command.h"
+
+namespace millrace::cli {
+
+// Adds all commands, and the help text and options of `root` itself.
+void add_commands(CLI::App& root, CommandLine& line);
+// Each adds its commands to `root`; `line` outlives the parse and the action.
+void add_standalone_command(CLI::App& root, CommandLine& line);
+void add_node_commands(CLI::App& root, CommandLine& line);
+void add_cluster_commands(CLI::App& root, CommandLine& line);
+void add_settings_command(CLI::App& root, CommandLine& line);
+void add_metrics_command(CLI::App& root, CommandLine& line);
+void add_wire_check_command(CLI::App& root, CommandLine& line);
+void add_scope_commands(CLI::App& root, CommandLine& line);
+void add_stream_commands(CLI::App& root, CommandLine& line);
+void add_stream_epochs_command(CLI::App& stream, CommandLine& line);
+void add_stream_heatmap_command(CLI::App& stream, CommandLine& line);
+void add_group_commands(CLI::App& root, CommandLine& line);
+void add_table_commands(CLI::App& root, CommandLine& line);
+void add_write_command(CLI::App& root, CommandLine& line);
+void add_transaction_commands(CLI::App& root, CommandLine& line);
+void add_read_command(CLI::App& root, CommandLine& line);
+void add_admin_commands(CLI::App& root, CommandLine& line);
+void add_bench_commands(CLI::App& root, CommandLine& line);
+void add_completion_command(CLI::App& root, CommandLine& line);
+void add_version_command(CLI::App& root, CommandLine& line);
+void add_bench_write_command(CLI::App& bench, CommandLine& line);
+void add_bench_latency_command(CLI::App& bench, CommandLine& line);
+void add_bench_read_command(CLI::App& bench, CommandLine& line);
+void add_bench_limits_command(CLI::App& bench, CommandLine& line);
+void add_bench_null_server_command(CLI::App& bench, CommandLine& line);
+
+}  // namespace millrace::cli

@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Describes a cluster's status in JSON, for the command line and the REST API. Pure.
+#pragma once
+
+#include <string>
+
+#include "common/cluster/status.h"
+
+namespace millrace::cli {
+
+// A standalone server and a controller of feature level 1 send only the counts.
+inline bool has_details(const cluster::Status& status) { return !status.places.empty(); }
+
+std::string status_as_json(const cluster::Status& status);
+
+}  // namespace millrace::cli
