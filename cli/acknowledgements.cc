@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/acknowledgements.h"
 
-#include "cli/machine.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 

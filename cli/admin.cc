@@ -14,8 +14,6 @@
 
 #include "cli/admin_table.h"
 #include "cli/commands.h"
-#include "cli/json_text.h"
-#include "cli/machine.h"
 #include "cli/migrate_commands.h"
 #include "cli/reader_lock.h"
 #include "common/base/text.h"
@@ -26,6 +24,8 @@
 #include "segmentstore/inspect/store_view.h"
 #include "segmentstore/inspect/verify.h"
 #include "segmentstore/server/store_format.h"
+#include "server/frontend/json_text.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -9,8 +9,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "cli/json_text.h"
 #include "cli/text_table.h"
+#include "server/frontend/json_text.h"
 
 namespace millrace::cli {
 

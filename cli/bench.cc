@@ -10,10 +10,10 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
-#include "cli/machine.h"
 #include "cli/text_table.h"
 #include "common/base/text.h"
 #include "common/wire/event.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

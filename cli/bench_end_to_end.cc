@@ -5,7 +5,7 @@
 #include <condition_variable>
 #include <mutex>
 
-#include "cli/machine.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

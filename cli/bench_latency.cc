@@ -12,7 +12,7 @@
 #include "cli/bench.h"
 #include "cli/bench_end_to_end.h"
 #include "cli/commands.h"
-#include "cli/machine.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

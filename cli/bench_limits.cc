@@ -22,9 +22,9 @@
 
 #include "cli/commands.h"
 #include "cli/histogram.h"
-#include "cli/machine.h"
 #include "cli/text_table.h"
 #include "common/runtime/aligned_buffer.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

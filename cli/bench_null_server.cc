@@ -7,11 +7,11 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/machine.h"
 #include "cli/null_controller.h"
 #include "cli/null_server.h"
 #include "common/rpc/grpc/grpc_rpc.h"
 #include "common/runtime/asio/asio_runtime.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -10,8 +10,8 @@
 
 #include "cli/bench.h"
 #include "cli/commands.h"
-#include "cli/machine.h"
 #include "common/config/units.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -11,9 +11,9 @@
 #include "cli/histogram.h"
 #include "cli/key_rule.h"
 #include "cli/line_reader.h"
-#include "cli/machine.h"
 #include "cli/text_table.h"
 #include "common/base/text.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -6,11 +6,11 @@
 #include <initializer_list>
 
 #include "cli/client_login.h"
-#include "cli/machine.h"
 #include "cli/secret_file.h"
 #include "cli/settings_options.h"
 #include "client/access/loopback.h"
 #include "common/config/nearest.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

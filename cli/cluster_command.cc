@@ -11,9 +11,9 @@
 #include "cli/cluster_status.h"
 #include "cli/commands.h"
 #include "cli/controller_call.h"
-#include "cli/node/cluster_operator.h"
-#include "cli/status_json.h"
 #include "client/control/controller_client.h"
+#include "server/frontend/status_json.h"
+#include "server/node/cluster_operator.h"
 
 namespace millrace::cli {
 namespace {

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <vector>
 
-#include "cli/status_json.h"
 #include "cli/text_table.h"
+#include "server/frontend/status_json.h"
 
 namespace millrace::cli {
 namespace {

@@ -6,9 +6,9 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/client_login.h"
-#include "cli/machine.h"
 #include "cli/settings_options.h"
 #include "common/runtime/network.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 

@@ -15,10 +15,10 @@
 #include <vector>
 
 #include "cli/client_settings.h"
-#include "cli/exit_codes.h"
 #include "common/base/result.h"
 #include "common/model/segment_name.h"
 #include "millrace/client.h"
+#include "server/process/exit_codes.h"
 
 namespace CLI {
 class App;

@@ -5,10 +5,10 @@
 
 #include "cli/commands.h"
 #include "cli/migrate_commands.h"
-#include "cli/security/secrets_command.h"
+#include "cli/secrets_command.h"
 #include "cli/top_command.h"
 #include "cli/user_command.h"
-#include "cli/version.h"
+#include "server/frontend/version.h"
 
 namespace millrace::cli {
 

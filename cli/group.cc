@@ -9,14 +9,14 @@
 
 #include "cli/commands.h"
 #include "cli/group_description.h"
-#include "cli/group_json.h"
 #include "cli/group_read.h"
-#include "cli/json_text.h"
-#include "cli/machine.h"
 #include "cli/saved_file.h"
 #include "cli/stream_place.h"
 #include "common/base/text.h"
 #include "common/config/units.h"
+#include "server/frontend/group_json.h"
+#include "server/frontend/json_text.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -5,8 +5,8 @@
 #include <map>
 #include <utility>
 
-#include "cli/machine.h"
 #include "cli/output.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

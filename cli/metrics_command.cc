@@ -9,10 +9,6 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/engine_metrics.h"
-#include "cli/node/node_metrics.h"
-#include "cli/rpc_metrics.h"
-#include "cli/security/security_metrics.h"
 #include "cli/text_table.h"
 #include "common/auth/authenticator.h"
 #include "common/limits/limits_metrics.h"
@@ -33,6 +29,10 @@
 #include "segmentstore/server/server_metrics.h"
 #include "segmentstore/storage/s3/s3_metrics.h"
 #include "segmentstore/tables/table_metrics.h"
+#include "server/node/node_metrics.h"
+#include "server/security/rpc_metrics.h"
+#include "server/security/security_metrics.h"
+#include "server/standalone/engine_metrics.h"
 
 namespace millrace::cli {
 namespace {

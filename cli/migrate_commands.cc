@@ -7,19 +7,19 @@
 
 #include <CLI/CLI.hpp>
 
-#include "cli/machine.h"
-#include "cli/migrate/import.h"
-#include "cli/migrate/metadata_copies.h"
-#include "cli/migrate/recover.h"
-#include "cli/node_settings.h"
 #include "cli/recovery_report.h"
-#include "cli/security/secret_files.h"
-#include "cli/security/secret_names.h"
 #include "cli/settings_options.h"
-#include "cli/storage_lock.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
+#include "server/migrate/import.h"
+#include "server/migrate/metadata_copies.h"
+#include "server/migrate/recover.h"
+#include "server/node/process/node_settings.h"
+#include "server/os/machine.h"
+#include "server/os/storage_lock.h"
+#include "server/security/secret_files.h"
+#include "server/settings/secret_names.h"
 
 namespace millrace::cli {
 namespace {

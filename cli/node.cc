@@ -8,15 +8,15 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/machine.h"
-#include "cli/node_server.h"
-#include "cli/node_settings.h"
-#include "cli/server_process.h"
 #include "cli/settings_options.h"
 #include "cli/standalone.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/log_writer.h"
+#include "server/node/process/node_server.h"
+#include "server/node/process/node_settings.h"
+#include "server/os/machine.h"
+#include "server/process/server_process.h"
 
 namespace millrace::cli {
 namespace {

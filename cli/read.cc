@@ -11,11 +11,11 @@
 #include "cli/commands.h"
 #include "cli/event_printer.h"
 #include "cli/group_read.h"
-#include "cli/machine.h"
 #include "cli/output.h"
 #include "cli/saved_file.h"
 #include "cli/settings_options.h"
 #include "cli/stream_place.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -8,7 +8,7 @@
 
 #include <string>
 
-#include "cli/machine.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 

@@ -5,8 +5,8 @@
 
 #include "cli/admin_table.h"
 #include "cli/command.h"
-#include "cli/json_text.h"
 #include "cli/text_table.h"
+#include "server/frontend/json_text.h"
 
 namespace millrace::cli {
 namespace {

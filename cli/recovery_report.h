@@ -5,7 +5,7 @@
 
 #include <string>
 
-#include "cli/migrate/recover.h"
+#include "server/migrate/recover.h"
 
 namespace millrace::cli {
 

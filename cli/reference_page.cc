@@ -9,9 +9,9 @@
 #include "cli/client_login.h"
 #include "cli/client_settings.h"
 #include "cli/command_tree.h"
-#include "cli/node_settings.h"
-#include "cli/server_settings.h"
 #include "common/base/text.h"
+#include "server/node/process/node_settings.h"
+#include "server/settings/server_settings.h"
 
 namespace millrace::cli {
 namespace {

@@ -12,11 +12,11 @@
 #include "cli/client_profile.h"
 #include "cli/command_tree.h"
 #include "cli/commands.h"
-#include "cli/machine.h"
 #include "cli/reference_page.h"
 #include "cli/settings_options.h"
 #include "common/base/text.h"
 #include "common/config/nearest.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "cli/machine.h"
 #include "common/base/result.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 

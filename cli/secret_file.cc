@@ -9,8 +9,8 @@
 
 #include <cerrno>
 
-#include "cli/machine.h"
 #include "cli/terminal.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -8,9 +8,9 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
-#include "cli/node_settings.h"
-#include "cli/server_settings.h"
 #include "cli/settings_options.h"
+#include "server/node/process/node_settings.h"
+#include "server/settings/server_settings.h"
 
 namespace millrace::cli {
 namespace {

@@ -7,11 +7,11 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/client_settings.h"
-#include "cli/json_text.h"
-#include "cli/machine.h"
-#include "cli/node_settings.h"
-#include "cli/server_settings.h"
 #include "cli/text_table.h"
+#include "server/frontend/json_text.h"
+#include "server/node/process/node_settings.h"
+#include "server/os/machine.h"
+#include "server/settings/server_settings.h"
 
 namespace millrace::cli {
 

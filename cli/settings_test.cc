@@ -13,14 +13,14 @@
 
 #include <gtest/gtest.h>
 
-#include "cli/cgroups.h"
 #include "cli/command.h"
-#include "cli/machine.h"
-#include "cli/memory_limit.h"
-#include "cli/server_settings.h"
 #include "cli/settings_options.h"
 #include "common/telemetry/metrics.h"
 #include "controller/server/controller.h"
+#include "server/os/cgroups.h"
+#include "server/os/machine.h"
+#include "server/process/memory_limit.h"
+#include "server/settings/server_settings.h"
 
 namespace millrace::cli {
 namespace {

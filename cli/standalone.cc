@@ -11,14 +11,14 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/machine.h"
-#include "cli/server_process.h"
-#include "cli/server_settings.h"
 #include "cli/settings_options.h"
-#include "cli/standalone_server.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/log_writer.h"
+#include "server/os/machine.h"
+#include "server/process/server_process.h"
+#include "server/settings/server_settings.h"
+#include "server/standalone/standalone_server.h"
 
 namespace millrace::cli {
 namespace {

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "cli/command.h"
-#include "cli/server_settings.h"
+#include "server/settings/server_settings.h"
 
 namespace millrace::cli {
 

@@ -10,11 +10,11 @@
 
 #include "cli/arguments.h"
 #include "cli/commands.h"
-#include "cli/machine.h"
-#include "cli/stream_json.h"
 #include "cli/stream_policy.h"
 #include "cli/text_table.h"
 #include "common/base/text.h"
+#include "server/frontend/stream_json.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

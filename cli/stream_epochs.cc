@@ -10,8 +10,8 @@
 
 #include "cli/commands.h"
 #include "cli/epoch_picture.h"
-#include "cli/machine.h"
 #include "cli/terminal.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -9,11 +9,11 @@
 #include "cli/commands.h"
 #include "cli/controller_call.h"
 #include "cli/heatmap_view.h"
-#include "cli/machine.h"
 #include "cli/saved_file.h"
-#include "cli/stream_json.h"
 #include "cli/stream_place.h"
 #include "cli/terminal.h"
+#include "server/frontend/stream_json.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

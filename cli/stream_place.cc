@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "cli/arguments.h"
-#include "cli/machine.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/stream_policy.h"
-#include "cli/stream_json.h"
+#include "server/frontend/stream_json.h"
 
 #include <gtest/gtest.h>
 

@@ -5,11 +5,11 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
-#include "cli/json_text.h"
-#include "cli/machine.h"
 #include "cli/table_input.h"
 #include "cli/text_table.h"
 #include "common/base/text.h"
+#include "server/frontend/json_text.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -7,7 +7,7 @@
 #include <set>
 
 #include "cli/line_reader.h"
-#include "cli/machine.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

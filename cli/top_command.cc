@@ -7,11 +7,11 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/controller_call.h"
-#include "cli/machine.h"
 #include "cli/terminal.h"
 #include "cli/top_view.h"
 #include "client/control/controller_client.h"
 #include "common/runtime/gate.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

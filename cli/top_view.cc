@@ -12,11 +12,11 @@
 #include "cli/cluster_status.h"
 #include "cli/command.h"
 #include "cli/heatmap_view.h"
-#include "cli/json_text.h"
-#include "cli/status_json.h"
 #include "cli/table_text.h"
 #include "cli/text_table.h"
 #include "common/base/text.h"
+#include "server/frontend/json_text.h"
+#include "server/frontend/status_json.h"
 
 namespace millrace::cli {
 namespace {

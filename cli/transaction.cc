@@ -6,10 +6,10 @@
 
 #include "cli/commands.h"
 #include "cli/controller_call.h"
-#include "cli/json_text.h"
 #include "cli/text_table.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
+#include "server/frontend/json_text.h"
 
 namespace millrace::cli {
 namespace {

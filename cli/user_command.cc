@@ -6,12 +6,12 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/json_text.h"
-#include "cli/security/users_file_settings.h"
 #include "cli/settings_options.h"
 #include "cli/text_table.h"
 #include "cli/user_command_io.h"
 #include "common/auth/roles.h"
+#include "server/frontend/json_text.h"
+#include "server/settings/users_file_settings.h"
 
 namespace millrace::cli {
 namespace {

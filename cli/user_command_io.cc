@@ -9,11 +9,11 @@
 #include <cerrno>
 #include <filesystem>
 
-#include "cli/machine.h"
 #include "cli/saved_file.h"
 #include "cli/secret_file.h"
 #include "cli/terminal.h"
 #include "common/auth/text.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

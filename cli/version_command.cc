@@ -9,8 +9,8 @@
 
 #include "cli/commands.h"
 #include "cli/commit.h"
-#include "cli/version.h"
 #include "common/wire/messages.h"
+#include "server/frontend/version.h"
 
 namespace millrace::cli {
 namespace {

@@ -10,7 +10,7 @@
 #include <optional>
 #include <utility>
 
-#include "cli/machine.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

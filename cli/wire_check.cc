@@ -8,8 +8,8 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/machine.h"
 #include "cli/wire_stream.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

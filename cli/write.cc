@@ -13,8 +13,8 @@
 #include "cli/key_rule.h"
 #include "cli/length_reader.h"
 #include "cli/line_reader.h"
-#include "cli/machine.h"
 #include "cli/write_run.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -5,10 +5,10 @@
 #include <iostream>
 
 #include "cli/command.h"
-#include "cli/machine.h"
 #include "cli/terminal.h"
 #include "common/base/text.h"
 #include "common/wire/event.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "cli/machine.h"
+#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -8,13 +8,13 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 cd "$root"
 shopt -s globstar nullglob
 
-typed=({cli,client,cmake,common,controller,docker,proto,scripts,segmentstore}/**/*.py
+typed=({cli,client,cmake,common,controller,docker,proto,scripts,segmentstore,server}/**/*.py
     tests/system/{cluster_script,compose}_test.py)
 # The other tests and benchmarks need no type annotations.
 untyped=(tests/**/*.py)
 shell=({scripts,docker,tests}/**/*.sh)
 # The programs in tests/released stay as they were released.
-mapfile -t cpp < <(find cli client cmake common controller proto segmentstore tests \
+mapfile -t cpp < <(find cli client cmake common controller proto segmentstore server tests \
     -path tests/released -prune -o \( -name '*.h' -o -name '*.cc' \) -print)
 
 PATH=$root/build/lint/bin:$root/build/node/node_modules/.bin:$PATH
@@ -33,7 +33,7 @@ check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir bu
 check shellcheck --external-sources --source-path=SCRIPTDIR "${shell[@]}"
 check clang-format-19 --dry-run -Werror "${cpp[@]}"
 # Biome looks for its settings in the current directory. There, `biome check --write` corrects the format.
-cd cli/console
+cd server/console
 check tsc
 check biome check --error-on-warnings
 cd "$root"

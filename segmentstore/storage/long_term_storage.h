@@ -44,8 +44,8 @@ public:
     // something. False if the storage is in use, or if another cluster or a server has claimed it.
     virtual Task<Result<bool>> claim_for_cluster(std::string cluster) = 0;
     // A standalone server calls this once, while it holds the lock of its data directory. `is_new`: that directory is
-    // not formatted yet. kFailedPrecondition: another server uses the storage. For a directory, cli/storage_lock.h does
-    // this instead.
+    // not formatted yet. kFailedPrecondition: another server uses the storage. For a directory,
+    // server/os/storage_lock.h does this instead.
     virtual Task<Result<void>> claim_for_server(std::string /*data_directory*/, bool /*is_new*/) { co_return ok(); }
     // A server calls this once, before its first write. A storage that can run out of space reserves `reserve` bytes
     // for objects that free space, and makes ordinary objects leave `keep_free` bytes free.

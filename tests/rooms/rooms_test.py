@@ -13,14 +13,15 @@ import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-TOP = ("common", "proto", "segmentstore", "controller", "client", "cli", "tests")
+TOP = ("common", "proto", "segmentstore", "controller", "client", "server", "cli", "tests")
 
 # Dependencies that are forbidden even if a CMakeLists.txt declares them: (path prefix, forbidden includes).
 FORBIDDEN = [
-    ("common/", ("segmentstore/", "controller/", "client/", "cli/", "tests/", "proto/")),
-    ("segmentstore/", ("controller/", "client/", "cli/", "millrace/")),
-    ("controller/", ("segmentstore/", "client/", "cli/", "millrace/")),
-    ("client/", ("segmentstore/", "controller/", "cli/")),
+    ("common/", ("segmentstore/", "controller/", "client/", "server/", "cli/", "tests/", "proto/")),
+    ("segmentstore/", ("controller/", "client/", "server/", "cli/", "millrace/")),
+    ("controller/", ("segmentstore/", "client/", "server/", "cli/", "millrace/")),
+    ("client/", ("segmentstore/", "controller/", "server/", "cli/")),
+    ("server/", ("cli/",)),
     (
         "client/include/",
         ("common/runtime", "common/wire", "common/transport", "common/rpc", "proto/", "boost/", "grpcpp/", "google/"),
@@ -41,7 +42,7 @@ OUTSIDE = [
     (r"<CLI/", ("cli/",)),
     (r"<(curl/|pugixml)", ("segmentstore/storage/s3/",)),
     (r"<openssl/", ("common/auth/", "common/tls/", "segmentstore/storage/s3/")),
-    (r"<nlohmann/", ("cli/", "common/auth/", "common/telemetry/", "segmentstore/storage/s3/")),
+    (r"<nlohmann/", ("cli/", "server/frontend/", "server/rest/", "common/auth/", "common/telemetry/", "segmentstore/storage/s3/")),
     (r"<boost/beast/", ("common/telemetry/",)),
     # Buffers and addresses are values; everything else of Asio is a seam's business.
     (
@@ -55,6 +56,12 @@ OUTSIDE = [
             "common/rpc/grpc/",
             "client/bridge/",
             "cli/",
+            "server/os/",
+            "server/node/process/node_disk.cc",
+            "server/process/event_loops.cc",
+            "server/security/secret_files.cc",
+            "server/security/security.cc",
+            "server/settings/server_settings.cc",
             # The first needs the process id. The second appends to a file that several processes share.
             "common/keyvalue/rocksdb/directory.cc",
             "tests/sim/probes.cc",
@@ -66,7 +73,7 @@ OUTSIDE = [
             "common/runtime/transfer_buffer.cc",
         ),
     ),
-    (r"<(fstream|filesystem|random)>", ("common/runtime/asio/", "common/keyvalue/rocksdb/", "cli/", "tests/sim/")),
+    (r"<(fstream|filesystem|random)>", ("common/runtime/asio/", "common/keyvalue/rocksdb/", "cli/", "server/os/", "server/security/first_secrets.cc", "tests/sim/")),
 ]
 # Calls for time, threads and randomness: (pattern, paths that may use it).
 CALLS = [
@@ -74,7 +81,7 @@ CALLS = [
         r"(steady_clock|system_clock|high_resolution_clock)::now|\bclock_gettime\b|\bgettimeofday\b|[^_:]::time\(",
         (
             "common/runtime/asio/",
-            "cli/machine.cc",
+            "server/os/machine.cc",
             # gRPC takes its deadlines as wall time.
             "common/rpc/grpc/",
         ),
@@ -86,11 +93,11 @@ CALLS = [
     (r"\bstd::(random_device|mt19937|default_random_engine)|\bs?rand\(", ("common/runtime/asio/",)),
     (
         r"\b(std::getenv|secure_getenv)\b",
-        ("cli/", "common/config/", "tests/sim/", "segmentstore/storage/s3/aws_settings.cc"),
+        ("cli/", "server/os/", "common/config/", "tests/sim/", "segmentstore/storage/s3/aws_settings.cc"),
     ),
     (
         r"\bf(re)?open\(|\bstd::[io]?fstream\b",
-        ("common/runtime/asio/", "cli/", "segmentstore/storage/s3/aws_settings.cc"),
+        ("common/runtime/asio/", "cli/", "server/os/", "segmentstore/storage/s3/aws_settings.cc"),
     ),
 ]
 # Separate projects, which use only an installed Millrace.
@@ -270,6 +277,10 @@ class Rules(unittest.TestCase):
 
     def test_an_arrow_that_nobody_may_have(self):
         self.assertIn("may not include", self.found('#include "controller/c/c.h"\n', uses="USES c")[0])
+
+    def test_the_server_does_not_know_the_command_line(self):
+        found = self.found('#include "cli/command.h"\n', name="server/s/s.h")
+        self.assertIn("server/s/s.h:2: server/ may not include cli/command.h", found)
 
     def test_a_library_outside_of_its_room(self):
         self.assertIn("may name rocksdb/db.h", self.found("#include <rocksdb/db.h>\n")[0])

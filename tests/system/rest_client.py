@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Calls the HTTP port by the names of cli/rest/openapi.yaml, and holds each reply against that file."""
+"""Calls the HTTP port by the names of server/rest/openapi.yaml, and holds each reply against that file."""
 
 import collections
 import http.client
@@ -11,7 +11,7 @@ import jsonschema
 import yaml
 from harness import PATIENCE_S
 
-OPENAPI = Path(__file__).resolve().parents[2] / "cli/rest/openapi.yaml"
+OPENAPI = Path(__file__).resolve().parents[2] / "server/rest/openapi.yaml"
 Reply = collections.namedtuple("Reply", "status headers body")
 Operation = collections.namedtuple("Operation", "method path definition")
 

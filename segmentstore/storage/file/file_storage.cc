@@ -11,7 +11,7 @@ namespace millrace::storage {
 namespace {
 
 constexpr std::size_t kMarkBytesMax = 4096;
-// The servers' ownership file (cli/storage_lock.h).
+// The servers' ownership file (server/os/storage_lock.h).
 constexpr std::string_view kOwnerName = "OWNER";
 // The storage rechecks free space after ordinary objects have written at most this much.
 constexpr std::uint64_t kBudgetMax = 256ull * 1024 * 1024;

@@ -6,10 +6,10 @@
 
 #include <tuple>
 
-#include "cli/node/cluster_operator.h"
 #include "client/segment/segment_link.h"
 #include "common/telemetry/log.h"
 #include "proto/records/cluster.pb.h"
+#include "server/node/cluster_operator.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 
 namespace millrace::testing {

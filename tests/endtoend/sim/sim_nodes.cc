@@ -5,10 +5,10 @@
 #include <cstdio>
 #include <set>
 
-#include "cli/node/disk_guard.h"
 #include "common/cluster/records.h"
 #include "common/model/segment_name.h"
 #include "segmentstore/log/ledger/log_record_format.h"
+#include "server/node/disk_guard.h"
 #include "tests/sim/sim_loops.h"
 
 namespace millrace::testing {

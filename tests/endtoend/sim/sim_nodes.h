@@ -13,11 +13,11 @@
 #include <string>
 #include <vector>
 
-#include "cli/node/cluster_node.h"
 #include "common/cluster/status.h"
 #include "common/metadata/testing/simulated_ensemble.h"
 #include "segmentstore/log/ledger/testing/fake_bookie_server.h"
 #include "segmentstore/storage/testing/shared_storage.h"
+#include "server/node/cluster_node.h"
 #include "tests/endtoend/sim/sim_servers.h"
 
 namespace millrace::testing {

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/frontend/stream_json.h"
+
+#include <cmath>
+
+#include <nlohmann/json.hpp>
+
+#include "server/frontend/json_text.h"
+
+namespace millrace::cli {
+
+nlohmann::ordered_json to_json(const ScalingPolicy& policy) {
+    if (policy.by == ScalingPolicy::By::kHand) return {{"type", "fixed"}};
+    return {{"type", policy.by == ScalingPolicy::By::kEvents ? "events" : "kib"},
+            {"target_rate", policy.target_rate},
+            {"scale_factor", policy.split_max}};
+}
+
+nlohmann::ordered_json to_json(const RetentionPolicy& policy) {
+    if (policy.by == RetentionPolicy::By::kNothing) return {{"type", "none"}};
+    const bool time = policy.by == RetentionPolicy::By::kMilliseconds;
+    const std::string unit = time ? "_ms" : "_bytes";
+    nlohmann::ordered_json json{{"type", time ? "time" : "size"}, {"keep_at_least" + unit, policy.least}};
+    json["keep_at_most" + unit] = nullptr;
+    if (policy.most != 0) json["keep_at_most" + unit] = policy.most;
+    return json;
+}
+
+std::string description_json(const StreamName& name, const StreamDescription& stream) {
+    auto segments = nlohmann::ordered_json::array();
+    for (const SegmentDescription& segment : stream.segments) {
+        segments.push_back({{"id", segment.id.value},
+                            {"min_key", segment.range.low},
+                            {"max_key", segment.range.high},
+                            {"start_offset", segment.start_offset},
+                            {"length", segment.length}});
+    }
+    const StreamConfig& config = stream.config;
+    return json_text({{"scope", name.scope},
+                      {"stream", name.stream},
+                      {"state", stream.sealed ? "sealed" : "active"},
+                      {"epoch", stream.epoch.number()},
+                      {"min_segments", config.min_segments},
+                      {"scaling", to_json(config.scaling)},
+                      {"retention", to_json(config.retention)},
+                      {"writer_timeout_ms", config.writer_timeout ? config.writer_timeout->count() : 0},
+                      {"segments", std::move(segments)}},
+                     2);
+}
+
+std::string heatmap_json(const StreamName& name, const ScalingPolicy& policy,
+                         const std::vector<cluster::Heatmap::Column>& heatmap) {
+    const auto rounded = [](double rate) { return std::round(rate * 1000) / 1000; };
+    auto columns = nlohmann::ordered_json::array();
+    for (const cluster::Heatmap::Column& column : heatmap) {
+        auto bands = nlohmann::ordered_json::array();
+        for (const cluster::Heatmap::Band& band : column.bands) {
+            bands.push_back({{"min_key", band.keys.low},
+                             {"max_key", band.keys.high},
+                             {"segments", band.segments},
+                             {"events_per_second", rounded(band.events_per_second)},
+                             {"bytes_per_second", rounded(band.bytes_per_second)}});
+        }
+        columns.push_back({{"begin_ms", column.begin_ms}, {"end_ms", column.end_ms}, {"bands", std::move(bands)}});
+    }
+    return json_text({{"scope", name.scope},
+                      {"stream", name.stream},
+                      {"scaling", to_json(policy)},
+                      {"columns", std::move(columns)}});
+}
+
+}  // namespace millrace::cli

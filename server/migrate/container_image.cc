@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/migrate/container_image.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "common/base/crc32c.h"
+#include "segmentstore/tiering/object_format.h"
+
+namespace millrace::migrate {
+
+namespace {
+
+ByteBuffer encode_image(const ContainerImage& image, container::ObjectId snapshot) {
+    std::map<container::ObjectId, container::ObjectTable::Object> objects;
+    for (const container::SnapshotSegment& segment : image.segments) {
+        for (const container::TieredExtent& extent : segment.extents) ++objects[extent.object].live_extents;
+    }
+    for (const container::ObjectId id : image.garbage) {
+        if (!objects.contains(id)) objects[id].dead_since = image.lsn;
+    }
+    for (auto& [id, object] : objects) {
+        object.id = id;
+        object.written = true;
+    }
+    // A snapshot lists itself as planned, so that the next one replaces it.
+    objects[snapshot] = {snapshot, true, false, 0, container::Lsn{}};
+
+    ByteBuffer body;
+    container::encode_snapshot_head(
+        {image.lsn, {log::Index{1}, image.lsn}, image.wall_ms, image.segments.size(), objects.size()}, body);
+    for (const container::SnapshotSegment& segment : image.segments) container::encode_snapshot_segment(segment, body);
+    for (const auto& [id, object] : objects) container::encode_snapshot_object(object, body);
+    return body;
+}
+
+}  // namespace
+
+Task<Result<Listing>> list_objects(storage::ObjectStorage& storage, std::uint32_t containers) {
+    Listing listing(containers);
+    for (std::uint32_t number = 0; number < containers; ++number) {
+        MR_CO_TRY(listing[number], co_await storage.list(ContainerId{number}));
+    }
+    co_return listing;
+}
+
+Generation newest_generation(const Listing& listing) {
+    Generation newest = 0;
+    for (const auto& names : listing) {
+        if (!names.empty()) newest = std::max(newest, generation_of(names.back().epoch));
+    }
+    return newest;
+}
+
+Task<Result<Bytes>> store_image(storage::ObjectStorage& storage, storage::ObjectName name,
+                                const ContainerImage& image) {
+    const Bytes body{encode_image(image, id_of(name))};
+    // Check now that a node could read it, while the old server's data still exists.
+    MR_CO_TRY_VOID(container::decode_snapshot(body.view()));
+    const container::Anchor anchor{id_of(name), image.lsn, body.size(), crc32c(body.view())};
+    MR_CO_TRY(const auto writer, co_await storage.create(name, storage::Claim::kProves));
+    std::vector<Bytes> pieces{Bytes{tiering::encode_object_header({tiering::ObjectKind::kSnapshot, name})}, body,
+                              Bytes{container::encode_snapshot_end(anchor.body_bytes, anchor.body_crc)}};
+    MR_CO_TRY_VOID(co_await writer->append(std::move(pieces)));
+    MR_CO_TRY_VOID(co_await writer->finish());
+    co_return container::encode_anchor(anchor);
+}
+
+}  // namespace millrace::migrate

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/migrate/copy_keeper.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/telemetry/log.h"
+#include "segmentstore/storage/open_storage.h"
+#include "server/migrate/metadata_copies.h"
+
+namespace millrace::migrate {
+
+namespace {
+
+constexpr std::chrono::nanoseconds kCopyRetry = std::chrono::seconds{10};
+
+}  // namespace
+
+CopyKeeper::CopyKeeper(Runtime runtime, const cluster::View& view, cluster::NodeId node, std::string place,
+                       std::chrono::nanoseconds period)
+    : runtime_{runtime}, view_{view}, node_{node}, place_{std::move(place)}, period_{period} {
+    gate_.spawn(runtime_.executor, [this] { return run(); });
+}
+
+bool CopyKeeper::is_responsible() const {
+    const auto& members = view_.state().members;
+    const auto first = std::ranges::find_if(members, [](const auto& one) { return one.second.takes_containers(); });
+    return view_.is_registered_here(node_) && first != members.end() && first->first == node_;
+}
+
+Task<void> CopyKeeper::run() {
+    Clock& clock = runtime_.clock;
+    MonotonicTime due = clock.now();
+    while (!gate_.closed()) {
+        if (!is_responsible()) {
+            failing_since_.reset();
+        } else if (clock.now() >= due) {
+            const Result<void> saved = co_await save();
+            if (gate_.closed()) co_return;
+            due = clock.now() + (saved ? period_ : std::min(period_, kCopyRetry));
+            if (saved) {
+                failing_since_.reset();
+            } else {
+                error_ = saved.error().detail();
+                if (!failing_since_) MR_LOG_WARN("metadata not saved; will try again", {"reason", error_});
+                failing_since_ = failing_since_.value_or(clock.now());
+            }
+        }
+        co_await closing_.wait_until(clock, clock.now() + cluster::View::kTick);
+    }
+}
+
+Task<Result<void>> CopyKeeper::save() {
+    if (!storage_) {
+        MR_CO_TRY(storage_, co_await storage::open_storage(runtime_, place_));
+    }
+    if (gate_.closed()) co_return ok();
+    const std::shared_ptr<metadata::MetadataStore> session = view_.session();
+    const Result<StoredCopy> copy = co_await save_metadata(runtime_, *session, *storage_);
+    if (!copy) {
+        // A different storage may have been mounted at that path when it was opened.
+        storage_.reset();
+        co_return copy.error();
+    }
+    if (copy->is_new) MR_LOG_INFO("metadata saved in long-term storage", {"copy", "meta/" + copy->name.document()});
+    co_return ok();
+}
+
+std::string CopyKeeper::trouble() const {
+    const bool lasts = failing_since_ && runtime_.clock.now() - *failing_since_ >= period_;
+    return lasts ? "the metadata cannot be saved in long-term storage: " + error_ : "";
+}
+
+Task<void> CopyKeeper::close() {
+    gate_.shut();
+    closing_.notify_all();
+    if (storage_) storage_->give_up_after({});
+    co_await gate_.close();
+}
+
+}  // namespace millrace::migrate

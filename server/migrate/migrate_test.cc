@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Tests how a recovery reads its storage. tests/system/import_test.py and recover_test.py run the whole commands.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "common/metadata/testing/memory_metadata_store.h"
+#include "segmentstore/tables/archive_names.h"
+#include "segmentstore/tiering/object_writer.h"
+#include "server/migrate/metadata_copies.h"
+#include "server/migrate/salvage.h"
+#include "server/node/join.h"
+#include "tests/sim/world.h"
+
+namespace millrace::migrate {
+namespace {
+
+using container::ObjectId;
+using container::SnapshotSegment;
+using ::testing::Contains;
+using ::testing::Field;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+constexpr ContainerId kId{0};
+constexpr const char* kSegment = "s/t/0.#epoch.0";
+
+ObjectId object(std::uint64_t sequence) { return {OwnerEpoch{1}, sequence}; }
+
+auto has_finding(const std::string& part) {
+    return Contains(Field(&controller::backup::Finding::text, HasSubstr(part)));
+}
+
+// Objects 1 to `tiered` have 100 bytes each, and the log has `logged` more. A second passes with each 100 bytes.
+SnapshotSegment segment_of(std::string name, std::uint32_t tiered, std::int64_t logged) {
+    SnapshotSegment segment;
+    segment.name = std::move(name);
+    for (std::uint32_t i = 0; i < tiered; ++i) {
+        segment.extents.push_back({object(i + 1), 100 * i, 64, 100, 0});
+        segment.times.note(1000 * (i + 1), 100 * (i + 1));
+    }
+    segment.tiered_end = 100 * tiered;
+    segment.length = segment.tiered_end + logged;
+    segment.times.note(1000 * (tiered + 1), segment.length);
+    return segment;
+}
+
+SalvagedContainer cut(std::vector<SnapshotSegment> segments, const std::set<ObjectId>& missing = {}) {
+    container::Snapshot snapshot{{.lsn = container::Lsn{50}, .cursor = {}, .wall_ms = 9000}, std::move(segments), {}};
+    for (std::uint64_t i = 1; i <= 4; ++i) snapshot.objects.push_back({object(i), false, true, 1, container::Lsn{}});
+    SalvagedContainer result;
+    cut_to_storage(kId, std::move(snapshot), missing, result);
+    return result;
+}
+
+TEST(Salvage, BytesOfTheLogAreReportedAndCutOff) {
+    SnapshotSegment source = segment_of("s/t/0.#epoch.0#transaction.x", 0, 30);
+    source.merged = container::MergedInto{container::SegmentKey{1}, 200, container::Lsn{40}};
+    const SalvagedContainer result = cut({segment_of(kSegment, 2, 30), source});
+    ASSERT_EQ(result.image.segments.size(), 1u);
+    const SnapshotSegment& segment = result.image.segments[0];
+    EXPECT_EQ(segment.length, 200);
+    EXPECT_EQ(segment.times.offset_at(2000, 9000), 100);
+    EXPECT_TRUE(container::TimeIndex::decode(segment.times.encode(), segment.length).has_value());
+    EXPECT_EQ(result.lost_bytes, 30);
+    EXPECT_EQ(result.complete_ms, 2000);
+    EXPECT_THAT(result.findings, has_finding("offsets 200 to 230 were never tiered"));
+}
+
+TEST(Salvage, ATruncationBeyondTheTieredBytesLeavesAnEmptySegment) {
+    SnapshotSegment segment = segment_of(kSegment, 0, 90);
+    segment.start_offset = 60;
+    const SalvagedContainer result = cut({segment});
+    EXPECT_EQ(result.states.at(kSegment).start, 60);
+    EXPECT_EQ(result.states.at(kSegment).length, 60);
+    EXPECT_EQ(result.lost_bytes, 30);
+}
+
+TEST(Salvage, AMissingObjectLeavesTheLongestRunAndDeletesNothingElse) {
+    const SalvagedContainer result = cut({segment_of(kSegment, 4, 0)}, {object(2)});
+    EXPECT_THAT(result.findings, has_finding("of offsets 0 to 400, only offsets 200 to 400 remain"));
+    EXPECT_EQ(result.image.segments.at(0).extents.size(), 2u);
+    EXPECT_FALSE(result.image.garbage.contains(object(1)));
+    EXPECT_EQ(result.complete_ms, 0);
+}
+
+TEST(Salvage, TablesNeedATieredCheckpointOrTheirWholeChangelog) {
+    SnapshotSegment table = segment_of("s/k_kvtable/1.#epoch.0", 0, 0);
+    table.policy = container::ScalePolicy::of_table(8);
+    SnapshotSegment changelog = segment_of(tables::kChangelog, 2, 10);
+    changelog.attributes = {{tables::manifest_attribute(), 7}};
+    const SnapshotSegment untiered_manifest = segment_of(tables::file_segment(7), 0, 10);
+
+    SalvagedContainer result = cut({table, changelog, untiered_manifest});
+    EXPECT_THAT(result.findings, IsEmpty());
+    EXPECT_THAT(result.image.segments.at(1).attributes, IsEmpty());
+
+    changelog.start_offset = 50;
+    result = cut({table, changelog, segment_of(tables::file_segment(7), 1, 0)});
+    EXPECT_THAT(result.findings, IsEmpty());
+    EXPECT_EQ(result.image.segments.at(1).attributes.size(), 1u);
+
+    result = cut({table, changelog, untiered_manifest});
+    EXPECT_THAT(result.findings, has_finding("all its keys are lost"));
+    EXPECT_EQ(result.image.segments.size(), 1u);
+
+    // The previous checkpoint takes the place of an untiered one, unless its manifest is deleted already.
+    changelog.attributes.emplace_back(tables::previous_manifest_attribute(), 5);
+    result = cut({table, changelog, untiered_manifest, segment_of(tables::file_segment(5), 1, 0)});
+    EXPECT_THAT(result.findings, IsEmpty());
+    EXPECT_EQ(result.image.segments.at(1).attributes.at(0).second, 5);
+    EXPECT_THAT(cut({table, changelog, untiered_manifest}).findings, has_finding("all its keys are lost"));
+}
+
+class StorageTest : public ::testing::Test {
+protected:
+    // The snapshot has one empty segment, whose name tells it from the others.
+    void store_snapshot(OwnerEpoch epoch, std::uint64_t sequence, std::string segment) {
+        ContainerImage image;
+        image.segments.push_back(segment_of(std::move(segment), 0, 0));
+        ASSERT_TRUE(world_.run([&] { return store_image(*storage_, {kId, epoch, sequence}, image); }).ok());
+    }
+
+    SalvagedContainer salvaged(Generation generation) {
+        const auto listed = world_.run([&] { return storage_->list(kId); }).value();
+        return world_.run([&] { return salvage(*storage_, kId, listed, {generation}); }).value();
+    }
+
+    void damage(const std::string& name) { node_.disk().overwrite("/storage/" + name, 70, as_bytes("damage")); }
+
+    sim::World world_{1};
+    sim::Node& node_ = world_.add_node("node");
+    const std::unique_ptr<storage::LongTermStorage> storage_ =
+        world_.run([this] { return storage::open_storage(node_.runtime(), "/storage", storage::IfMissing::kFormat); })
+            .value();
+};
+
+TEST_F(StorageTest, TheNewestOwnersNewestIntactSnapshotCounts) {
+    store_snapshot(OwnerEpoch{2}, 1, "older");
+    store_snapshot(OwnerEpoch{2}, 3, "newest");
+    store_snapshot(OwnerEpoch{1}, 9, "late, of a deposed owner");
+    store_snapshot(first_epoch_of(1), 1, "of an unfinished recovery");
+    EXPECT_TRUE(salvaged(0).states.contains("newest"));
+    EXPECT_THAT(salvaged(0).findings, IsEmpty());
+
+    world_.run([&]() -> Task<void> {
+        const auto writer = co_await tiering::DataObjectWriter::create(*storage_, {kId, OwnerEpoch{2}, 2});
+        std::vector<Bytes> pieces{Bytes::copy_of("events")};
+        EXPECT_TRUE((co_await (*writer)->add(1, kSegment, 0, pieces)).ok());
+        EXPECT_TRUE((co_await (*writer)->finish()).ok());
+    });
+    damage(storage::ObjectName{kId, OwnerEpoch{2}, 3}.to_string());
+    const SalvagedContainer result = salvaged(0);
+    EXPECT_TRUE(result.states.contains("older"));
+    EXPECT_THAT(result.findings, has_finding("fails its checksum"));
+    EXPECT_THAT(result.findings, has_finding("0000000000000002 are not recovered"));
+}
+
+TEST_F(StorageTest, OnlyChangedMetadataIsCopiedAndTheNewestCopiesStay) {
+    metadata::MemoryMetadataStore session{world_.clock()};
+    const auto create = [&](std::string path, std::string value) {
+        ASSERT_TRUE(world_.run([&] { return session.create(path, value); }).ok());
+    };
+    const auto save = [&] { return world_.run([&] { return save_metadata(node_.runtime(), session, *storage_); }); };
+    EXPECT_THAT(save().error().detail(), HasSubstr("no cluster"));
+    create("/cluster", cli::new_cluster_settings(node_.runtime(), {}, storage_->id()).SerializeAsString());
+    for (const char* path : {"/controller", "/controller/scopes", "/controller/transactions"}) create(path, "");
+    for (std::uint64_t number = 1; number <= 30; ++number) {
+        create("/controller/scopes/" + std::to_string(number), "value");
+        EXPECT_TRUE(save()->is_new);
+        create("/controller/transactions/" + std::to_string(number), "value");
+        EXPECT_FALSE(save()->is_new);
+    }
+    const auto copies = world_.run([&] { return list_copies(*storage_); }).value();
+    ASSERT_EQ(copies.size(), kCopiesKept);
+    EXPECT_EQ(copies.front().number, 7u);
+
+    damage("meta/" + copies.back().document());
+    EXPECT_TRUE(save()->is_new);
+    ASSERT_TRUE(world_.run([&] { return storage_->change_id({}); }).ok());
+    EXPECT_THAT(save().error().detail(), HasSubstr("of another cluster"));
+}
+
+}  // namespace
+}  // namespace millrace::migrate

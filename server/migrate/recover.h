@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Makes a new cluster from the long-term storage of a lost one (docs/operate/backup.md).
+// Thread rule: one executor. Lifetime: the session outlives the call.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "controller/backup/reconcile.h"
+#include "server/node/join.h"
+
+namespace millrace::migrate {
+
+struct RecoveryReport {
+    struct Container {
+        std::string snapshot;          // empty: there is none
+        std::int64_t complete_ms = 0;  // all data stored before this wall time is present; 0: unknown
+        std::uint64_t segments = 0;
+        std::int64_t lost_bytes = 0;  // bytes known to have existed; later ones leave no trace
+    };
+
+    std::string copy;  // the document with the metadata
+    std::int64_t copy_ms = 0;
+    std::vector<Container> containers;
+    std::vector<controller::backup::RecoveredStream> streams;
+    std::vector<controller::backup::Finding> findings;
+    std::string stored_as;  // the document that keeps this report; empty in a dry run
+};
+
+struct RecoverRequest {
+    // The lost cluster's settings apply where the user gave none.
+    cli::ClusterRequest cluster;
+    bool log_given = false;
+    bool verify = false;
+    // Gets the report before the cluster opens, and returns the text to keep in the storage. An error ends the call.
+    std::function<Result<std::string>(const RecoveryReport&)> report;
+};
+
+// Without a session it only reports, and changes nothing. A call that fails or is killed can be repeated.
+// Errors: kFailedPrecondition, kNotFound (the storage has no metadata), kUnsupported, those of the storage and of
+// ZooKeeper.
+Task<Result<void>> recover_cluster(Runtime runtime, metadata::MetadataStore* session, RecoverRequest request);
+
+}  // namespace millrace::migrate

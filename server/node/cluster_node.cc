@@ -1,0 +1,265 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/node/cluster_node.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/cluster/status.h"
+#include "common/limits/limits.h"
+#include "common/limits/stored_bytes.h"
+#include "common/telemetry/log.h"
+#include "server/node/disk_guard.h"
+
+namespace millrace::cli {
+
+using cluster::NodeState;
+
+ClusterNode::ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, ClusterNodeOptions options)
+    : runtime_{runtime},
+      sessions_{sessions},
+      rpc_{rpc},
+      options_{std::move(options)},
+      view_{runtime, sessions, options_.containers} {
+    registration_.id = options_.id;
+    registration_.place = options_.place;
+    registration_.report.software = options_.software;
+}
+
+Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions options, NodeBookieOptions bookie) {
+    options.store.containers = options_.containers;
+    bookie.store.password = options.records.password;
+    bookie.collector.cluster = options.logs.cluster;
+    bookie.collector.logs = options_.containers;
+    bookie_.emplace(runtime_, sessions_, view_, options_.id, options_.advertise_inside, std::move(bookie));
+    options.store.logs_lack_room = [this] { return bookie_->lacks_room(); };
+    if (options.store.limits != nullptr) {
+        options.store.limits->stored_bytes().share_through(
+            [this](std::string request) { return load_sender_.share_usage(std::move(request)); });
+    }
+    store_.emplace(runtime_, sessions_, view_, bookie_->bookies(), options_.id);
+    MR_CO_TRY_VOID(co_await store_->start(std::move(options)));
+    const std::uint16_t port = store_->store().local().port;
+    registration_.data = Endpoint{options_.advertise, port};
+    registration_.data_inside = {options_.advertise_inside, port};
+    load_reporter_.emplace(runtime_, store_->store(),
+                           [this](cluster::LoadReport report) { load_sender_.send(std::move(report)); });
+    co_return ok();
+}
+
+Task<Result<void>> ClusterNode::start_controller(controller::ControllerOptions options) {
+    controller_options_ = std::move(options);
+    controller_options_.advertise = {options_.advertise, 0};
+    controller_options_.containers = options_.containers;
+    controller_options_.cluster = {&view_, options_.id, options_.times};
+    MR_CO_TRY_VOID(co_await open_controller());
+    // A port that the system chose stays the same in later sessions.
+    controller_options_.listen.port = controller_->local().port;
+    registration_.controller = Endpoint{options_.advertise, controller_->local().port};
+    co_return ok();
+}
+
+Task<Result<void>> ClusterNode::open_controller() {
+    while (!ending_) {
+        if (view_.is_current()) {
+            controller_session_ = view_.session();
+            auto started =
+                co_await controller::Controller::start(runtime_, rpc_, *controller_session_, controller_options_);
+            if (started) {
+                controller_ = std::move(*started);
+                co_return ok();
+            }
+            const Error& error = started.error();
+            const bool zookeeper_is_away =
+                error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut);
+            if (!zookeeper_is_away) co_return error;
+            MR_LOG_WARN("the controller cannot start yet", {"reason", error.to_string()});
+        }
+        co_await view_.wait();
+    }
+    co_return aborted_.value_or(Error{ErrorCode::kClosed, "the node stops"});
+}
+
+Task<void> ClusterNode::close_controller() {
+    if (!controller_) co_return;
+    // Calls on an expired session cannot succeed, so give them only enough time to return their errors.
+    const bool is_over = controller_session_->state() == metadata::SessionState::kExpired;
+    co_await controller_->close(Deadline::after(runtime_.clock, is_over ? cluster::View::kTick : options_.stop_grace));
+    controller_.reset();
+}
+
+Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
+    membership_.emplace(runtime_, view_, registration_);
+    gate_.spawn(runtime_.executor, [this, ready] { return follow_cluster(ready); });
+    Result<void> result = ok();
+    while (!ending_ && result) {
+        // This node may have been cut off while the others finished an upgrade.
+        if (const std::uint32_t level = view_.state().settings.level; level > cluster::kNewestLevel) {
+            result = cluster::check_level(level, "the cluster");
+            break;
+        }
+        // Restart the controller with each new session, so that it keeps no stale state. A store only registers again.
+        if (controller_ && view_.is_current() && view_.session() != controller_session_) {
+            co_await close_controller();
+            result = co_await open_controller();
+        } else {
+            co_await view_.wait();
+        }
+    }
+    end();
+    if (aborted_) co_return *aborted_;
+    co_await leave();
+    if (disk_failed()) co_return Error{ErrorCode::kIo, "the journal failed: " + bookie_->failure()->detail()};
+    co_return result;
+}
+
+Task<void> ClusterNode::leave() {
+    // Only a restart brings a failed bookie back, and the successors may need it.
+    const auto time = std::min<std::chrono::nanoseconds>(options_.leave_time,
+                                                         disk_failed() ? kLeaveTimeAfterFailure : options_.leave_time);
+    const Deadline deadline = Deadline::after(runtime_.clock, time);
+    urgent_from_ = Deadline::after(runtime_.clock, time / 2);
+    const std::set<ContainerId> served = registration_.containers.serving;
+    while (awaits_successors(served) && !deadline.passed(runtime_.clock)) co_await view_.wait();
+    if (bookie_) co_await bookie_->released();
+    const bool has_moved = std::ranges::any_of(served, [this](ContainerId container) {
+        return view_.state().map.assigned[container.number()] != options_.id;
+    });
+    if (has_moved && !deadline.passed(runtime_.clock)) co_await sleep_for(runtime_.clock, kLinger);
+}
+
+void ClusterNode::end() {
+    ending_ = true;
+    view_.wake();
+}
+
+void ClusterNode::abort(Error error) {
+    aborted_ = std::move(error);
+    end();
+}
+
+Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
+    const Deadline max_wait = Deadline::after(runtime_.clock, kOpeningTimeout);
+    while (!gate_.closed()) {
+        if (store_) follow_store();
+        registration_.report.roll_call = view_.state().settings.roll_call;
+        if (ending_) {
+            registration_.state = NodeState::kLeaving;
+        } else if (view_.is_registered_here(options_.id) && (has_its_containers() || max_wait.passed(runtime_.clock))) {
+            registration_.state = NodeState::kServing;
+        }
+        membership_->update(registration_);
+        if (ready && registration_.state == NodeState::kServing && membership_->is_published()) {
+            std::exchange(ready, nullptr)();
+        }
+        update_metrics();
+        co_await view_.wait();
+    }
+}
+
+void ClusterNode::follow_store() {
+    // The other bookies still make a quorum, so the node can pass its containers on before it ends.
+    if (disk_failed() && !ending_) end();
+    cluster::NodeReport& report = registration_.report;
+    report.bookie = bookie_->follow(ending_);
+    registration_.containers = store_->follow_map(ending_, urgent_from_.passed(runtime_.clock));
+    report.logs_on_built_in = store_->logs().logs_on(is_built_in);
+    report.logs_on_bookkeeper = store_->logs().logs_on(std::not_fn(is_built_in));
+    report.troubles = store_troubles();
+    std::erase_if(report.troubles, [](const cluster::Trouble& trouble) { return trouble.sentence.empty(); });
+}
+
+std::vector<cluster::Trouble> ClusterNode::store_troubles() const {
+    std::vector<cluster::Trouble> troubles;
+    if (options_.disk != nullptr) troubles = options_.disk->troubles();
+    const std::string storage = store_->storage_trouble();
+    const bool cannot_heal = registration_.containers.under_replicated > 0 && !storage.empty();
+    troubles.insert(troubles.end(),
+                    {{"damage", store_->store().halted()},
+                     {"logs", store_->store().journal_trouble()},
+                     {"bookie", bookie_->trouble()},
+                     {"long-term storage", storage},
+                     {"copies", cannot_heal ? "missing copies return only when long-term storage works again" : ""}});
+    return troubles;
+}
+
+bool ClusterNode::has_its_containers() const {
+    const cluster::ClusterState& state = view_.state();
+    // The leader assigns the first containers in the same write that first lists the node.
+    if (state.leader() != cluster::kNoNode && !state.map.known.contains(options_.id)) return false;
+    for (std::uint32_t number = 0; number < state.containers(); ++number) {
+        const bool is_served = registration_.containers.serving.contains(ContainerId{number});
+        if (state.map.assigned[number] == options_.id && !is_served) return false;
+    }
+    return true;
+}
+
+bool ClusterNode::awaits_successors(const std::set<ContainerId>& served) const {
+    const cluster::ClusterState& state = view_.state();
+    const bool has_containers =
+        std::ranges::count(state.map.assigned, options_.id) > 0 ||
+        std::ranges::any_of(served, [&state](ContainerId container) { return !state.is_in_place(container); });
+    const bool has_successor = std::ranges::any_of(
+        state.members, [this](const auto& one) { return one.first != options_.id && one.second.takes_containers(); });
+    return has_containers && has_successor && state.leader() != cluster::kNoNode &&
+           view_.is_registered_here(options_.id);
+}
+
+Task<void> ClusterNode::close() {
+    gate_.shut();
+    view_.wake();
+    co_await gate_.close();
+    if (load_reporter_) co_await load_reporter_->close();
+    co_await load_sender_.close();
+    co_await close_controller();
+    // A store on a hanging file system never closes. It must not stay the leader meanwhile.
+    if (membership_) membership_->withdraw();
+    if (store_) co_await store_->close();
+    if (options_.disk != nullptr && bookie_ && bookie_->store() != nullptr) {
+        co_await bookie_->store()->close();
+        co_await options_.disk->record_stop();
+    }
+    // This also aborts calls of the membership and the view to an unresponsive ZooKeeper.
+    co_await sessions_.close();
+    if (bookie_) co_await bookie_->close();
+    if (membership_) co_await membership_->close();
+    co_await view_.close();
+}
+
+void ClusterNode::update_metrics() {
+    const cluster::Status status = cluster::status_of(view_.state());
+    metrics_.nodes.set(static_cast<double>(view_.state().members.size()));
+    metrics_.leader.set(view_.is_registered_here(options_.id) && status.leader == options_.id ? 1 : 0);
+    metrics_.served.set(static_cast<double>(registration_.containers.serving.size()));
+    metrics_.unserved.set(status.unserved());
+    metrics_.under_replicated.set(registration_.containers.under_replicated);
+    metrics_.logs_on_built_in.set(registration_.report.logs_on_built_in);
+    metrics_.logs_on_bookkeeper.set(registration_.report.logs_on_bookkeeper);
+}
+
+void ClusterNode::report(telemetry::Health& health) const {
+    const auto counted = [](std::uint32_t count, const std::string& what) {
+        return count == 0 ? "" : what + " " + std::to_string(count) + (count == 1 ? " container" : " containers");
+    };
+    const std::string away = view_.trouble();
+    health.degraded("ZooKeeper", away.empty()
+                                     ? ""
+                                     : away +
+                                           "; running writers and readers continue, but new ones cannot start, "
+                                           "streams cannot change, and no node can take over");
+    health.degraded("node", membership_ ? membership_->conflict() : "");
+    const cluster::Status status = cluster::status_of(view_.state());
+    const std::string lack =
+        status.leader == cluster::kNoNode ? "no controller runs" : counted(status.unserved(), "no node serves");
+    health.degraded("cluster", view_.is_registered_here(options_.id) ? lack : "");
+    if (!registration_.data) return;
+    for (cluster::Trouble& trouble : store_troubles()) {
+        // The status has a count for this, so the registration leaves it out.
+        if (trouble.part == "copies" && trouble.sentence.empty()) {
+            trouble.sentence =
+                counted(registration_.containers.under_replicated, "too few bookies hold the newest events of");
+        }
+        health.degraded(trouble.part, std::move(trouble.sentence));
+    }
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The life of a node in its cluster: it opens its ports, registers, serves as a controller, a segment store or both,
+// and passes its containers on when it ends (docs/internals/decisions/failover.md).
+// Thread rule: one executor. Lifetime: close() must have completed before destruction; sessions and rpc outlive it.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "common/base/tunable.h"
+#include "common/cluster/membership.h"
+#include "common/telemetry/health.h"
+#include "controller/server/controller.h"
+#include "segmentstore/cluster/cluster_store.h"
+#include "segmentstore/cluster/load_reporter.h"
+#include "segmentstore/cluster/load_sender.h"
+#include "server/node/node_bookie.h"
+#include "server/node/node_metrics.h"
+
+namespace millrace::cli {
+
+class DiskGuard;
+
+struct ClusterNodeOptions {
+    static constexpr TunableTime kLeaveTime{.initial = std::chrono::seconds{60}, .max = std::chrono::hours{1}};
+
+    cluster::NodeId id = cluster::kNoNode;
+    std::uint64_t place = 0;  // see Registration::place
+    std::uint32_t containers = 0;
+    std::string advertise;         // the host for clients
+    std::string advertise_inside;  // the host for other nodes
+    controller::FailoverTimes times;
+    std::chrono::nanoseconds stop_grace = controller::ControllerOptions::kStopGrace.initial;
+    // A node that is shutting down waits this long for others to take its containers.
+    std::chrono::nanoseconds leave_time = kLeaveTime.initial;
+    std::string software{};     // the version of Millrace
+    DiskGuard* disk = nullptr;  // optional; it outlives the node
+};
+
+class ClusterNode {
+public:
+    // Opening a log can be slow while its bookies are down. After this time the node counts as serving anyway.
+    static constexpr std::chrono::seconds kOpeningTimeout{10};
+    static constexpr std::chrono::seconds kLeaveTimeAfterFailure{5};
+    // A node stays this long after its last hand-over. A client that loses its connection before it has read WrongHost
+    // keeps the old address.
+    static constexpr std::chrono::milliseconds kLinger{500};
+
+    // `sessions` has a session, and the cluster exists.
+    ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, ClusterNodeOptions options);
+
+    // Call one or both, the store first: a client that keeps using its old address should get an answer there early.
+    // kInUse: the port is taken. kClosed: end() was called.
+    Task<Result<void>> start_store(segmentstore::ClusterStoreOptions options, NodeBookieOptions bookie);
+    // Follows start_store(). See NodeBookie::start().
+    Task<Result<void>> start_bookie() { return bookie_->start(); }
+    // Waits while ZooKeeper is unreachable.
+    Task<Result<void>> start_controller(controller::ControllerOptions options);
+
+    // Serves until end(), then passes the containers on. Calls `ready` once. Fails if the controller cannot restart, if
+    // the cluster has a feature level that this version does not know, or if disk_failed().
+    Task<Result<void>> run(std::function<void()> ready);
+    void end();
+    // Ends run() with this error, and passes no container on.
+    void abort(Error error);
+    // Also closes the sessions. REQUIRES: the calls above have completed.
+    Task<void> close();
+
+    // The addresses for clients; empty for a role that the node does not have.
+    const std::optional<Endpoint>& controller_address() const { return registration_.controller; }
+    const std::optional<Endpoint>& store_address() const { return registration_.data; }
+    // Null for a node without a segment store.
+    const NodeBookie* bookie() const { return bookie_ ? &*bookie_ : nullptr; }
+    bool disk_failed() const { return bookie_ && bookie_->failure(); }
+    const cluster::View& view() const { return view_; }
+    void report(telemetry::Health& health) const;
+
+private:
+    Task<Result<void>> open_controller();
+    Task<void> close_controller();
+    Task<void> follow_cluster(std::function<void()> ready);
+    Task<void> leave();
+    void follow_store();
+    // Returns one entry per part of the segment store. A healthy part has an empty sentence.
+    std::vector<cluster::Trouble> store_troubles() const;
+    bool has_its_containers() const;
+    bool awaits_successors(const std::set<ContainerId>& served) const;
+    void update_metrics();
+
+    const Runtime runtime_;
+    metadata::KeptSessions& sessions_;
+    rpc::Rpc& rpc_;
+    const ClusterNodeOptions options_;
+    NodeMetrics metrics_;
+    cluster::View view_;
+    cluster::Registration registration_;
+    std::optional<cluster::Membership> membership_;
+    std::optional<NodeBookie> bookie_;
+    std::optional<segmentstore::ClusterStore> store_;
+    segmentstore::LoadSender load_sender_{runtime_, rpc_, view_};
+    std::optional<segmentstore::LoadReporter> load_reporter_;
+    controller::ControllerOptions controller_options_;
+    std::shared_ptr<metadata::MetadataStore> controller_session_;
+    std::unique_ptr<controller::Controller> controller_;
+    bool ending_ = false;
+    std::optional<Error> aborted_;
+    Deadline urgent_from_ = Deadline::never();  // when half of leave_time has passed
+    Gate gate_;
+};
+
+}  // namespace millrace::cli

@@ -1,0 +1,290 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/node/process/node_server.h"
+
+#include <utility>
+
+#include "common/cluster/records.h"
+#include "common/metadata/zookeeper/zookeeper_metadata_store.h"
+#include "common/telemetry/log.h"
+#include "server/frontend/version.h"
+#include "server/node/process/node_disk.h"
+#include "server/os/machine.h"
+#include "server/process/server_process.h"
+
+namespace millrace::cli {
+namespace {
+
+constexpr std::chrono::seconds kSampleEvery{5};
+// Space reserved in long-term storage for operations that free space, as in a standalone server.
+constexpr std::uint64_t kStorageReserve = 96 * 1024 * 1024;
+constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
+
+metadata::KeptSessions::Open open_sessions(Runtime runtime, const metadata::ZooKeeperOptions& options) {
+    return [runtime, &options](
+               std::shared_ptr<metadata::Opening> opening) -> Task<Result<std::shared_ptr<metadata::EnsembleStore>>> {
+        MR_CO_TRY(
+            std::shared_ptr<metadata::EnsembleStore> store,
+            co_await metadata::ZooKeeperMetadataStore::open(runtime, options, Deadline::never(), std::move(opening)));
+        co_return store;
+    };
+}
+
+segmentstore::ClusterStoreOptions store_options(const NodeSettings& settings, Cluster joined, std::uint32_t id) {
+    const records::ClusterSettings& shared = joined.settings;
+    const std::string cluster = to_hex(joined.id());
+    // The store owns the storage, and outlives its checks.
+    storage::LongTermStorage& storage = *joined.storage;
+    return {.store = settings.segment_store(),
+            .records = {.cluster = cluster,
+                        .owner = "node " + std::to_string(id) + " on " + settings.advertised(),
+                        .first_ledger = ledger::LedgerId{static_cast<std::int64_t>(shared.first_ledger())},
+                        .password = shared.ledger_password()},
+            .logs = {.cluster = cluster, .copies = shared.copies(), .ack_quorum = shared.acks()},
+            .storage = std::move(joined.storage),
+            .check_storage = [&storage] { return storage.check_mark(); }};
+}
+
+NodeBookieOptions bookie_options(const NodeSettings& settings, const records::ClusterSettings& shared) {
+    NodeBookieOptions options;
+    options.store.directory = settings.data_dir->text + "/journal";
+    options.store.file_bytes = settings.journal_file->bytes;
+    options.store.quota_bytes = settings.journal_total->bytes;
+    options.store.keep_free_bytes = settings.journal_keep_free->bytes;
+    options.listen = {*settings.bind, port_of(settings.ledger_port)};
+    options.log = cluster::to_log_kind(shared.log());
+    if (settings.log.given() && settings.log->word != to_string(options.log)) {
+        MR_LOG_WARN("--log applies only to a new cluster; 'millrace cluster set log' changes this one",
+                    {"log", to_string(options.log)});
+    }
+    return options;
+}
+
+}  // namespace
+
+NodeServer::NodeServer(Runtime runtime, const NodeSettings& settings)
+    : runtime_{runtime},
+      settings_{settings},
+      security_{runtime, settings, settings.advertised_inside()},
+      sessions_{runtime, "ZooKeeper at " + *settings.zookeeper, open_sessions(runtime, zookeeper_)} {}
+
+NodeServer::~NodeServer() = default;
+
+Task<Result<void>> NodeServer::start() {
+    std::optional<NodeIdentity> identity;
+    if (settings_.is_store) {
+        MR_CO_TRY(identity, co_await open_data_directory());
+    }
+    MR_CO_TRY(zookeeper_, settings_.zookeeper_options());
+    MR_CO_TRY_VOID(co_await security_.start());
+    rpc_ = security_.make_rpc(local_calls_);
+    const auto inside = [this](const Endpoint& store) { return address_inside(store); };
+    MR_CO_TRY(http_, co_await start_pages(
+                         security_, settings_, [this]() -> const telemetry::Health& { return health(); }, local_calls_,
+                         inside));
+    gate_.spawn(runtime_.executor, [this] { return watch_process(); });
+
+    MR_CO_TRY_VOID(co_await sessions_.start());
+    if (!settings_.is_store) health_.degraded("cluster", "waits for the first segment store to make the cluster");
+    MR_CO_TRY(Cluster joined, co_await join(identity));
+    const auto known_id = identity ? identity->node : static_cast<std::uint32_t>(*settings_.chosen_id());
+    MR_CO_TRY_VOID(co_await agreement_.check(known_id, *settings_.session));
+    MR_CO_TRY(const std::uint32_t id, co_await identify(joined, identity));
+    co_await agreement_.start(id);
+    MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", id});
+    if (joined.storage) co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree);
+    if (ending_) co_return Error{ErrorCode::kClosed, "the node stops"};
+    co_return co_await start_roles(std::move(joined), id);
+}
+
+Task<Result<std::uint32_t>> NodeServer::identify(const Cluster& joined, std::optional<NodeIdentity> identity) {
+    place_ = place();
+    const auto wanted = static_cast<std::uint32_t>(*settings_.chosen_id());
+    if (!settings_.is_store) co_return co_await new_node_number(runtime_, sessions_, wanted);
+    DiskGuardOptions disk = disk_options(settings_);
+    disk.is_dispensable = cluster::to_log_kind(joined.settings.log()) == cluster::LogKind::kBookKeeper;
+    if (!identity && wanted == 0 && !disk.is_dispensable) {
+        MR_CO_TRY_VOID(co_await refuse_known_address(runtime_, sessions_, disk.directory, disk.address));
+    }
+    std::uint32_t id = identity ? identity->node : 0;
+    if (!identity) {
+        MR_CO_TRY(id, co_await new_node_number(runtime_, sessions_, wanted));
+    }
+    disk.node = id;
+    disk.place = place_;
+    disk.on_lost = [this](const Error& error) {
+        health_.stopping();
+        node_->abort(error);
+    };
+    disk_.emplace(runtime_, sessions_, std::move(disk));
+    MR_CO_TRY_VOID(co_await disk_->admit());
+    // Write this only now, so that a refused node leaves an empty mount point as it was.
+    if (!identity) MR_CO_TRY_VOID(co_await write_identity(runtime_.disk, settings_.data_dir->text, {joined.id(), id}));
+    co_return id;
+}
+
+Task<Result<std::optional<NodeIdentity>>> NodeServer::open_data_directory() {
+    const std::string& directory = settings_.data_dir->text;
+    if (auto made = co_await runtime_.disk.create_directories(directory); !made) {
+        co_return std::move(made).error().while_doing("data directory");
+    }
+    auto lock = co_await runtime_.disk.lock_directory(directory);
+    if (!lock) co_return std::move(lock).error().while_doing("data directory");
+    lock_ = std::move(lock).value();
+    MR_CO_TRY(const std::optional<NodeIdentity> identity, co_await read_identity(runtime_.disk, directory));
+    const auto& chosen = settings_.chosen_id();
+    if (identity && *chosen != 0 && *chosen != identity->node) {
+        co_return Error{ErrorCode::kFailedPrecondition, chosen.culprit() + ": the data directory '" + directory +
+                                                            "' belongs to node " + std::to_string(identity->node) +
+                                                            ". Use that number, or another directory"};
+    }
+    co_return identity;
+}
+
+Task<Result<Cluster>> NodeServer::join(std::optional<NodeIdentity> identity) {
+    return join_cluster(runtime_, sessions_,
+                        {.place = *settings_.zookeeper,
+                         .data_directory = settings_.data_dir->text,
+                         .identity = identity,
+                         .storage_root = settings_.is_store ? settings_.storage_root() : "",
+                         .containers = static_cast<std::uint32_t>(*settings_.containers),
+                         .copies = static_cast<std::uint32_t>(*settings_.copies),
+                         .acks = static_cast<std::uint32_t>(*settings_.acks),
+                         .containers_given = settings_.containers.given(),
+                         .copies_given = settings_.copies.given(),
+                         .acks_given = settings_.acks.given(),
+                         .log = cluster::parse_log_kind(settings_.log->word).value()});
+}
+
+Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
+    node_.emplace(security_.data_runtime(), sessions_, *rpc_,
+                  ClusterNodeOptions{
+                      .id = id,
+                      .place = place_,
+                      .containers = joined.settings.containers(),
+                      .advertise = settings_.advertised(),
+                      .advertise_inside = settings_.advertised_inside(),
+                      .times = {.session_timeout = *settings_.session, .rebalance_after = *settings_.rebalance_after},
+                      .stop_grace = *settings_.stop_grace,
+                      .leave_time = *settings_.leave,
+                      .software = kVersion,
+                      .disk = disk_ ? &*disk_ : nullptr});
+    if (settings_.is_store) {
+        NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
+        bookie.before_serving = [this](bookie::Bookie& opened) { return disk_->claim(opened); };
+        bookie.network = &security_.ledger_network();
+        bookie.apache_network = &security_.apache_network(settings_.bookkeeper_tls->word == "on");
+        segmentstore::ClusterStoreOptions store = store_options(settings_, std::move(joined), id);
+        store.store = security_.protect(std::move(store.store));
+        MR_CO_TRY(store.store.loops, loops_.start(runtime_.executor, settings_));
+        Result<void> started = co_await node_->start_store(std::move(store), std::move(bookie));
+        if (!started) co_return port_error("segment store", settings_.segmentstore_port, started.error());
+        started = co_await node_->start_bookie();
+        if (!started && started.error().is(ErrorCode::kCorrupt)) co_return damaged_journal(started.error(), id);
+        if (!started) co_return port_error("built-in bookie", settings_.ledger_port, started.error());
+        copy_keeper_.emplace(runtime_, node_->view(), id, settings_.storage_root(), *settings_.metadata_copy);
+    }
+    if (settings_.is_controller) {
+        const Result<void> started = co_await node_->start_controller(security_.protect(
+            controller::ControllerOptions{.listen = {*settings_.bind, port_of(settings_.controller_port)},
+                                          .retention_period = *settings_.retention_period,
+                                          .watermark_period = *settings_.watermark_period,
+                                          .transaction_lease_max = *settings_.transaction_lease_max,
+                                          .scaling = settings_.scaling_options()}));
+        if (!started) co_return port_error("controller", settings_.controller_port, started.error());
+    }
+    co_return ok();
+}
+
+Endpoint NodeServer::address_inside(const Endpoint& store) const {
+    if (!node_) return store;
+    for (const auto& [id, member] : node_->view().state().members) {
+        if (member.data == store) return member.data_inside;
+    }
+    return store;
+}
+
+// Names something that only one living process can hold: a locked directory, or a port.
+std::uint64_t NodeServer::place() const {
+    const std::string boot = runtime_.clock.boot_id();
+    if (boot.empty() || (!settings_.is_store && *settings_.controller_port == 0)) return runtime_.random.next();
+    if (settings_.is_store) return place_of(settings_.data_dir->text, boot);
+    return std::hash<std::string>{}(boot +
+                                    Endpoint{settings_.advertised(), port_of(settings_.controller_port)}.to_string());
+}
+
+Task<Result<void>> NodeServer::run(std::function<void()> ready) {
+    return node_->run([this, ready = std::move(ready)] {
+        health_.serving();
+        ready();
+    });
+}
+
+void NodeServer::end() {
+    ending_ = true;
+    health_.stopping();
+    if (disk_) disk_->interrupt();
+    if (node_) return node_->end();
+    // Nothing else ends the wait for ZooKeeper in start().
+    gate_.spawn(runtime_.executor, [this] { return sessions_.close(); });
+}
+
+Task<void> NodeServer::stop() {
+    health_.stopping();
+    if (node_) co_await node_->close();
+    co_await sessions_.close();
+    co_await agreement_.close();
+    if (disk_) co_await disk_->close();
+    if (copy_keeper_) co_await copy_keeper_->close();
+    if (http_) co_await http_->close();
+    co_await security_.close();
+    gate_.shut();
+    stopping_.notify_all();
+    co_await gate_.close();
+    node_.reset();
+    http_.reset();
+    lock_.reset();
+}
+
+Task<void> NodeServer::watch_process() {
+    while (!gate_.closed()) {
+        process_metrics_.set(co_await run_blocking(runtime_.blocking, [] { return sample_process(); }));
+        if (gate_.closed()) co_return;
+        warn_of_plain_bookies();
+        co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kSampleEvery);
+    }
+}
+
+// An operator can change the kind of log while the node runs.
+void NodeServer::warn_of_plain_bookies() {
+    if (!node_ || !settings_.is_store || !settings_.security.uses_tls() || settings_.bookkeeper_tls->word == "on")
+        return;
+    const cluster::Settings& shared = node_->view().state().settings;
+    const bool uses_apache = shared.level != 0 && shared.log != cluster::LogKind::kBuiltIn;
+    security_.warn("bookies",
+                   uses_apache ? "events travel to Apache's bookies in plain text. Set bookkeeper-tls = on" : "");
+}
+
+const telemetry::Health& NodeServer::health() {
+    if (health_.state() == telemetry::HealthState::kStopping) return health_;
+    security_.report(health_);
+    health_.degraded("other nodes", agreement_.trouble());
+    if (node_) {
+        node_->report(health_);
+        if (copy_keeper_) health_.degraded("metadata copy", copy_keeper_->trouble());
+    } else {
+        health_.degraded("ZooKeeper", sessions_.trouble());
+        if (disk_) health_.degraded("disk", disk_->troubles().front().sentence);
+    }
+    return health_;
+}
+
+std::string NodeServer::ready_line() const {
+    std::string line = "ready";
+    if (const auto& address = node_->controller_address()) line += " controller=" + address->to_string();
+    if (const auto& address = node_->store_address()) line += " segmentstore=" + address->to_string();
+    line += " http=" + Endpoint{settings_.advertised(), http_->local().port}.to_string();
+    const NodeBookie* const bookie = node_->bookie();
+    return bookie != nullptr && bookie->address() ? line + " bookie=" + bookie->address()->to_string() : line;
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/os/storage_lock.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <array>
+#include <climits>
+#include <cstdio>
+#include <cstdlib>
+#include <fstream>
+#include <string_view>
+
+#include "common/base/crc32c.h"
+#include "server/os/machine.h"
+
+namespace millrace::cli {
+namespace {
+
+constexpr std::string_view kTitle = "millrace storage owner 1 ";
+// A separator that cannot occur in a path.
+constexpr char kEnd = '\0';
+
+// The contents of the file OWNER.
+struct Owner {
+    std::string storage;
+    std::string data_directory;
+    bool operator==(const Owner&) const = default;
+};
+
+std::string text_of(const Owner& owner) {
+    const std::string paths = owner.storage + kEnd + owner.data_directory + kEnd;
+    std::array<char, 16> checksum{};
+    std::snprintf(checksum.data(), checksum.size(), "%08x\n", crc32c(as_bytes(paths)));
+    return std::string{kTitle} + checksum.data() + paths;
+}
+
+// Empty if the file is missing, damaged or of another version.
+Owner read_owner(const std::string& path) {
+    std::ifstream file{path, std::ios::binary};
+    std::string text(3 * PATH_MAX, '\0');
+    file.read(text.data(), static_cast<std::streamsize>(text.size()));
+    text.resize(static_cast<std::size_t>(file.gcount()));
+    const std::size_t begin = text.find('\n') + 1;  // npos + 1 is 0
+    const std::size_t middle = text.find(kEnd, begin);
+    if (begin == 0 || middle == std::string::npos || text.back() != kEnd) return {};
+    const Owner owner{text.substr(begin, middle - begin), text.substr(middle + 1, text.size() - middle - 2)};
+    return text == text_of(owner) ? owner : Owner{};
+}
+
+std::string absolute(const std::string& path) {
+    char resolved[PATH_MAX];
+    return ::realpath(path.c_str(), resolved) == nullptr ? path : std::string{resolved};
+}
+
+bool is_same_file(const std::string& a, const std::string& b) {
+    struct stat one{};
+    struct stat other{};
+    return ::stat(a.c_str(), &one) == 0 && ::stat(b.c_str(), &other) == 0 && one.st_dev == other.st_dev &&
+           one.st_ino == other.st_ino;
+}
+
+// Whether a server holds the lock of a data directory.
+bool is_served(const std::string& data_directory) {
+    const Descriptor lock{::open((data_directory + "/LOCK").c_str(), O_RDONLY | O_CLOEXEC)};
+    if (lock.number() < 0) return false;
+    struct flock held{};
+    held.l_type = F_WRLCK;
+    held.l_whence = SEEK_SET;
+    return ::fcntl(lock.number(), F_OFD_GETLK, &held) == 0 && held.l_type != F_UNLCK;
+}
+
+}  // namespace
+
+Result<void> claim_storage(const std::string& storage, const std::string& data_directory) {
+    const std::string mark = "/STORAGE";
+    const std::string here = absolute(storage);
+    if (!is_same_file(here + mark, storage + mark)) return ok();  // the storage does not exist yet
+    const Owner mine{here, absolute(data_directory)};
+    const std::string path = here + "/OWNER";
+    const Owner last = read_owner(path);
+    if (last == mine) return ok();
+    // Two cases are not conflicts. A copied storage has an OWNER file that names the original. And a mount can give our
+    // own data directory a second path.
+    if (!last.storage.empty() && is_same_file(last.storage + mark, here + mark) &&
+        !is_same_file(last.data_directory + "/LOCK", data_directory + "/LOCK") && is_served(last.data_directory)) {
+        return Error{
+            ErrorCode::kInUse,
+            "the server on '" + last.data_directory + "' uses the long-term storage '" + storage +
+                "'. A copy of a data directory needs a copy of its long-term storage: name it with --storage-dir"};
+    }
+    // A crash may leave half of the file. Its checksum is wrong then, and the next start ignores it.
+    std::ofstream{path, std::ios::binary | std::ios::trunc} << text_of(mine);
+    return ok();
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/process/event_loops.h"
+
+#include <sched.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <exception>
+#include <string>
+#include <utility>
+
+#include "common/runtime/asio/asio_network.h"
+#include "common/runtime/asio/loop_group.h"
+#include "common/telemetry/log.h"
+#include "common/tls/move.h"
+#include "server/os/cgroups.h"
+#include "server/settings/server_settings.h"
+
+namespace millrace::cli {
+namespace {
+
+std::size_t usable_cores() {
+    cpu_set_t allowed;
+    // The call fails on a machine that has more cores than the set can hold.
+    const long cores =
+        ::sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : ::sysconf(_SC_NPROCESSORS_ONLN);
+    return std::min(static_cast<std::size_t>(std::max(cores, 1L)), cgroups::core_quota().value_or(SIZE_MAX));
+}
+
+std::size_t default_loops() {
+    // Leave one core for the threads that serve disks and RocksDB.
+    std::size_t count = usable_cores() - 1;
+    // Each loop takes three file descriptors, which must remain a small part of a low limit.
+    constexpr std::size_t kDescriptorsPerLoop = 128;
+    if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0)
+        count = std::min<std::size_t>(count, files.rlim_cur / kDescriptorsPerLoop);
+    return std::clamp<std::size_t>(count, 1, ServerSettings::kLoopsMax);
+}
+
+}  // namespace
+
+EventLoops::EventLoops() = default;
+EventLoops::~EventLoops() = default;
+
+Result<const loops::OtherLoops*> EventLoops::start(const Executor& main, const ServerSettings& settings) {
+    const std::size_t count = *settings.event_loops != 0 ? *settings.event_loops : default_loops();
+    loops_.main_connections = *settings.main_loop_connections;
+    loops_.move = [](ByteStream& stream, const Executor& loop) { return tls::move_stream(stream, loop, move_socket); };
+    group_ = std::make_unique<LoopGroup>(main, static_cast<double>(*settings.main_loop_load) / 100);
+    try {
+        while (loops_.runtimes.size() + 1 < count) loops_.runtimes.push_back(group_->add());
+    } catch (const std::exception& error) {  // no more threads or file descriptors
+        loops_.runtimes.clear();
+        group_.reset();
+        return Error{ErrorCode::kUnavailable, "cannot start " + std::to_string(count) + " event loops: " +
+                                                  error.what() + "; choose fewer with " + settings.event_loops.flag()};
+    }
+    if (count > 1) MR_LOG_INFO("the segment store uses several event loops", {"loops", count});
+    return &loops_;
+}
+
+}  // namespace millrace::cli

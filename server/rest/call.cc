@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/rest/call.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "server/frontend/json_text.h"
+
+namespace millrace::cli::rest {
+namespace {
+
+constexpr int kBodyDepthMax = 16;
+
+Result<std::int64_t> whole_number(std::string_view digits, const std::string& name, std::int64_t min,
+                                  std::int64_t max) {
+    std::int64_t number = 0;
+    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
+    if (error == std::errc{} && end == digits.data() + digits.size() && number >= min && number <= max) return number;
+    return bad_input(name + " must be a whole number from " + std::to_string(min) + " to " + std::to_string(max));
+}
+
+bool nests_too_deep(std::string_view json) {
+    int depth = 0;
+    bool in_string = false;
+    for (std::size_t i = 0; i < json.size() && depth <= kBodyDepthMax; ++i) {
+        const char c = json[i];
+        if (c == '"') in_string = !in_string;
+        if (c == '\\') ++i;
+        if (!in_string && (c == '[' || c == '{')) ++depth;
+        if (!in_string && (c == ']' || c == '}')) --depth;
+    }
+    return depth > kBodyDepthMax;
+}
+
+int status_for(const Error& error) {
+    switch (error.code()) {
+        case ErrorCode::kInvalidArgument:
+        case ErrorCode::kTooLarge:
+            return 400;
+        case ErrorCode::kUnauthenticated:
+            return 401;
+        case ErrorCode::kPermissionDenied:
+            return 403;
+        case ErrorCode::kNotFound:
+            return 404;
+        case ErrorCode::kAlreadyExists:
+            return 409;
+        case ErrorCode::kFailedPrecondition:
+        case ErrorCode::kSealed:
+        case ErrorCode::kTruncated:
+            return 412;
+        case ErrorCode::kNoSpace:  // a tenant's limit, or a full disk
+            return error.detail().find("limit exceeded: ") != std::string::npos ? 429 : 503;
+        case ErrorCode::kUnavailable:
+        case ErrorCode::kClosed:
+        case ErrorCode::kCancelled:
+            return 503;
+        case ErrorCode::kTimedOut:
+            return 504;
+        default:
+            return 500;
+    }
+}
+
+}  // namespace
+
+std::string Call::text(const std::string& name) const { return header_of(query, name); }
+
+Result<std::int64_t> Call::number(const std::string& name, std::int64_t min, std::int64_t max,
+                                  std::optional<std::int64_t> fallback) const {
+    if (query.contains(name)) return whole_number(text(name), name, min, max);
+    if (fallback) return *fallback;
+    return bad_input("the query lacks the parameter " + name);
+}
+
+Result<std::string> percent_decoded(std::string_view text) {
+    std::string decoded;
+    for (std::size_t i = 0; i < text.size(); ++i) {
+        if (text[i] != '%') {
+            decoded += text[i];
+            continue;
+        }
+        const std::string_view digits = text.substr(i + 1, 2);
+        unsigned char byte = 0;
+        if (std::from_chars(digits.data(), digits.data() + digits.size(), byte, 16).ptr - digits.data() != 2) {
+            return bad_input("a % in the URL must come before two hexadecimal digits");
+        }
+        decoded += static_cast<char>(byte);
+        i += 2;
+    }
+    return decoded;
+}
+
+Result<std::map<std::string, std::string>> parse_query(std::string_view query) {
+    std::map<std::string, std::string> parameters;
+    while (!query.empty()) {
+        std::string pair{query.substr(0, query.find('&'))};
+        query.remove_prefix(std::min(query.size(), pair.size() + 1));
+        std::ranges::replace(pair, '+', ' ');
+        const std::size_t equals = pair.find('=');
+        MR_TRY(std::string name, percent_decoded(pair.substr(0, equals)));
+        MR_TRY(std::string value, percent_decoded(equals == pair.npos ? "" : pair.substr(equals + 1)));
+        parameters.emplace(std::move(name), std::move(value));
+    }
+    return parameters;
+}
+
+Result<Body> parse_body(const std::string& text) {
+    if (nests_too_deep(text))
+        return bad_input("the body nests deeper than " + std::to_string(kBodyDepthMax) + " levels");
+    try {
+        Body body = Body::parse(text);
+        if (!body.is_object()) return bad_input("the body must be a JSON object");
+        return Result<Body>{std::move(body)};
+    } catch (const Body::exception& error) {
+        // The library's text begins with its own code in brackets, and may quote the whole body.
+        const std::string_view why = error.what();
+        return bad_input("the body is not JSON:" + std::string{why.substr(why.find(']') + 1, 300)});
+    }
+}
+
+const Body* field_of(const Body& object, const std::string& name) {
+    const auto found = object.find(name);
+    return found == object.end() || found->is_null() ? nullptr : &*found;
+}
+
+Result<std::string> text_in(const Body& object, const std::string& name) {
+    const Body* const value = field_of(object, name);
+    if (value == nullptr || !value->is_string()) return bad_input("the body needs the string " + name);
+    return value->get<std::string>();
+}
+
+Result<std::int64_t> number_of(const Body& value, const std::string& name, std::int64_t min, std::int64_t max) {
+    return whole_number(value.is_string() ? value.get<std::string>() : value.dump(), name, min, max);
+}
+
+Result<std::int64_t> number_in(const Body& object, const std::string& name, std::int64_t min, std::int64_t max,
+                               std::optional<std::int64_t> fallback) {
+    if (const Body* const value = field_of(object, name)) return number_of(*value, name, min, max);
+    if (fallback) return *fallback;
+    return bad_input("the body needs the number " + name);
+}
+
+Error bad_input(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
+
+std::string lower_case(std::string text) {
+    for (char& c : text) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+    return text;
+}
+
+std::string header_of(const std::map<std::string, std::string>& headers, const std::string& name) {
+    const auto found = headers.find(name);
+    return found == headers.end() ? "" : found->second;
+}
+
+HttpResponse json_reply(const Json& json, int status) { return json_text_reply(json_text(json), status); }
+
+HttpResponse json_text_reply(std::string text, int status) {
+    return {.status = status, .content_type = "application/json", .body = std::move(text) + "\n"};
+}
+
+HttpResponse error_reply(int status, const std::string& message) {
+    HttpResponse response = json_reply({{"message", message}}, status);
+    if (status == 429 || status == 503) response.headers.emplace_back("Retry-After", "1");
+    return response;
+}
+
+HttpResponse error_reply(const Error& error) { return error_reply(status_for(error), error.detail()); }
+
+}  // namespace millrace::cli::rest

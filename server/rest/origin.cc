@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/rest/origin.h"
+
+#include <algorithm>
+#include <array>
+
+#include "server/rest/call.h"
+
+namespace millrace::cli::rest {
+namespace {
+
+// A browser always sends Accept-Language, and a page cannot remove it. The others are further signs.
+bool is_from_browser(const Headers& headers) {
+    return headers.contains("accept-language") || headers.contains("origin") || headers.contains("referer") ||
+           headers.contains("sec-fetch-site") || header_of(headers, "user-agent").starts_with("Mozilla/");
+}
+
+// Whether nobody can register this name in the public DNS.
+bool is_private_host(const std::string& host) {
+    constexpr std::array<std::string_view, 4> kReserved{".localhost", ".local", ".internal", ".home.arpa"};
+    return host.find('.') == host.npos || host.find_first_not_of("0123456789.") == host.npos ||
+           std::ranges::any_of(kReserved, [&](std::string_view suffix) { return host.ends_with(suffix); });
+}
+
+}  // namespace
+
+Result<void> check_origin(const Headers& headers) {
+    const Error foreign{ErrorCode::kPermissionDenied, "a page of another origin may not use this server"};
+    // This header stays right behind a proxy that changes Host. Browsers send it only with TLS and to localhost.
+    if (const auto site = headers.find("sec-fetch-site"); site != headers.end()) {
+        if (site->second == "same-origin" || site->second == "none") return ok();
+        return foreign;
+    }
+    if (!headers.contains("origin")) return ok();
+    const std::string origin = lower_case(header_of(headers, "origin"));
+    const std::string host = lower_case(header_of(headers, "host"));
+    if (origin == "http://" + host || origin == "https://" + host) return ok();
+    return foreign;
+}
+
+Result<void> check_host(const Headers& headers, const std::string& advertised) {
+    const std::string given = lower_case(header_of(headers, "host"));
+    if (!is_from_browser(headers) || given.starts_with('[')) return ok();
+    const std::string host = given.substr(0, given.find(':'));
+    if (is_private_host(host) || host == lower_case(advertised)) return ok();
+    return Error{ErrorCode::kPermissionDenied,
+                 "without security, a browser may not use the name '" + host +
+                     "' for this server. Use its address, give it this name with --advertise, or set security = on"};
+}
+
+}  // namespace millrace::cli::rest

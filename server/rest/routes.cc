@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/rest/routes.h"
+
+#include <optional>
+
+namespace millrace::cli::rest {
+namespace {
+
+struct Route {
+    std::string_view method;
+    std::string_view path;
+    Answer (*handle)(Call&);
+};
+
+// tests/system/rest_test.py compares this table with openapi.yaml.
+constexpr Route kRoutes[] = {
+    {"GET", "/v1/scopes", list_scopes},
+    {"POST", "/v1/scopes", create_scope},
+    {"GET", "/v1/scopes/{scope}", get_scope},
+    {"DELETE", "/v1/scopes/{scope}", delete_scope},
+    {"GET", "/v1/scopes/{scope}/streams", list_streams},
+    {"POST", "/v1/scopes/{scope}/streams", create_stream},
+    {"GET", "/v1/scopes/{scope}/streams/{stream}", get_stream},
+    {"PUT", "/v1/scopes/{scope}/streams/{stream}", update_stream},
+    {"DELETE", "/v1/scopes/{scope}/streams/{stream}", delete_stream},
+    {"PUT", "/v1/scopes/{scope}/streams/{stream}/state", update_stream_state},
+    {"GET", "/v1/scopes/{scope}/streams/{stream}/scaling-events", get_scaling_events},
+    {"GET", "/v1/scopes/{scope}/readergroups", list_reader_groups},
+    {"GET", "/v1/scopes/{scope}/readergroups/{group}", get_reader_group},
+    {"DELETE", "/v1/scopes/{scope}/readergroups/{group}", delete_reader_group},
+    {"GET", "/api/v1/openapi.yaml", get_open_api},
+    {"GET", "/api/v1/whoami", who_am_i},
+    {"GET", "/api/v1/cluster", get_cluster},
+    {"GET", "/api/v1/node/latency", get_node_latency},
+    {"GET", "/api/v1/streams", search_streams},
+    {"GET", "/api/v1/streams/{scope}/{stream}", describe_stream},
+    {"GET", "/api/v1/streams/{scope}/{stream}/history", get_history},
+    {"GET", "/api/v1/streams/{scope}/{stream}/heatmap", get_heatmap},
+    {"GET", "/api/v1/streams/{scope}/{stream}/events", get_newest_events},
+    {"POST", "/api/v1/streams/{scope}/{stream}/scale", scale_stream},
+    {"POST", "/api/v1/streams/{scope}/{stream}/truncate", truncate_stream},
+    {"GET", "/api/v1/groups", search_groups},
+};
+
+// Removes the first part from a path that begins with a slash, and returns it.
+std::string_view take_part(std::string_view& path) {
+    const std::string_view part = path.substr(1, path.find('/', 1) - 1);
+    path.remove_prefix(part.size() + 1);
+    return part;
+}
+
+std::optional<std::map<std::string, std::string>> names_in(std::string_view pattern, std::string_view path) {
+    std::map<std::string, std::string> names;
+    while (!pattern.empty() && !path.empty()) {
+        const std::string_view wanted = take_part(pattern);
+        const std::string_view given = take_part(path);
+        if (wanted.starts_with('{')) {
+            names.emplace(wanted.substr(1, wanted.size() - 2), given);
+        } else if (wanted != given) {
+            return std::nullopt;
+        }
+    }
+    if (!pattern.empty() || !path.empty()) return std::nullopt;
+    return names;
+}
+
+}  // namespace
+
+bool is_api_path(std::string_view path) { return path.starts_with("/v1/scopes") || path.starts_with("/api/"); }
+
+Match match_route(std::string_view method, std::string_view path) {
+    // Pravega ignores a final slash.
+    if (path.ends_with('/')) path.remove_suffix(1);
+    Match match;
+    for (const Route& route : kRoutes) {
+        auto names = names_in(route.path, path);
+        if (!names) continue;
+        match.allowed.append(match.allowed.empty() ? "" : ", ")
+            .append(route.method == "GET" ? "GET, HEAD" : route.method);
+        if (route.method != method) continue;
+        match.handle = route.handle;
+        match.names = std::move(*names);
+    }
+    return match;
+}
+
+}  // namespace millrace::cli::rest

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The routes of the REST API. openapi.yaml describes each under the name of its function.
+// Thread rule: the controller's executor. Lifetime: a Call outlives its route's coroutine.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "proto/records/overview.pb.h"
+#include "server/rest/call.h"
+
+namespace millrace::cli::rest {
+
+struct Match {
+    Answer (*handle)(Call&) = nullptr;         // null if no route has this method and path
+    std::map<std::string, std::string> names;  // the variable parts of the path, still encoded
+    std::string allowed;                       // the methods of this path, such as "GET, HEAD, POST"
+};
+
+bool is_api_path(std::string_view path);
+Match match_route(std::string_view method, std::string_view path);
+
+// Returns at most `epochs_max` epochs, those from the one before `from_ms` up to `until_ms`.
+Task<Result<records::History>> fetch_history(Call& call, std::int64_t epochs_max, std::int64_t from_ms = 0,
+                                             std::int64_t until_ms = kAnyNumber);
+
+// pravega_routes.cc
+Answer list_scopes(Call& call);
+Answer create_scope(Call& call);
+Answer get_scope(Call& call);
+Answer delete_scope(Call& call);
+Answer list_streams(Call& call);
+Answer create_stream(Call& call);
+Answer get_stream(Call& call);
+Answer update_stream(Call& call);
+Answer delete_stream(Call& call);
+Answer update_stream_state(Call& call);
+Answer get_scaling_events(Call& call);
+Answer list_reader_groups(Call& call);
+Answer get_reader_group(Call& call);
+Answer delete_reader_group(Call& call);
+
+// own_routes.cc
+Answer get_open_api(Call& call);
+Answer who_am_i(Call& call);
+Answer get_cluster(Call& call);
+Answer get_node_latency(Call& call);
+Answer describe_stream(Call& call);
+Answer get_history(Call& call);
+Answer get_heatmap(Call& call);
+Answer scale_stream(Call& call);
+Answer truncate_stream(Call& call);
+
+// search_routes.cc
+Answer search_streams(Call& call);
+Answer search_groups(Call& call);
+
+// newest_events.cc
+Answer get_newest_events(Call& call);
+
+}  // namespace millrace::cli::rest

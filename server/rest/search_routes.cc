@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The routes that search streams and reader groups. They list all names, but fetch details only for one page.
+#include <algorithm>
+#include <span>
+
+#include "client/group/group_admin.h"
+#include "client/streams/at_once.h"
+#include "client/streams/stream_admin.h"
+#include "common/base/text.h"
+#include "common/cluster/rates.h"
+#include "server/frontend/group_json.h"
+#include "server/frontend/json_text.h"
+#include "server/rest/routes.h"
+
+namespace millrace::cli::rest {
+namespace {
+
+// A list omits what was deleted meanwhile, and what the caller may not see.
+bool is_hidden(const Error& error) { return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kPermissionDenied); }
+
+// Calls `list` for the scope that the query names, or else for all scopes. Returns pairs of scope and name, sorted.
+template <class Name, class List>
+Task<Result<std::vector<Name>>> names_in_scopes(Call& call, const List& list) {
+    std::vector<std::string> scopes{call.text("scope")};
+    const bool all = scopes.front().empty();
+    if (all) {
+        client::StreamAdmin admin{call.client};
+        MR_CO_TRY(scopes, co_await admin.list_scopes());
+    }
+    std::vector<std::vector<std::string>> lists(scopes.size());
+    const auto fetch = [&](std::size_t i) -> Task<Result<void>> {
+        Result<std::vector<std::string>> listed = co_await list(scopes[i]);
+        if (!listed && !(all && is_hidden(listed.error()))) co_return listed.error();
+        if (listed) lists[i] = std::move(*listed);
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await client::for_each_at_once(call.client.runtime.executor, scopes.size(), fetch));
+    std::vector<Name> names;
+    for (std::size_t i = 0; i < scopes.size(); ++i) {
+        for (std::string& name : lists[i]) names.push_back({scopes[i], std::move(name)});
+    }
+    co_return names;
+}
+
+struct Paging {
+    static Result<Paging> of(const Call& call, std::int64_t usual_limit, std::int64_t limit_max) {
+        MR_TRY(const std::int64_t offset, call.number("offset", 0, kAnyNumber, 0));
+        MR_TRY(const std::int64_t limit, call.number("limit", 0, limit_max, usual_limit));
+        return Paging{static_cast<std::size_t>(offset), static_cast<std::size_t>(limit)};
+    }
+
+    template <class Item>
+    std::span<const Item> page_of(const std::vector<Item>& all) const {
+        const std::size_t first = std::min(offset, all.size());
+        return std::span{all}.subspan(first, std::min(limit, all.size() - first));
+    }
+
+    std::size_t offset = 0;
+    std::size_t limit = 0;
+};
+
+// Returns the groups that read `stream`, which is "SCOPE/STREAM".
+Task<Result<std::vector<GroupName>>> groups_that_read(Call& call, std::vector<GroupName> groups, std::string stream) {
+    MR_CO_TRY(const StreamName wanted, StreamName::parse(stream));
+    client::group::GroupAdmin admin{call.client};
+    std::vector<GroupName> readers;
+    const auto check = [&](std::size_t i) -> Task<Result<void>> {
+        const Result<GroupConfig> config = co_await admin.configuration(groups[i]);
+        if (!config && !is_hidden(config.error())) co_return config.error();
+        if (config && std::ranges::count(config->streams, wanted, &GroupStream::stream) > 0)
+            readers.push_back(groups[i]);
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await client::for_each_at_once(call.client.runtime.executor, groups.size(), check));
+    std::ranges::sort(readers);
+    co_return readers;
+}
+
+}  // namespace
+
+Answer search_streams(Call& call) {
+    using Row = cluster::Rates::Stream;
+    MR_CO_TRY(const Paging paging, Paging::of(call, 50, 500));
+    const std::string sort = call.text("sort");
+    if (!sort.empty() && sort != "name" && sort != "rate") co_return bad_input("sort must be name or rate");
+    client::ControllerClient& controller = call.client.controller;
+    client::StreamAdmin admin{call.client};
+    const auto list = [&](const std::string& scope) { return admin.list_streams(scope); };
+    MR_CO_TRY(std::vector<StreamName> names, co_await names_in_scopes<StreamName>(call, list));
+    MR_CO_TRY(const std::string reply,
+              co_await controller.call(std::string{cluster::kRatesMethod}, encode(cluster::RatesRequest{})));
+    MR_CO_TRY(const cluster::Rates rates, cluster::decode_rates(reply));
+
+    const std::string search = lower_case(call.text("search"));
+    std::vector<Row> rows;
+    for (StreamName& name : names) {
+        if (search.empty() || lower_case(name.to_string()).find(search) != std::string::npos) {
+            rows.push_back({.stream = std::move(name)});
+        }
+    }
+    double events_per_second = 0;
+    double bytes_per_second = 0;
+    for (const Row& busy : rates.streams) {
+        const auto row = std::ranges::lower_bound(rows, busy.stream, {}, &Row::stream);
+        if (row == rows.end() || row->stream != busy.stream) continue;
+        *row = busy;
+        events_per_second += busy.events_per_second;
+        bytes_per_second += busy.bytes_per_second;
+    }
+    if (sort == "rate") cluster::sort_by_rate(rows);
+
+    const std::span<const Row> page = paging.page_of(rows);
+    std::vector<Json> streams(page.size());
+    const auto describe = [&](std::size_t i) -> Task<Result<void>> {
+        const auto segments = co_await controller.current_segments(page[i].stream, controller.briefly());
+        // The controller answers kInternal for a stream that it is still creating.
+        if (!segments && !is_hidden(segments.error()) && !segments.error().is(ErrorCode::kInternal)) {
+            co_return segments.error();
+        }
+        const char* const known_state = segments && segments->empty() ? "sealed" : "active";
+        streams[i] = {{"scope", page[i].stream.scope},
+                      {"stream", page[i].stream.stream},
+                      {"state", segments ? known_state : "unknown"},
+                      {"segment_count", segments ? segments->size() : 0},
+                      {"events_per_second", page[i].events_per_second},
+                      {"bytes_per_second", page[i].bytes_per_second}};
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await client::for_each_at_once(call.client.runtime.executor, page.size(), describe));
+    co_return json_reply({{"total", rows.size()},
+                          {"events_per_second", events_per_second},
+                          {"bytes_per_second", bytes_per_second},
+                          {"rates_complete", rates.complete},
+                          {"streams", std::move(streams)}});
+}
+
+Answer search_groups(Call& call) {
+    MR_CO_TRY(const Paging paging, Paging::of(call, 20, 100));
+    client::group::GroupAdmin admin{call.client};
+    const auto list = [&](const std::string& scope) { return admin.list(scope); };
+    MR_CO_TRY(std::vector<GroupName> names, co_await names_in_scopes<GroupName>(call, list));
+    if (!call.text("stream").empty()) {
+        MR_CO_TRY(names, co_await groups_that_read(call, names, call.text("stream")));
+    }
+    const std::span<const GroupName> page = paging.page_of(names);
+    std::vector<std::string> groups(page.size());
+    Json failed = Json::array();
+    client::group::ReplayLimits limits;
+    const auto describe = [&](std::size_t i) -> Task<Result<void>> {
+        const Result<GroupDescription> group = co_await admin.describe_within(page[i], limits);
+        if (group) {
+            groups[i] = group_as_json(page[i], *group);
+        } else {
+            failed.push_back({{"scope", page[i].scope}, {"group", page[i].group}, {"message", group.error().detail()}});
+        }
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await client::for_each_at_once(call.client.runtime.executor, page.size(), describe));
+    std::erase(groups, "");
+    co_return json_text_reply("{\"total\":" + std::to_string(names.size()) + ",\"groups\":[" + join(groups, ",") +
+                              "],\"failed\":" + json_text(failed) + "}");
+}
+
+}  // namespace millrace::cli::rest

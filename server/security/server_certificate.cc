@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/security/server_certificate.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/telemetry/log.h"
+
+namespace millrace::cli {
+namespace {
+
+constexpr std::uint64_t kPemFileBytesMax = 1024 * 1024;
+// An authority that is about to expire shortens each new certificate. This keeps renewals rare even then.
+constexpr std::chrono::hours kRenewalPauseMin{1};
+
+Task<Result<std::string>> read_pem_file(Disk& disk, std::string path) {
+    MR_CO_TRY(const std::unique_ptr<File> file, co_await disk.open(path, {}));
+    MR_CO_TRY(const std::uint64_t size, co_await file->size());
+    if (size > kPemFileBytesMax) co_return Error{ErrorCode::kTooLarge, "'" + path + "' is larger than 1 MiB"};
+    ByteBuffer bytes;
+    bytes.resize(size);
+    MR_CO_TRY(const std::size_t count, co_await file->read_at(0, bytes.mutable_view()));
+    if (count == 0) co_return Error{ErrorCode::kInvalidArgument, "'" + path + "' is empty"};
+    co_return std::string{as_text(bytes.view().first(count))};
+}
+
+// Keeps only the certificates, because the same file may hold the key.
+std::string certificates_in(const std::string& pem) {
+    static constexpr std::string_view kEnd = "-----END CERTIFICATE-----";
+    std::string kept;
+    for (std::size_t at = 0; (at = pem.find("-----BEGIN CERTIFICATE-----", at)) != std::string::npos;) {
+        const std::size_t end = pem.find(kEnd, at);
+        if (end == std::string::npos) break;
+        kept += pem.substr(at, end + kEnd.size() - at) + "\n";
+        at = end;
+    }
+    return kept;
+}
+
+}  // namespace
+
+std::string without_brackets(const std::string& host) {
+    return host.starts_with('[') && host.ends_with(']') ? host.substr(1, host.size() - 2) : host;
+}
+
+std::vector<std::string> with_loopback(const std::vector<std::string>& more) {
+    std::vector<std::string> hosts{"localhost", "127.0.0.1", "::1"};
+    for (const std::string& given : more) {
+        std::string host = without_brackets(given);
+        if (!host.empty() && std::ranges::count(hosts, host) == 0) hosts.push_back(std::move(host));
+    }
+    return hosts;
+}
+
+Task<Result<tls::Pems>> ServerCertificate::read_files() {
+    tls::Pems files;
+    MR_CO_TRY(files.certificate, co_await read_pem_file(runtime_.remote_disk, source_.certificate));
+    MR_CO_TRY(files.key, co_await read_pem_file(runtime_.remote_disk, source_.key));
+    for (const std::string& path : source_.authorities) {
+        MR_CO_TRY(std::string text, co_await read_pem_file(runtime_.remote_disk, path));
+        if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
+        // Together with a good file, a bad one would go unnoticed.
+        if (text.find("-----END CERTIFICATE-----") == std::string::npos) {
+            co_return Error{ErrorCode::kInvalidArgument, "'" + path + "' holds no certificate in PEM format"};
+        }
+        files.authorities += text + "\n";
+    }
+    co_return files;
+}
+
+Task<Result<void>> ServerCertificate::refresh() {
+    const Result<tls::Pems> files = co_await read_files();
+    const Result<void> applied = files ? apply(*files) : files.error();
+    const std::string failure = applied ? "" : applied.error().detail();
+    if (std::exchange(failure_, failure) != failure && !applied && credentials_) {
+        MR_LOG_WARN("new TLS files are not in force; the last good ones stay", {"reason", failure});
+    }
+    co_return applied;
+}
+
+Result<void> ServerCertificate::apply(const tls::Pems& files) {
+    const WallTime now = runtime_.clock.wall_now();
+    const bool is_due = source_.issues && (now >= renew_at_ || now < valid_from_);
+    const bool is_same =
+        files.certificate == files_.certificate && files.key == files_.key && files.authorities == files_.authorities;
+    if (is_same && !is_due) return ok();
+
+    tls::Pems pems = files;
+    if (source_.issues) {
+        Result<tls::KeyPair> issued =
+            tls::issue({files.certificate, files.key},
+                       {tls::Role::kServer, source_.node_names.front(), source_.hosts, kIssuedLife}, now);
+        if (!issued) {
+            return std::move(issued).error().while_doing("cannot issue the server's certificate with '" +
+                                                         source_.certificate + "' and '" + source_.key + "'");
+        }
+        pems.certificate = std::move(issued->certificate);
+        pems.key = std::move(issued->key);
+    }
+    const tls::Files names{source_.certificate, source_.key,
+                           source_.authorities.empty() ? "" : source_.authorities.front()};
+    MR_TRY(std::shared_ptr<tls::Credentials> checked, tls::Credentials::from_pems(pems, now, names));
+    MR_TRY(const tls::CertificateFacts facts, tls::describe(pems.certificate));
+    if (facts.hosts.empty()) {
+        return Error{ErrorCode::kInvalidArgument,
+                     "'" + source_.certificate + "' names no host in its subjectAltName, so clients would refuse it"};
+    }
+    if (source_.node_host) {
+        const std::string refused = "other nodes would refuse the certificate of '" + source_.certificate + "'";
+        if (auto fits = check_node(pems.certificate, pems.authorities); !fits) {
+            return std::move(fits).error().while_doing(refused);
+        }
+        if (!tls::covers_host(pems.certificate, without_brackets(*source_.node_host))) {
+            return Error{ErrorCode::kInvalidArgument, refused + ": it does not name " + *source_.node_host +
+                                                          ", the host at which they reach this node"};
+        }
+    }
+    if (credentials_) {
+        MR_TRY_VOID(credentials_->replace(pems, now, names));
+    } else {
+        credentials_ = std::move(checked);
+    }
+    files_ = files;
+    in_force_ = {.certificate = certificates_in(pems.certificate), .authorities = std::move(pems.authorities)};
+    valid_from_ = facts.not_before;
+    renew_at_ = now + std::max<WallTime::duration>((facts.not_after - now) / 2, kRenewalPauseMin);
+    std::string hosts;
+    for (const std::string& host : facts.hosts) hosts += (hosts.empty() ? "" : ",") + host;
+    MR_LOG_INFO("server certificate in force", {"hosts", hosts}, {"issuer", facts.issuer},
+                {"expires", tls::date_text(facts.not_after)});
+    return ok();
+}
+
+Result<void> ServerCertificate::check_node(const std::string& pem, const std::string& authorities) const {
+    MR_TRY(const tls::CertificateFacts facts, tls::describe(pem));
+    if (auto signed_well = tls::verify(pem, authorities, runtime_.clock.wall_now()); !signed_well) {
+        return std::move(signed_well).error().while_doing("it is from '" + facts.issuer + "' and does not fit tls-ca");
+    }
+    if (std::ranges::count(source_.node_names, facts.common_name) > 0) return ok();
+    return Error{ErrorCode::kInvalidArgument, "its common name '" + facts.common_name + "' is not in tls-node-names"};
+}
+
+std::string ServerCertificate::trouble() const {
+    const std::string expiry = credentials_->trouble(runtime_.clock.wall_now());
+    return failure_ + (failure_.empty() || expiry.empty() ? "" : "; ") + expiry;
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,6 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# settings: the names and descriptions of the settings that all servers have.
+millrace_library(settings
+  SOURCES security_settings.cc server_settings.cc
+  USES auth config controller keyvalue keyvalue_rocksdb segmentstore storage_open telemetry)

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/settings/security_settings.h"
+
+#include <initializer_list>
+#include <sstream>
+
+namespace millrace::cli {
+
+std::vector<std::string> split_names(const std::string& list) {
+    std::vector<std::string> names;
+    std::istringstream parts{list};
+    for (std::string part; std::getline(parts, part, ',');) {
+        const std::size_t first = part.find_first_not_of(" \t");
+        if (first != std::string::npos) names.push_back(part.substr(first, part.find_last_not_of(" \t") + 1 - first));
+    }
+    return names;
+}
+
+Result<void> SecuritySettings::validate() const {
+    using Settings = std::initializer_list<const config::SettingBase*>;
+    const auto wrong = [](const config::SettingBase& setting, const std::string& why) {
+        return Error{ErrorCode::kInvalidArgument, setting.culprit() + " " + why};
+    };
+    const auto is_set = [](const config::SettingBase* setting) { return setting->given() && !setting->text().empty(); };
+    for (const config::SettingBase* setting : Settings{&users_file, &token_key_file, &jwt_keys_file}) {
+        if (is_set(setting) && !authenticates()) return wrong(*setting, "has no effect without --security on");
+    }
+    for (const Text* setting : {&jwt_issuer, &jwt_audience}) {
+        if (!(*setting)->empty() && jwt_keys_file->text.empty()) return wrong(*setting, "needs --jwt-keys-file");
+    }
+    if (split_names(*tls_node_names).empty()) return wrong(tls_node_names, "names no node");
+    // An explicit `tls = off` overrides a file with certificates. tls-ca is exempt, because clients share that setting.
+    if (tls->word == "auto" && !uses_tls() && !tls_cert->empty()) {
+        return wrong(tls_cert, "has no effect without --security on or --tls on");
+    }
+    if (!uses_tls()) return ok();
+    if (tls_key->empty() && !tls_cert->empty()) return wrong(tls_cert, "needs --tls-key");
+    if (tls_cert->empty() && !tls_key->empty()) return wrong(tls_key, "needs --tls-cert");
+    if (!tls_cert->empty() && !tls_names->empty()) {
+        return wrong(tls_names, "cannot add names to the certificate of " + tls_cert.culprit());
+    }
+    return ok();
+}
+
+}  // namespace millrace::cli

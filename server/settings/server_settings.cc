@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/settings/server_settings.h"
+
+#include <arpa/inet.h>
+
+#include <vector>
+
+#include "common/keyvalue/rocksdb/rocksdb_engine.h"
+#include "segmentstore/storage/open_storage.h"
+
+namespace millrace::cli {
+
+ServerSettings::Number ServerSettings::number_setting(std::string name, const TunableNumber& tunable,
+                                                      std::string about) {
+    return {*this, std::move(name), tunable.initial, std::move(about), {.min = tunable.min, .max = tunable.max}};
+}
+
+ServerSettings::Bytes ServerSettings::bytes_setting(std::string name, const TunableNumber& tunable, std::string about) {
+    config::SettingRules<ByteSize> rules;
+    if (tunable.min) rules.min = ByteSize{*tunable.min};
+    if (tunable.max) rules.max = ByteSize{*tunable.max};
+    return {*this, std::move(name), ByteSize{tunable.initial}, std::move(about), rules};
+}
+
+ServerSettings::Time ServerSettings::time_setting(std::string name, const TunableTime& tunable, std::string about) {
+    return {*this, std::move(name), tunable.initial, std::move(about), {.min = tunable.min, .max = tunable.max}};
+}
+
+// In any spelling: also "0", "[::]" and "0:0:0:0:0:0:0:0".
+bool ServerSettings::binds_all_addresses() const {
+    std::string address = *bind;
+    if (address.starts_with('[') && address.ends_with(']')) address = address.substr(1, address.size() - 2);
+    in_addr ipv4{};
+    in6_addr ipv6{};
+    if (::inet_aton(address.c_str(), &ipv4) != 0) return ipv4.s_addr == INADDR_ANY;
+    return ::inet_pton(AF_INET6, address.c_str(), &ipv6) == 1 && IN6_IS_ADDR_UNSPECIFIED(&ipv6);
+}
+
+Result<void> ServerSettings::validate() const {
+    if (advertise->empty() && binds_all_addresses()) {
+        return Error{ErrorCode::kInvalidArgument,
+                     bind.culprit() + " needs --advertise HOST, the name or address that clients connect to"};
+    }
+    MR_TRY_VOID(security.validate());
+    std::vector<const Number*> ports{&controller_port, &segmentstore_port, &http_port};
+    std::erase_if(ports, [this](const Number* port) { return find(port->name()) == nullptr; });
+    for (std::size_t i = 0; i < ports.size(); ++i) {
+        for (std::size_t j = 0; j < i; ++j) {
+            if (**ports[i] != 0 && **ports[i] == **ports[j]) {
+                return conflict(*ports[j], *ports[i], "the ports should differ");
+            }
+        }
+    }
+    if (!storage_place->empty() || (needs_storage && storage_place.given())) {
+        if (auto place = storage::check_place(*storage_place); !place) {
+            return std::move(place).error().while_doing(storage_place.culprit());
+        }
+        if (!storage_dir->text.empty()) return conflict(storage_place, storage_dir, "give only one of them");
+    }
+    if (storage_dir->text.starts_with("s3://")) {
+        return Error{ErrorCode::kInvalidArgument, storage_dir.culprit() + ": name a bucket with --storage instead"};
+    }
+    // Startup creates a file regardless of the limit, and appends need a spare file beside the active one.
+    if (journal_total->bytes != 0 && journal_total->bytes < 2 * journal_file->bytes) {
+        return conflict(journal_total, journal_file, "the journal should have room for two files");
+    }
+    if (*journal_batch > *admitted) {
+        return conflict(journal_batch, admitted, "a journal batch cannot be larger than the limit on admitted bytes");
+    }
+    if (*journal_batch > ByteSize{journal_file->bytes / 2}) {
+        return conflict(journal_batch, journal_file, "a journal batch should fill at most half of a file");
+    }
+    return ok();
+}
+
+std::string ServerSettings::storage_root() const {
+    const std::string place = storage_place->empty() ? "file:" + storage_dir->text : *storage_place;
+    if (!place.starts_with("file:")) return place;
+    // Messages show the plain path, unless it could be mistaken for a place.
+    const std::string directory = storage::directory_of_place(place);
+    return directory.find(':') == std::string::npos ? directory : place;
+}
+
+log_line::Level ServerSettings::level() const {
+    using Level = log_line::Level;
+    if (log_level->word == "debug") return Level::kDebug;
+    if (log_level->word == "warn") return Level::kWarn;
+    if (log_level->word == "error") return Level::kError;
+    return Level::kInfo;
+}
+
+segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
+    segmentstore::SegmentStoreOptions options;
+    options.data_directory = data_dir->text;
+    options.listen = {.host = *bind, .port = static_cast<std::uint16_t>(*segmentstore_port)};
+    options.containers = static_cast<std::uint32_t>(*containers);
+    options.cache_bytes = cache->bytes;
+    options.journal.file_bytes = journal_file->bytes;
+    options.journal.total_bytes_max = journal_total->bytes;
+    options.storage_directory = storage_root();
+    options.tiering_window_bytes = tiering_window->bytes;
+    options.tiering_age_max = *tiering_age;
+    options.journal.batch_bytes_max = journal_batch->bytes;
+    options.journal.sync_interval = *journal_sync_interval;
+    options.journal.keep_free_bytes = journal_keep_free->bytes;
+    options.connections_max = *connections_max;
+    options.admitted_bytes_max = admitted->bytes;
+    options.received_bytes_max = received->bytes;
+    options.unsent_bytes_max = unsent->bytes;
+    options.send_queue_bytes = send_queue->bytes;
+    options.first_frame_limit = *first_frame;
+    options.incomplete_limit = *incomplete;
+    options.stall_limit = *stall;
+    const std::size_t quarter = table_memory->bytes / 4;
+    options.table_hot_bytes = quarter;
+    options.table_engine = keyvalue::make_rocksdb_engine({.cache_bytes = quarter, .write_buffers_bytes = 2 * quarter});
+    return options;
+}
+
+controller::scaling::Options ServerSettings::scaling_options() const {
+    using enum controller::scaling::Mode;
+    const std::string& mode = scaling->word;
+    return {mode == "fast" ? kFast : mode == "slow" ? kSlow : kOff, *scaling_window, *scaling_segments_max};
+}
+
+keyvalue::EngineOptions ServerSettings::engine() const {
+    keyvalue::EngineOptions options;
+    options.cache_bytes = keyvalue_cache->bytes;
+    options.write_buffers_bytes = keyvalue_buffers->bytes;
+    return options;
+}
+
+telemetry::HttpServerOptions ServerSettings::http() const {
+    telemetry::HttpServerOptions options;
+    options.connections_max = *http_connections;
+    options.request_time = *http_request;
+    return options;
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,246 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The server's settings, from flags, the environment or a file. docs/settings.md lists them. The room that uses a
+// setting declares its default and bounds as a Tunable; this file adds the name and the description.
+#pragma once
+
+#include "common/config/settings_set.h"
+#include "common/keyvalue/keyvalue.h"
+#include "common/telemetry/http_server.h"
+#include "common/telemetry/log.h"
+#include "controller/scaling/options.h"
+#include "controller/server/controller.h"
+#include "segmentstore/server/segment_store.h"
+#include "server/settings/security_settings.h"
+
+namespace millrace::cli {
+
+struct ServerSettings : config::SettingsSet {
+    ServerSettings() : ServerSettings{false} {}
+
+    // A node has no default for its long-term storage.
+    const bool needs_storage;
+
+    using ByteSize = config::ByteSize;
+    using Duration = config::Duration;
+    using Number = config::Setting<std::uint64_t>;
+    using Bytes = config::Setting<ByteSize>;
+    using Time = config::Setting<Duration>;
+    using Text = config::Setting<std::string>;
+    using Store = segmentstore::SegmentStoreOptions;
+    using Journal = log::JournalOptions;
+    using Control = controller::ControllerOptions;
+    using Scaling = controller::scaling::Options;
+    using Http = telemetry::HttpServerOptions;
+    static constexpr Duration kSecond = std::chrono::seconds{1};
+    static constexpr ByteSize kMiB{1 << 20};
+    static constexpr std::uint64_t kPortMax = 65'535;
+    static constexpr std::uint64_t kLoopsMax = 256;
+
+    config::Section place{*this, "Place"};
+    config::Setting<config::Path> config_file{
+        *this, "config", {}, "Config file with one 'name = value' per line", {.placeholder = "FILE"}};
+    config::Setting<config::Path> data_dir{*this,
+                                           "data-dir",
+                                           {},
+                                           "Directory for the server's data; created if it does not exist",
+                                           {.required = true, .placeholder = "DIR"}};
+
+    config::Section network{*this, "Network"};
+    Text bind{*this,
+              "bind",
+              "127.0.0.1",
+              "Address that all ports listen on; 0.0.0.0 means all IPv4 addresses, [::] all IPv4 and IPv6 addresses. "
+              "Beyond loopback, also turn security on",
+              {.placeholder = "ADDRESS", .allow_empty = false}};
+    Text advertise{*this,
+                   "advertise",
+                   "",
+                   "Host name or address that the server advertises to clients; defaults to bind. With IPv6, use a "
+                   "name: the Rust and Python clients do not accept an IPv6 address here",
+                   {.placeholder = "HOST"}};
+    Number controller_port{*this,
+                           "controller-port",
+                           9090,
+                           "Controller port (gRPC), where clients manage and look up streams; 0 picks a free port",
+                           {.max = kPortMax, .placeholder = "PORT"}};
+    Number segmentstore_port{*this,
+                             "segmentstore-port",
+                             12345,
+                             "Data port, where clients write and read events; 0 picks a free port",
+                             {.max = kPortMax, .placeholder = "PORT"}};
+    Number http_port{*this,
+                     "http-port",
+                     10080,
+                     "HTTP port for the console, REST, /health and /metrics; 0 picks a free port",
+                     {.max = kPortMax, .placeholder = "PORT"}};
+    config::Setting<config::Choice> http_api{
+        *this,
+        "http-api",
+        config::Choice{"on"},
+        "Whether the HTTP port serves the REST API and the console, which can read and delete streams; with off it "
+        "serves only health and metrics",
+        {.words = {"on", "off"}}};
+    Number connections_max =
+        number_setting("connections-max", Store::kConnectionsMax,
+                       "Maximum number of connections on the data port; the server refuses any more");
+    Bytes send_queue = bytes_setting(
+        "send-queue-bytes", Store::kSendQueueBytes,
+        "Limit on one connection's unsent replies; above it, the server pauses that connection's requests");
+    Time first_frame =
+        time_setting("first-frame-timeout-seconds", Store::kFirstFrameLimit,
+                     "How long the server waits for the first frame of a new connection on the data port");
+    Time incomplete = time_setting("incomplete-frame-timeout-seconds", Store::kIncompleteLimit,
+                                   "How long a client may leave a frame or a block of events incomplete");
+    Time stall = time_setting("write-stall-timeout-seconds", Store::kStallLimit,
+                              "How long a client may go without reading any of its pending replies");
+    Number event_loops{*this,
+                       "event-loops",
+                       0,
+                       "Number of event loops that serve the data port, each with a thread; 0 means one less than the "
+                       "cores that the server may use, and at least 1",
+                       {.max = kLoopsMax}};
+    Number main_loop_load{*this,
+                          "main-loop-load-percent",
+                          75,
+                          "While the data port needs less than this share of one core, one thread runs all event "
+                          "loops, which gives the lowest latency; with 0, each loop always uses its own thread",
+                          {.max = 95}};
+    Number main_loop_connections{*this,
+                                 "main-loop-connections",
+                                 8,
+                                 "Number of connections that the main event loop takes before the other loops get any; "
+                                 "its connections have the lowest latency",
+                                 {.max = 1'000'000}};
+
+    SecuritySettings security{*this};
+
+    config::Section storage{*this, "Storage"};
+    Number containers =
+        number_setting("containers", kContainerCount,
+                       "Number of containers, the partitions of the store that work in parallel; fixed when the data "
+                       "directory is created");
+    Bytes journal_file = bytes_setting("journal-file-bytes", Journal::kFileBytes, "Size of each journal file");
+    Bytes journal_total =
+        bytes_setting("journal-total-bytes-max", Journal::kTotalBytesMax,
+                      "Maximum total size of the journal; the server throttles writers when data waiting for "
+                      "long-term storage fills three quarters of it. With 0, only the disk limits the size");
+    Text storage_place{*this,
+                       "storage",
+                       "",
+                       "Long-term storage: s3://BUCKET/PREFIX or file:DIR. A node requires it, and all nodes of a "
+                       "cluster must reach the same one",
+                       {.required = needs_storage, .placeholder = "PLACE"}};
+    config::Setting<config::Path> storage_dir{
+        *this,
+        "storage-dir",
+        {},
+        "Dedicated directory for long-term storage, like storage = file:DIR; defaults to 'storage' in data-dir",
+        {.placeholder = "DIR"}};
+    Bytes tiering_window =
+        bytes_setting("tiering-window-bytes", Store::kTieringWindowBytes,
+                      "Amount of data that a container collects in the journal before moving it to long-term storage");
+    Time tiering_age =
+        time_setting("tiering-age-max-seconds", Store::kTieringAgeMax,
+                     "Longest time that data waits in the journal before it is moved to long-term storage");
+    Bytes journal_batch = bytes_setting("journal-batch-bytes-max", Journal::kBatchBytesMax,
+                                        "Maximum amount of data that the journal writes per sync");
+    Time journal_sync_interval = time_setting(
+        "journal-sync-interval-seconds", Journal::kSyncInterval,
+        "Shortest time between two small syncs of the journal. A value such as 1ms saves CPU time and disk "
+        "operations, and delays each acknowledgement by up to twice as long");
+    Bytes journal_keep_free =
+        bytes_setting("journal-keep-free-bytes", Journal::kKeepFreeBytes,
+                      "Disk space to leave free when creating a journal file; capped at an eighth of the file system");
+
+    Time retention_period = time_setting(
+        "retention-period-seconds", Control::kRetentionPeriod,
+        "Interval between retention checks; events may outlive their stream's retention policy by this long");
+
+    config::Section streams{*this, "Scaling and watermarks"};
+    config::Setting<config::Choice> scaling{*this,
+                                            "scaling",
+                                            config::Choice{"fast"},
+                                            "How streams with a scaling policy follow their load: in seconds, in 10 to "
+                                            "20 minutes as in Pravega, or not at all",
+                                            {.words = {"fast", "slow", "off"}}};
+    Time scaling_window =
+        time_setting("scaling-window-seconds", Scaling::kWindow,
+                     "With fast scaling, how long a segment must exceed its target before it splits; merges wait "
+                     "four times as long");
+    Number scaling_segments_max = number_setting("scaling-segments-max", Scaling::kSegmentsMax,
+                                                 "Maximum number of segments that automatic scaling gives one stream");
+    Time watermark_period = time_setting("watermark-period-seconds", Control::kWatermarkPeriod,
+                                         "Interval between the watermarks of a stream whose writers note their time");
+
+    config::Section transactions{*this, "Transactions"};
+    Time transaction_lease_max =
+        time_setting("transaction-lease-max-seconds", Control::kTransactionLeaseMax,
+                     "Longest lease that a client may ask for: how long a transaction lives without a ping");
+
+    config::Section memory{*this, "Memory"};
+    Bytes cache = bytes_setting("cache-bytes", Store::kCacheBytes, "Size of the in-memory cache of events for readers");
+    Bytes admitted =
+        bytes_setting("admitted-bytes-max", Store::kAdmittedBytesMax,
+                      "Limit on events accepted but not yet on disk; above it, the server throttles writers");
+    Bytes received = bytes_setting("receive-memory-bytes", Store::kReceivedBytesMax,
+                                   "Total memory for receive buffers, in addition to 16 KiB per connection");
+    Bytes unsent = bytes_setting("unsent-memory-bytes", Store::kUnsentBytesMax,
+                                 "Limit on unsent data across all connections; above it, reads wait");
+    Bytes table_memory{*this,
+                       "table-memory-bytes",
+                       {128 << 20},
+                       "Memory for the rows of tables; unused while there are no tables",
+                       {.min = ByteSize{4 << 20}, .max = ByteSize{64ull << 30}}};
+    Bytes keyvalue_cache{*this,
+                         "keyvalue-cache-bytes",
+                         {8 << 20},
+                         "Size of the cache for metadata read from disk",
+                         {.min = kMiB, .max = ByteSize{64ull << 30}}};
+    Bytes keyvalue_buffers{*this,
+                           "keyvalue-write-buffers-bytes",
+                           {8 << 20},
+                           "Memory for metadata writes that are logged but not yet flushed to the metadata files",
+                           {.min = kMiB, .max = ByteSize{16ull << 30}}};
+
+    config::Section operation{*this, "Operation"};
+    config::Setting<config::Choice> log_level{*this,
+                                              "log-level",
+                                              config::Choice{"info"},
+                                              "Lowest level of the messages logged to stderr",
+                                              {.words = {"debug", "info", "warn", "error"}}};
+    Number http_connections =
+        number_setting("http-connections-max", Http::kConnectionsMax, "Maximum number of connections on the HTTP port");
+    Time http_request = time_setting("http-request-timeout-seconds", Http::kRequestTime,
+                                     "Time limit from accepting an HTTP connection to the end of the response");
+    Time stop_grace = time_setting("stop-grace-seconds", Control::kStopGrace,
+                                   "How long a shutdown waits for running controller calls to finish");
+
+    // REQUIRES: loaded.
+    bool binds_all_addresses() const;
+    std::string advertised() const { return advertise->empty() ? *bind : *advertise; }
+    // A directory or s3://BUCKET/PREFIX, for open_storage(). Empty if neither setting names one.
+    std::string storage_root() const;
+    log_line::Level level() const;
+    segmentstore::SegmentStoreOptions segment_store() const;
+    controller::scaling::Options scaling_options() const;
+    keyvalue::EngineOptions engine() const;
+    // The settings that limit memory use under load. All other memory use is small.
+    std::vector<const Bytes*> memory_bounds() const {
+        std::vector<const Bytes*> bounds{&cache, &admitted, &received, &unsent, &keyvalue_cache, &keyvalue_buffers};
+        std::erase_if(bounds, [this](const Bytes* bound) { return find(bound->name()) == nullptr; });
+        return bounds;
+    }
+    telemetry::HttpServerOptions http() const;
+
+protected:
+    explicit ServerSettings(bool requires_storage) : needs_storage{requires_storage} {}
+    Result<void> validate() const override;
+
+    // These declare a setting whose default and bounds come from a room.
+    Number number_setting(std::string name, const TunableNumber& tunable, std::string about);
+    Bytes bytes_setting(std::string name, const TunableNumber& tunable, std::string about);
+    Time time_setting(std::string name, const TunableTime& tunable, std::string about);
+};
+
+}  // namespace millrace::cli
