@@ -6,12 +6,12 @@
 #include <string>
 #include <vector>
 
-#include "cli/arguments.h"
+#include "cli/bench/histogram.h"
 #include "cli/command.h"
-#include "cli/histogram.h"
-#include "cli/key_rule.h"
-#include "cli/line_reader.h"
-#include "cli/text_table.h"
+#include "cli/input/arguments.h"
+#include "cli/input/key_rule.h"
+#include "cli/input/line_reader.h"
+#include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "server/os/machine.h"
 

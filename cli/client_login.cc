@@ -5,7 +5,7 @@
 
 #include <CLI/CLI.hpp>
 
-#include "cli/secret_file.h"
+#include "cli/input/secret_file.h"
 #include "cli/settings_options.h"
 #include "client/access/connector.h"
 #include "client/access/login.h"

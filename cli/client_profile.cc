@@ -6,7 +6,7 @@
 #include <initializer_list>
 
 #include "cli/client_login.h"
-#include "cli/secret_file.h"
+#include "cli/input/secret_file.h"
 #include "cli/settings_options.h"
 #include "client/access/loopback.h"
 #include "common/config/nearest.h"

@@ -4,10 +4,10 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/migrate_commands.h"
-#include "cli/secrets_command.h"
-#include "cli/top_command.h"
-#include "cli/user_command.h"
+#include "cli/commands/migrate_commands.h"
+#include "cli/commands/secrets_command.h"
+#include "cli/commands/top_command.h"
+#include "cli/commands/user_command.h"
 #include "server/frontend/version.h"
 
 namespace millrace::cli {

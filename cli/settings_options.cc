@@ -7,7 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/client_settings.h"
-#include "cli/text_table.h"
+#include "cli/render/text_table.h"
 #include "server/frontend/json_text.h"
 #include "server/node/process/node_settings.h"
 #include "server/os/machine.h"

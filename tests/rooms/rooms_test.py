@@ -88,7 +88,7 @@ CALLS = [
     ),
     (
         r"\bstd::j?thread\b(?!::id)|\bstd::async\b|\bpthread_create\b",
-        ("common/runtime/asio/", "common/rpc/grpc/poller", "cli/bench_limits.cc"),
+        ("common/runtime/asio/", "common/rpc/grpc/poller", "cli/bench/bench_limits.cc"),
     ),
     (r"\bstd::(random_device|mt19937|default_random_engine)|\bs?rand\(", ("common/runtime/asio/",)),
     (

@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// millrace cluster status, move, drain, undrain, remove, wait-healthy, set and finish-upgrade
+#include <charconv>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include <CLI/CLI.hpp>
+
+#include "cli/commands.h"
+#include "cli/controller_call.h"
+#include "cli/render/cluster_status.h"
+#include "client/control/controller_client.h"
+#include "server/frontend/status_json.h"
+#include "server/node/cluster_operator.h"
+
+namespace millrace::cli {
+namespace {
+
+using ClusterChange = cluster::Change::Kind;
+
+struct ClusterArguments {
+    std::uint32_t node = cluster::kNoNode;
+    std::uint32_t container = 0;
+    std::string target;  // a node's id, or "any"
+    std::string setting;
+    std::string value;
+    std::uint32_t timeout_seconds = 300;
+    bool no_wait = false;
+};
+using SharedArguments = std::shared_ptr<ClusterArguments>;
+using ClusterWork = std::function<Task<Result<cluster::Status>>(ClusterOperator&, Deadline)>;
+
+// Runs `work`, then prints `done`, or the status as JSON.
+int operate_cluster(const CommandLine& line, const ClusterArguments& arguments, const std::string& done,
+                    const ClusterWork& work) {
+    Result<cluster::Status> status = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
+    const auto begun =
+        with_controllers(line, [&](Runtime runtime, client::ControllerClient& controllers) -> Task<void> {
+            ClusterOperator remote{runtime.clock,
+                                   [&](std::string method, std::string request) {
+                                       return controllers.call(std::move(method), std::move(request));
+                                   },
+                                   [&](const std::string& reasons) { remark(line, "waiting: " + reasons); }};
+            status =
+                co_await work(remote, Deadline::after(runtime.clock, std::chrono::seconds{arguments.timeout_seconds}));
+        });
+    if (!begun) return fail(line, begun.error());
+    if (!status) return fail(line, status.error());
+    if (!line.json()) return report_done(line, done);
+    return print_line(line, status_as_json(*status)) ? kDone : kFailed;
+}
+
+// Makes the change, and waits for `effect` if there is one.
+int make_cluster_change(const CommandLine& line, const ClusterArguments& arguments, const cluster::Change& change,
+                        const ClusterOperator::Condition& effect = nullptr) {
+    const ClusterWork work = [&](ClusterOperator& remote, Deadline deadline) -> Task<Result<cluster::Status>> {
+        Result<cluster::Status> status = co_await remote.change(change);
+        if (!status || !effect || arguments.no_wait) co_return status;
+        status = co_await remote.wait_until(effect, deadline);
+        if (status) co_return status;
+        co_return Error{status.error().code(), status.error().detail() + ". The change stays in effect"};
+    };
+    return operate_cluster(line, arguments, describe(change), work);
+}
+
+int show_cluster_status(const CommandLine& line) {
+    const Result<std::string> reply = call_controller(line, cluster::kStatusMethod, "", "status");
+    if (!reply) return fail(line, reply.error());
+    const Result<cluster::Status> status = cluster::decode_status(*reply);
+    if (!status) return fail(line, status.error());
+    return print_line(line, line.json() ? status_as_json(*status) : status_as_text(*status)) ? kDone : kFailed;
+}
+
+int move_container(const CommandLine& line, const ClusterArguments& arguments) {
+    cluster::Change change{.kind = ClusterChange::kMove, .container = ContainerId{arguments.container}};
+    if (arguments.target == "any") return make_cluster_change(line, arguments, change);
+    const char* const end = arguments.target.data() + arguments.target.size();
+    if (std::from_chars(arguments.target.data(), end, change.node).ptr != end || change.node == cluster::kNoNode) {
+        return fail_usage(
+            line, {ErrorCode::kInvalidArgument, "NODE must be a node's id or 'any', not '" + arguments.target + "'"});
+    }
+    return make_cluster_change(line, arguments, change, [change](const cluster::Status& status) {
+        return move_obstacles(status, change.container, change.node);
+    });
+}
+
+CLI::App& add_cluster_command(CLI::App& commands, CommandLine& line, const char* name, const char* about,
+                              const char* footer, std::function<int()> action) {
+    CLI::App& command = *commands.add_subcommand(name, about);
+    add_client_options(command, line);
+    command.footer(footer);
+    command.callback([&line, action = std::move(action)] { line.action = action; });
+    return command;
+}
+
+void add_node_argument(CLI::App& command, ClusterArguments& arguments) {
+    command.add_option("NODE", arguments.node, "The node's id")->required()->check(CLI::Range(1, 1'000'000'000));
+}
+
+void add_wait_limit(CLI::App& command, ClusterArguments& arguments) {
+    command.add_option("--timeout-seconds", arguments.timeout_seconds, "Fail after waiting this long")
+        ->check(CLI::Range(1, 7 * 86'400))
+        ->capture_default_str();
+}
+
+void add_wait_options(CLI::App& command, ClusterArguments& arguments) {
+    add_wait_limit(command, arguments);
+    command.add_flag("--no-wait", arguments.no_wait, "Return as soon as the cluster has accepted the change");
+}
+
+void add_placement_commands(CLI::App& commands, CommandLine& line, const SharedArguments& arguments) {
+    CLI::App& move = add_cluster_command(
+        commands, line, "move", "Move a container to a node, and keep it there",
+        "The command waits until the node serves the container. The container is then pinned: it returns to this node\n"
+        "after a restart, and the leader moves other containers to keep the shares equal. 'any' lifts the pin.\n"
+        "Examples:\n"
+        "  millrace cluster move 7 2\n"
+        "  millrace cluster move 7 any",
+        [&line, arguments] { return move_container(line, *arguments); });
+    move.add_option("CONTAINER", arguments->container, "The container's number, from 0")
+        ->required()
+        ->check(CLI::Range(0, 1'000'000'000));
+    move.add_option("NODE", arguments->target, "The node's id, or 'any'")->required();
+    add_wait_options(move, *arguments);
+
+    CLI::App& drain = add_cluster_command(
+        commands, line, "drain", "Move all containers off a node, and assign it no new ones",
+        "The command waits until the node has no container. The node stays drained when it restarts, until 'undrain'.\n"
+        "It gets containers only if no other node can serve them.\n"
+        "Examples:\n"
+        "  millrace cluster drain 3",
+        [&line, arguments] {
+            const cluster::NodeId node = arguments->node;
+            return make_cluster_change(line, *arguments, {.kind = ClusterChange::kDrain, .node = node},
+                                       [node](const cluster::Status& status) { return drain_obstacles(status, node); });
+        });
+    add_node_argument(drain, *arguments);
+    add_wait_options(drain, *arguments);
+
+    const auto change_of_node = [&line, arguments](ClusterChange kind) {
+        return [&line, arguments, kind] {
+            return make_cluster_change(line, *arguments, {.kind = kind, .node = arguments->node});
+        };
+    };
+    add_node_argument(add_cluster_command(commands, line, "undrain", "Let a drained node take containers again",
+                                          "Examples:\n"
+                                          "  millrace cluster undrain 3",
+                                          change_of_node(ClusterChange::kUndrain)),
+                      *arguments);
+    add_node_argument(add_cluster_command(commands, line, "remove", "Forget a node that is permanently gone",
+                                          "The node disappears from 'cluster status', and 'wait-healthy' no longer "
+                                          "waits for it. Drain and stop it first.\n"
+                                          "Examples:\n"
+                                          "  millrace cluster remove 3",
+                                          change_of_node(ClusterChange::kRemove)),
+                      *arguments);
+}
+
+void add_maintenance_commands(CLI::App& commands, CommandLine& line, const SharedArguments& arguments) {
+    CLI::App& wait = add_cluster_command(
+        commands, line, "wait-healthy", "Wait until the cluster can lose any one node",
+        "In a healthy cluster every node serves and reports no trouble, every container is on its node, and every log\n"
+        "has all its copies. A drained node may be gone. The command prints what it waits for to stderr. Run it "
+        "between\n"
+        "two restarts.\n"
+        "Examples:\n"
+        "  millrace cluster wait-healthy\n"
+        "  millrace cluster wait-healthy --timeout-seconds 600 --controller node1:9090,node2:9090,node3:9090",
+        [&line, arguments] {
+            return operate_cluster(
+                line, *arguments, "the cluster is healthy",
+                [](ClusterOperator& remote, Deadline deadline) { return remote.wait_healthy(deadline); });
+        });
+    add_wait_limit(wait, *arguments);
+
+    CLI::App& set = add_cluster_command(
+        commands, line, "set", "Change a setting of the whole cluster",
+        "'log' selects the bookies that store new events: built-in, bookkeeper or both. It fails if there are too few "
+        "such\n"
+        "bookies. Keep the old bookies running until 'wait-healthy' returns.\n"
+        "Examples:\n"
+        "  millrace cluster set log built-in && millrace cluster wait-healthy",
+        [&line, arguments] {
+            const cluster::LogKind log = cluster::parse_log_kind(arguments->value).value();
+            return make_cluster_change(line, *arguments, {.kind = ClusterChange::kSetLog, .log = log});
+        });
+    set.add_option("SETTING", arguments->setting, "The setting's name")->required()->check(CLI::IsMember({"log"}));
+    set.add_option("VALUE", arguments->value, "The setting's new value")
+        ->required()
+        ->check(CLI::IsMember({"built-in", "bookkeeper", "both"}));
+
+    add_cluster_command(
+        commands, line, "finish-upgrade", "Enable the new features after all nodes have been upgraded",
+        "The command raises the cluster's feature level. Older versions cannot join afterwards, and there\n"
+        "is no way back. It fails while any node is gone or runs an older version.\n"
+        "Examples:\n"
+        "  millrace cluster finish-upgrade",
+        [&line, arguments] { return make_cluster_change(line, *arguments, {.kind = ClusterChange::kFinishUpgrade}); });
+}
+
+}  // namespace
+
+void add_cluster_commands(CLI::App& root, CommandLine& line) {
+    CLI::App* commands = root.add_subcommand("cluster", "Inspect and change a cluster");
+    commands->require_subcommand(1);
+    add_cluster_command(
+        *commands, line, "status", "Show the nodes, their containers and the leader",
+        "Any controller can answer. A node is starting, serving, leaving or gone; one that crashed counts "
+        "as gone once its\n"
+        "session with ZooKeeper has ended. A container is under-replicated while too few bookies hold "
+        "its newest events.\n"
+        "Examples:\n"
+        "  millrace cluster status\n"
+        "  millrace cluster status --controller node1:9090,node2:9090,node3:9090 --output json",
+        [&line] { return show_cluster_status(line); });
+    const auto arguments = std::make_shared<ClusterArguments>();
+    add_placement_commands(*commands, line, arguments);
+    add_maintenance_commands(*commands, line, arguments);
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,251 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// millrace group create|list|describe|checkpoint|reset|remove-reader|delete
+#include <algorithm>
+#include <optional>
+
+#include <CLI/CLI.hpp>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands.h"
+#include "cli/commands/group_read.h"
+#include "cli/commands/stream_place.h"
+#include "cli/render/group_description.h"
+#include "cli/render/saved_file.h"
+#include "common/base/text.h"
+#include "common/config/units.h"
+#include "server/frontend/group_json.h"
+#include "server/frontend/json_text.h"
+#include "server/os/machine.h"
+
+namespace millrace::cli {
+namespace {
+
+struct GroupArguments {
+    std::string group;  // a group's name, or a scope's
+    std::vector<std::string> streams;
+    std::string from = "head";
+    std::string reset_to;
+    std::string checkpoint_interval = "30s";
+    std::optional<std::string> checkpoint_file;
+    std::string name;  // the name of a reader or a checkpoint
+    bool subscriber = false;
+    bool if_not_exists = false;
+};
+
+// The commands on one group. Each returns its exit code.
+struct GroupCommand {
+    const CommandLine& line;
+    const GroupArguments& arguments;
+    GroupName name;
+    Client& client;
+
+    int create() const {
+        const auto interval = config::parse_duration(arguments.checkpoint_interval, config::TimeUnit::kSeconds);
+        if (!interval) return fail_usage(line, Error{interval.error()}.while_doing("--checkpoint-interval"));
+        GroupConfig config{.streams = {},
+                           .checkpoint_interval = std::chrono::ceil<std::chrono::milliseconds>(*interval)};
+        if (arguments.subscriber) config.subscription = GroupConfig::Subscription::kReleaseAtCheckpoint;
+        for (const std::string& text : arguments.streams) {
+            const auto stream = StreamName::parse(text.find('/') == std::string::npos ? name.scope + "/" + text : text);
+            if (!stream) return fail_usage(line, stream.error());
+            config.streams.push_back({*stream});
+        }
+        if (const int code = set_starts("--from", arguments.from, config); code != kDone) return code;
+        const auto created = client.groups().create(name, config);
+        if (!created) return fail(line, created.error());
+        if (!*created && !arguments.if_not_exists) {
+            return fail(line, {ErrorCode::kAlreadyExists, "group '" + name.to_string() + "' exists already"});
+        }
+        return report(ok(), *created ? "created" : "exists already", {{"created", *created}});
+    }
+
+    int describe() const {
+        const auto group = client.groups().describe(name);
+        if (!group) return fail(line, group.error());
+        return print_line(line, line.json() ? group_as_json(name, *group) : group_as_tables(name, *group)) ? kDone
+                                                                                                           : kFailed;
+    }
+
+    int checkpoint() const {
+        auto file = SavedFile::open(arguments.checkpoint_file.value_or("/dev/null"));
+        if (!file) return fail(line, std::move(file).error().while_doing("--save"));
+        const auto taken = client.groups().checkpoint(
+            name, arguments.name, std::chrono::ceil<std::chrono::milliseconds>(*line.client.timeout));
+        if (!taken) return fail(line, taken.error());
+        std::vector<std::string> positions;
+        for (const Position& position : taken->positions) positions.push_back(position.to_string());
+        return report(file->save(as_text(taken->to_bytes())),
+                      "took checkpoint " + taken->name + "\n" + join(positions, "\n"),
+                      {{"checkpoint", taken->name}, {"positions", positions}});
+    }
+
+    int reset() const {
+        if (arguments.reset_to.empty() && !arguments.checkpoint_file) {
+            return fail_usage(
+                line, {ErrorCode::kInvalidArgument, "say where the group continues, with --to or --checkpoint"});
+        }
+        GroupManager& groups = client.groups();
+        const auto done = [this](const Result<void>& result) { return report(result, "reset", {{"reset", true}}); };
+        if (arguments.checkpoint_file || arguments.reset_to == "checkpoint") {
+            const auto saved =
+                arguments.checkpoint_file ? load_checkpoint(*arguments.checkpoint_file) : groups.last_checkpoint(name);
+            return done(saved ? groups.reset_to_checkpoint(name, *saved) : saved.error());
+        }
+        auto config = groups.configuration(name);
+        if (!config) return fail(line, config.error());
+        if (config->streams.size() > 1) {
+            // A position moves only its own stream.
+            const auto group = groups.describe(name);
+            if (!group) return fail(line, group.error());
+            *config = group->config;
+            for (std::size_t i = 0; i < group->streams.size(); ++i)
+                config->streams.at(i).from = group->streams[i].position;
+        }
+        if (const int code = set_starts("--to", arguments.reset_to, *config); code != kDone) return code;
+        return done(groups.reset(name, *config));
+    }
+
+    int remove_reader() const {
+        return report(client.groups().reader_offline(name, arguments.name), "no longer has reader " + arguments.name,
+                      {{"removed_reader", arguments.name}});
+    }
+
+    int remove() const { return report(client.groups().remove(name), "deleted", {{"deleted", true}}); }
+
+private:
+    static Result<Checkpoint> load_checkpoint(const std::string& path) {
+        MR_TRY(const std::string bytes, read_small_file(path));
+        auto loaded = Checkpoint::from_bytes(as_bytes(bytes));
+        if (!loaded) return std::move(loaded).error().while_doing("file '" + path + "'");
+        return loaded;
+    }
+
+    int set_starts(const std::string& option, const std::string& text, GroupConfig& config) const {
+        const auto place = parse_place(line, option, text, std::nullopt);
+        if (!place) return fail_usage(line, place.error());
+        if (place->position) {
+            const auto source = std::ranges::find(config.streams, place->position->stream, &GroupStream::stream);
+            if (source == config.streams.end()) {
+                return fail_usage(line, {ErrorCode::kInvalidArgument, option + ": the position belongs to stream " +
+                                                                          place->position->stream.to_string() +
+                                                                          ", which the group does not read"});
+            }
+            source->from = place->position;
+            return kDone;
+        }
+        for (GroupStream& source : config.streams) {
+            source.from.reset();
+            if (!place->tail && !place->time) continue;
+            auto position = locate(*place, source.stream, client.streams());
+            if (!position) return fail(line, position.error());
+            source.from = std::move(*position);
+        }
+        return kDone;
+    }
+
+    int report(const Result<void>& result, const std::string& outcome, const nlohmann::ordered_json& fields) const {
+        if (!result) return fail(line, result.error());
+        nlohmann::ordered_json json{{"scope", name.scope}, {"group", name.group}};
+        json.update(fields);
+        return report_done(line, line.json() ? json_text(json) : "group " + name.to_string() + " " + outcome);
+    }
+};
+
+using GroupAction = int (GroupCommand::*)() const;
+
+int list_groups(const CommandLine& line, const std::string& scope, GroupManager& groups) {
+    if (const auto legal = check_user_name("scope", scope); !legal) return fail_usage(line, legal.error());
+    const auto names = groups.list(scope);
+    if (!names) return fail(line, names.error());
+    const std::string text = line.json() ? json_text({{"scope", scope}, {"groups", *names}}) : join(*names, "\n");
+    return text.empty() || print_line(line, text) ? kDone : kFailed;
+}
+
+// Without an action, lists the groups of a scope.
+int run_group_command(const CommandLine& line, const GroupArguments& arguments, GroupAction action) {
+    auto client = connect(line);
+    if (!client) return fail_usage(line, client.error());
+    if (action == nullptr) return list_groups(line, arguments.group, (*client)->groups());
+    const auto name = parse_group_name(arguments.group);
+    if (!name) return fail_usage(line, name.error());
+    return (GroupCommand{line, arguments, *name, **client}.*action)();
+}
+
+}  // namespace
+
+void add_group_commands(CLI::App& root, CommandLine& line) {
+    CLI::App* group = root.add_subcommand("group", "Create, inspect, checkpoint, reset and delete reader groups");
+    group->require_subcommand(1);
+    const auto arguments = std::make_shared<GroupArguments>();
+    const auto add = [&](const char* name, GroupAction action, const char* about, const char* footer) {
+        CLI::App* command = group->add_subcommand(name, about)->footer(footer);
+        const bool of_group = action != nullptr;
+        command->add_option(of_group ? "SCOPE/GROUP" : "SCOPE", arguments->group, of_group ? "The group" : "The scope")
+            ->required();
+        add_client_options(*command, line);
+        return command->callback([&line, arguments, action] {
+            line.action = [&line, arguments, action] { return run_group_command(line, *arguments, action); };
+        });
+    };
+
+    CLI::App* create = add("create", &GroupCommand::create, "Create a reader group over one or more streams",
+                           "'millrace read --group' creates a missing group automatically, with default options.\n"
+                           "Examples:\n"
+                           "  millrace group create logs/indexer web dpkg --from tail\n"
+                           "  millrace group create logs/archive logs/web --subscriber");
+    create->add_option("STREAM", arguments->streams, "Streams in the group's scope, or SCOPE/STREAM")->required();
+    create->add_option("--from", arguments->from, "Where to start; a position applies only to its own stream")
+        ->type_name("head|tail|TIME|POSITION|@FILE")
+        ->capture_default_str();
+    create->add_flag(
+        "--subscriber", arguments->subscriber,
+        "Make retention keep the events after the group's last checkpoint, up to a stream's --keep-at-most");
+    create
+        ->add_option("--checkpoint-interval", arguments->checkpoint_interval,
+                     "Time between automatic checkpoints; 0 disables them")
+        ->type_name("SECONDS")
+        ->capture_default_str();
+    create->add_flag("--if-not-exists", arguments->if_not_exists,
+                     "Succeed if the group already exists, and leave it unchanged");
+
+    add("list", nullptr, "List the reader groups of a scope, one per line", "Examples:\n  millrace group list logs");
+    add("describe", &GroupCommand::describe, "Show a group's readers, their segments and the unread bytes",
+        "Examples:\n"
+        "  millrace group describe logs/indexer\n"
+        "  millrace group describe logs/indexer --output json | jq .unread_bytes");
+
+    CLI::App* checkpoint = add("checkpoint", &GroupCommand::checkpoint, "Record the position of a whole group",
+                               "The command waits up to --timeout for every reader to confirm.\n"
+                               "Examples:\n  millrace group checkpoint logs/indexer --save before-upgrade");
+    checkpoint->add_option("--name", arguments->name, "Checkpoint name that the readers receive; random by default")
+        ->type_name("NAME");
+    add_text_option(*checkpoint, "--save", arguments->checkpoint_file,
+                    "Save the checkpoint in the Java client's format")
+        ->type_name("FILE");
+
+    CLI::App* reset = add("reset", &GroupCommand::reset, "Move a group to another position",
+                          "Running readers continue at the new position. 'millrace read --help' explains times.\n"
+                          "Examples:\n"
+                          "  millrace group reset logs/indexer --to head\n"
+                          "  millrace group reset logs/indexer --to 2026-12-18T10:00Z\n"
+                          "  millrace group reset logs/indexer --checkpoint before-upgrade");
+    CLI::Option* to = reset
+                          ->add_option("--to", arguments->reset_to,
+                                       "Where to continue. 'checkpoint' means the newest checkpoint, manual or "
+                                       "automatic. A position moves only the stream that it names")
+                          ->type_name("head|tail|checkpoint|TIME|POSITION|@FILE");
+    add_text_option(*reset, "--checkpoint", arguments->checkpoint_file, "Continue at a checkpoint that --save wrote")
+        ->type_name("FILE")
+        ->excludes(to);
+
+    add("remove-reader", &GroupCommand::remove_reader, "Give a dead reader's segments to the other readers",
+        "Only Java readers need this; the group replaces a dead 'millrace read' or C++ reader automatically.\n"
+        "Examples:\n  millrace group remove-reader logs/indexer worker-3")
+        ->add_option("READER", arguments->name, "The reader's name")
+        ->required();
+    add("delete", &GroupCommand::remove, "Delete a group and its position; its running readers fail",
+        "Examples:\n  millrace group delete logs/indexer");
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/commands/migrate_commands.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include <CLI/CLI.hpp>
+
+#include "cli/render/recovery_report.h"
+#include "cli/settings_options.h"
+#include "common/keyvalue/rocksdb/rocksdb_engine.h"
+#include "common/runtime/asio/asio_runtime.h"
+#include "common/telemetry/log.h"
+#include "server/migrate/import.h"
+#include "server/migrate/metadata_copies.h"
+#include "server/migrate/recover.h"
+#include "server/node/process/node_settings.h"
+#include "server/os/machine.h"
+#include "server/os/storage_lock.h"
+#include "server/security/secret_files.h"
+#include "server/settings/secret_names.h"
+
+namespace millrace::cli {
+namespace {
+
+constexpr std::chrono::seconds kZooKeeperConnectTimeout{20};
+
+// Some of a node's settings, so that these commands can use the nodes' config file and environment.
+struct ToolSettings : NodeSettings {
+    explicit ToolSettings(bool makes_cluster) {
+        std::vector<const config::SettingBase*> offered{&config_file, &zookeeper, &zookeeper_password_file,
+                                                        &storage_place, &ledgers};
+        if (makes_cluster) offered.insert(offered.end(), {&log, &copies, &acks});
+        for (const config::SettingBase* setting : std::vector{all()}) {
+            if (std::ranges::find(offered, setting) == offered.end()) leave_out(*setting);
+        }
+    }
+
+    ClusterRequest cluster_request() const {
+        ClusterRequest request;
+        request.place = *zookeeper;
+        request.storage_root = storage_root();
+        request.copies = static_cast<std::uint32_t>(*copies);
+        request.acks = static_cast<std::uint32_t>(*acks);
+        request.copies_given = copies.given();
+        request.acks_given = acks.given();
+        request.log = cluster::parse_log_kind(log->word).value();
+        return request;
+    }
+};
+
+struct Tool {
+    explicit Tool(bool makes_cluster) : settings{makes_cluster} {}
+
+    ToolSettings settings;
+    std::string data_directory;
+    std::string source_storage;
+    bool dry_run = false;
+    bool verify = false;
+};
+
+// The session is null in a dry run.
+using ToolAction = Task<Result<void>> (*)(Runtime, metadata::MetadataStore*, const CommandLine&, const Tool&);
+
+Task<Result<void>> with_zookeeper(Runtime runtime, const CommandLine& line, const Tool& tool, ToolAction action) {
+    if (tool.dry_run) co_return co_await action(runtime, nullptr, line, tool);
+    MR_CO_TRY(const metadata::ZooKeeperOptions options, tool.settings.zookeeper_options());
+    MR_CO_TRY(const auto session, co_await metadata::ZooKeeperMetadataStore::open(
+                                      runtime, options, Deadline::after(runtime.clock, kZooKeeperConnectTimeout)));
+    const Result<void> done = co_await action(runtime, session.get(), line, tool);
+    co_await session->close();
+    co_return done;
+}
+
+int run_tool(CommandLine& line, const Tool& tool, ToolAction action) {
+    // These commands need the client settings only for --output.
+    if (const Result<void> loaded = load_settings(line, line.client); !loaded) return fail_usage(line, loaded.error());
+    if (!tool.settings.storage_place.given()) {
+        return fail_usage(line, {ErrorCode::kInvalidArgument, "--storage is required"});
+    }
+    log_line::set_level(log_line::Level::kWarn);
+    raise_descriptor_limit();
+    AsioRuntime runtime;
+    return runtime.run_main([&]() -> Task<int> {
+        const Result<void> done = co_await with_zookeeper(runtime.bundle(), line, tool, action);
+        co_return done ? kDone : fail(line, done.error());
+    });
+}
+
+CLI::App* add_tool(CLI::App& parent, CommandLine& line, const std::shared_ptr<Tool>& tool, const char* name,
+                   const char* about, ToolAction action) {
+    CLI::App* command = parent.add_subcommand(name, about);
+    for (const config::SettingBase* setting : tool->settings.all()) add_setting_flag(*command, line, *setting);
+    command->callback([&line, tool, action] {
+        line.settings = &tool->settings;
+        line.settings_may_be_missing = tool->dry_run;
+        line.action = [&line, tool, action] { return run_tool(line, *tool, action); };
+    });
+    return command;
+}
+
+Task<Result<void>> import_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
+                                 const Tool& tool) {
+    migrate::ImportRequest request;
+    request.data_directory = tool.data_directory;
+    request.source_storage = tool.source_storage;
+    request.cluster = tool.settings.cluster_request();
+    request.engine = keyvalue::make_rocksdb_engine({});
+    request.claim_storage = [&](std::string storage) {
+        return run_blocking(runtime.blocking,
+                            [storage, data = tool.data_directory] { return claim_storage(storage, data); });
+    };
+    request.progress = [&line](const std::string& sentence) { remark(line, sentence); };
+    MR_CO_TRY(const bool imported, co_await migrate::import_directory(runtime, *session, std::move(request)));
+    report_done(line, "'" + tool.data_directory + (imported ? "' is" : "' was already") +
+                          " imported into the cluster at " + *tool.settings.zookeeper +
+                          ". Start the nodes, each with a new data directory");
+    const std::string its_secrets = secrets::directory_of("", tool.data_directory);
+    if (co_await run_blocking(runtime.blocking, [&its_secrets] { return secrets::exists(its_secrets); })) {
+        remark(
+            line,
+            "the import does not copy users and keys. To keep them, give each node 'security = on', and a copy of '" +
+                its_secrets + "' as its 'secrets-dir'");
+    }
+    co_return ok();
+}
+
+Task<Result<void>> save_metadata_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
+                                        const Tool& tool) {
+    MR_CO_TRY(const auto storage, co_await storage::open_storage(runtime, tool.settings.storage_root()));
+    MR_CO_TRY(const migrate::StoredCopy copy, co_await migrate::save_metadata(runtime, *session, *storage));
+    report_done(line, (copy.is_new ? "saved the metadata as meta/" : "the metadata has not changed since meta/") +
+                          copy.name.document());
+    co_return ok();
+}
+
+Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
+                                  const Tool& tool) {
+    const auto print = [&line](const migrate::RecoveryReport& report) -> Result<std::string> {
+        std::string text = report_as_text(report);
+        if (print_line(line, line.json() ? report_as_json(report) : text)) return text + "\n";
+        return Error{ErrorCode::kIo, "stopped, because the report of losses cannot be printed. Run the command again"};
+    };
+    migrate::RecoverRequest request{tool.settings.cluster_request(), tool.settings.log.given(), tool.verify, print};
+    MR_CO_TRY_VOID(co_await migrate::recover_cluster(runtime, session, std::move(request)));
+    remark(line, tool.dry_run ? "this was a dry run; nothing has changed"
+                              : "the cluster at " + *tool.settings.zookeeper +
+                                    " is ready. Start the nodes, each with a new data directory");
+    co_return ok();
+}
+
+}  // namespace
+
+void add_import_commands(CLI::App& cluster, CommandLine& line) {
+    const auto tool = std::make_shared<Tool>(true);
+    CLI::App* command =
+        add_tool(cluster, line, tool, "import", "Create a new cluster from a stopped standalone server", import_action);
+    command->add_option("DATA-DIR", tool->data_directory, "The data directory of the standalone server")->required();
+    command
+        ->add_option("--from-storage", tool->source_storage,
+                     "The server's long-term storage, if it is neither inside DATA-DIR nor that of --storage")
+        ->type_name("PLACE");
+    command->footer(
+        "Needs an unused path in ZooKeeper; nodes and bookies need not run. --storage names the server's own long-term "
+        "storage,\n"
+        "or an empty one that gets a copy. Afterwards servers refuse to start on DATA-DIR. If the command fails or is "
+        "killed,\n"
+        "run it again. docs/operate/import.md has the steps.\n"
+        "Examples:\n"
+        "  millrace cluster import /var/lib/millrace --zookeeper zk1:2181/millrace --storage file:/mnt/millrace");
+    add_tool(cluster, line, std::make_shared<Tool>(false), "save-metadata",
+             "Store a copy of the cluster's metadata in long-term storage now", save_metadata_action)
+        ->footer(
+            "A running cluster does this automatically every 5 minutes. 'millrace admin recover' needs such a copy.\n"
+            "Examples:\n"
+            "  millrace cluster save-metadata --zookeeper zk1:2181/millrace --storage file:/mnt/millrace");
+}
+
+void add_recover_command(CLI::App& admin, CommandLine& line) {
+    const auto tool = std::make_shared<Tool>(true);
+    CLI::App* command = add_tool(admin, line, tool, "recover",
+                                 "Create a new cluster from the long-term storage of a lost one", recover_action);
+    command->add_flag("--dry-run", tool->dry_run, "Only print the report; needs no ZooKeeper and changes nothing");
+    command->add_flag("--verify", tool->verify, "Read all events, and skip damaged objects");
+    add_output_option(*command, line);
+    command->footer(
+        "Use it only when ZooKeeper or the nodes' disks are permanently lost. The storage then belongs to the new "
+        "cluster:\n"
+        "the old nodes can never use it again, and events that only they had are lost. The report says up to when "
+        "each\n"
+        "stream is complete. --log, --copies and --acks default to those of the lost cluster. If the command fails or\n"
+        "is killed, run it again. docs/operate/backup.md has the steps.\n"
+        "Examples:\n"
+        "  millrace admin recover --storage file:/mnt/millrace --dry-run\n"
+        "  millrace admin recover --storage file:/mnt/millrace --zookeeper zk1:2181/millrace-2");
+}
+
+}  // namespace millrace::cli

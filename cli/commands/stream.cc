@@ -1,0 +1,267 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// millrace stream create|list|describe|update|scale|truncate|seal|delete
+#include <charconv>
+#include <string>
+#include <vector>
+
+#include <CLI/CLI.hpp>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands.h"
+#include "cli/commands/stream_policy.h"
+#include "cli/input/arguments.h"
+#include "cli/render/text_table.h"
+#include "common/base/text.h"
+#include "server/frontend/stream_json.h"
+#include "server/os/machine.h"
+
+namespace millrace::cli {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+struct StreamArguments {
+    std::string stream;  // a stream's name, or a scope's
+    std::int32_t segments = 1;
+    std::string seal;
+    std::string ranges;
+    std::string at;
+    PolicyWords policy;
+    bool if_not_exists = false;
+};
+
+// Returns the shortest text that parses back to the same number.
+std::string exact(double number) {
+    char text[32];
+    const auto [end, error] = std::to_chars(text, text + sizeof text, number);
+    return {text, end};
+}
+
+int print_done(const CommandLine& line, const StreamName& name, const char* what) {
+    const std::string text = line.json() ? Json{{"scope", name.scope}, {"stream", name.stream}, {what, true}}.dump()
+                                         : "stream " + name.to_string() + " " + what;
+    return report_done(line, text);
+}
+
+int create_stream(const CommandLine& line, const StreamArguments& arguments) {
+    const auto config = apply(arguments.policy, {.min_segments = arguments.segments});
+    if (!config) return fail_usage(line, config.error());
+    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
+        const auto created = streams.create_stream(name, *config);
+        if (!created) return fail(line, created.error());
+        if (!*created && !arguments.if_not_exists) {
+            return fail(line, {ErrorCode::kAlreadyExists, "stream '" + name.to_string() + "' exists already"});
+        }
+        if (line.json()) {
+            const Json json{{"scope", name.scope}, {"stream", name.stream}, {"created", *created}};
+            return report_done(line, json.dump());
+        }
+        return report_done(line, "stream " + name.to_string() + (*created ? " created" : " exists already"));
+    });
+}
+
+int list_streams(const CommandLine& line, const StreamArguments& arguments) {
+    if (auto legal = check_user_name("scope", arguments.stream); !legal) return fail_usage(line, legal.error());
+    auto client = connect(line);
+    if (!client) return fail_usage(line, client.error());
+    const auto streams = (*client)->streams().list_streams(arguments.stream);
+    if (!streams) return fail(line, streams.error());
+    if (line.json()) {
+        return print_line(line, Json{{"scope", arguments.stream}, {"streams", *streams}}.dump()) ? kDone : kFailed;
+    }
+    return streams->empty() || print_line(line, join(*streams, "\n")) ? kDone : kFailed;
+}
+
+int print_description(const CommandLine& line, const StreamName& name, const StreamDescription& stream) {
+    if (line.json()) return print_line(line, description_json(name, stream)) ? kDone : kFailed;
+    const std::string state = stream.sealed ? "sealed" : "active";
+    const std::int64_t writer_timeout_ms = stream.config.writer_timeout ? stream.config.writer_timeout->count() : 0;
+    std::string text = name.to_string() + ": " + state + ", epoch " + std::to_string(stream.epoch.number()) + ", " +
+                       std::to_string(stream.segments.size()) + " segments, at least " +
+                       std::to_string(stream.config.min_segments) + ", " + spelled(stream.config.scaling) + ", " +
+                       spelled(stream.config.retention);
+    if (writer_timeout_ms != 0) text += ", writer timeout " + std::to_string(writer_timeout_ms) + " ms";
+    if (!stream.segments.empty()) {
+        std::vector<std::vector<std::string>> rows{{"ID", "EPOCH.NUMBER", "MIN_KEY", "MAX_KEY", "START", "LENGTH"}};
+        for (const SegmentDescription& segment : stream.segments) {
+            rows.push_back({std::to_string(segment.id.value),
+                            std::to_string(segment.id.epoch().number()) + "." + std::to_string(segment.id.number()),
+                            exact(segment.range.low), exact(segment.range.high), std::to_string(segment.start_offset),
+                            std::to_string(segment.length)});
+        }
+        text += "\n" + format_table(rows);
+    }
+    return print_line(line, text) ? kDone : kFailed;
+}
+
+int describe_stream(const CommandLine& line, const StreamArguments& arguments) {
+    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
+        const auto description = streams.describe(name);
+        if (!description) return fail(line, description.error());
+        return print_description(line, name, *description);
+    });
+}
+
+int scale_stream(const CommandLine& line, const StreamArguments& arguments) {
+    const auto sealed = parse_segment_ids(arguments.seal);
+    if (!sealed) return fail_usage(line, sealed.error());
+    const auto ranges = parse_key_ranges(arguments.ranges);
+    if (!ranges) return fail_usage(line, ranges.error());
+    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
+        if (const auto scaled = streams.scale(name, *sealed, *ranges); !scaled) return fail(line, scaled.error());
+        if (standard_output_closed()) return kDone;
+        const auto description = streams.describe(name);
+        if (!description) return fail(line, description.error());
+        return print_description(line, name, *description);
+    });
+}
+
+int update_stream(const CommandLine& line, const StreamArguments& arguments) {
+    if (arguments.policy.empty()) {
+        return fail_usage(line, {ErrorCode::kInvalidArgument, "nothing to change; give at least one option"});
+    }
+    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
+        const auto before = streams.configuration(name);
+        if (!before) return fail(line, before.error());
+        const auto config = apply(arguments.policy, *before);
+        if (!config) return fail_usage(line, config.error());
+        if (const auto updated = streams.update_configuration(name, *config); !updated)
+            return fail(line, updated.error());
+        if (standard_output_closed()) return kDone;
+        const auto description = streams.describe(name);
+        if (!description) return fail(line, description.error());
+        return print_description(line, name, *description);
+    });
+}
+
+int truncate_stream(const CommandLine& line, const StreamArguments& arguments) {
+    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
+        const bool at_tail = arguments.at == "tail";
+        auto position = at_tail ? streams.tail(name) : parse_position(arguments.at, name);
+        if (!position)
+            return at_tail ? fail(line, position.error())
+                           : fail_usage(line, std::move(position).error().while_doing("--at"));
+        if (const auto truncated = streams.truncate(name, *position); !truncated) return fail(line, truncated.error());
+        const std::string head = position->to_string();
+        const std::string text =
+            line.json()
+                ? Json{{"scope", name.scope}, {"stream", name.stream}, {"truncated", true}, {"head", head}}.dump()
+                : "stream " + name.to_string() + " truncated, begins at " + head;
+        return report_done(line, text);
+    });
+}
+
+int seal_stream(const CommandLine& line, const StreamArguments& arguments) {
+    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
+        if (const auto sealed = streams.seal(name); !sealed) return fail(line, sealed.error());
+        return print_done(line, name, "sealed");
+    });
+}
+
+int delete_stream(const CommandLine& line, const StreamArguments& arguments) {
+    return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
+        if (const auto removed = streams.remove(name); !removed) return fail(line, removed.error());
+        return print_done(line, name, "deleted");
+    });
+}
+
+}  // namespace
+
+void add_stream_commands(CLI::App& root, CommandLine& line) {
+    CLI::App* stream =
+        root.add_subcommand("stream", "Create, inspect, update, scale, truncate, seal and delete streams");
+    stream->require_subcommand(1);
+    const auto arguments = std::make_shared<StreamArguments>();
+
+    const auto add = [&](const char* name, const char* about, const char* footer,
+                         int (*act)(const CommandLine&, const StreamArguments&)) {
+        CLI::App* command = stream->add_subcommand(name, about);
+        const bool of_scope = act == list_streams;
+        command
+            ->add_option(of_scope ? "SCOPE" : "SCOPE/STREAM", arguments->stream, of_scope ? "The scope" : "The stream")
+            ->required();
+        add_client_options(*command, line);
+        command->footer(footer);
+        command->callback(
+            [&line, arguments, act] { line.action = [&line, arguments, act] { return act(line, *arguments); }; });
+        return command;
+    };
+
+    CLI::App* create = add("create", "Create a stream in an existing scope",
+                           "Examples:\n  millrace stream create logs/dpkg --segments 4\n"
+                           "  millrace stream create logs/web --scaling events --target-rate 1000",
+                           create_stream);
+    create
+        ->add_option("--segments", arguments->segments,
+                     "Initial number of segments, and the minimum that scaling keeps")
+        ->check(CLI::Range(1, 10'000))
+        ->capture_default_str();
+    create->add_flag("--if-not-exists", arguments->if_not_exists,
+                     "Succeed if the stream already exists, and leave it unchanged");
+
+    add_policy_options(*create, arguments->policy);
+
+    add("list", "List the streams of a scope, one per line",
+        "Examples:\n  millrace stream list logs\n  millrace stream list logs --output json", list_streams);
+    add("describe", "Show a stream's state and segments",
+        "Examples:\n  millrace stream describe logs/dpkg\n"
+        "  millrace stream describe logs/dpkg --output json | jq '.segments[].id'",
+        describe_stream);
+
+    CLI::App* scale = add("scale", "Split or merge segments by replacing them with new ones that cover the same keys",
+                          "Examples:\n"
+                          "  Split segment 0 of four in two:\n"
+                          "    millrace stream scale logs/dpkg --seal 0 --ranges 0-0.125,0.125-0.25\n"
+                          "  Merge segments 2 and 3:\n"
+                          "    millrace stream scale logs/dpkg --seal 2,3 --ranges 0.5-1",
+                          scale_stream);
+    scale->add_option("--seal", arguments->seal, "Segments to seal, by id or EPOCH.NUMBER")
+        ->required()
+        ->type_name("ID,...");
+    scale->add_option("--ranges", arguments->ranges, "Key ranges of the new segments")
+        ->required()
+        ->type_name("LOW-HIGH,...");
+
+    CLI::App* update =
+        add("update", "Change a stream's configuration; options that you omit keep their values",
+            "The server adds segments if the stream has fewer than --min-segments. With a scaling policy, it\n"
+            "splits busy segments and merges idle ones. With a retention policy, it deletes the oldest events\n"
+            "automatically unless the stream is sealed. The command prints the stream's description.\n"
+            "Examples:\n"
+            "  millrace stream update logs/dpkg --min-segments 8\n"
+            "  millrace stream update logs/dpkg --scaling events --target-rate 10000\n"
+            "  millrace stream update logs/dpkg --retention time --keep-at-least 7d --keep-at-most 30d",
+            update_stream);
+    update
+        ->add_option("--min-segments", arguments->policy.min_segments, "Minimum number of segments that scaling keeps")
+        ->check(CLI::Range(1, 10'000))
+        ->type_name("N");
+    add_policy_options(*update, arguments->policy);
+
+    CLI::App* truncate =
+        add("truncate", "Permanently delete the events before a position",
+            "The server frees the space and deletes fully truncated segments. Readers that have not reached the\n"
+            "position skip to it.\n"
+            "'millrace stream describe' shows where the remaining segments begin (START).\n"
+            "Examples:\n"
+            "  Everything that was read so far:\n"
+            "    millrace read logs/dpkg --save-position here > file && millrace stream truncate logs/dpkg --at @here\n"
+            "  Everything:\n"
+            "    millrace stream truncate logs/dpkg --at tail",
+            truncate_stream);
+    truncate
+        ->add_option("--at", arguments->at,
+                     "New start of the stream; @FILE loads a position that 'millrace read' saved")
+        ->required()
+        ->type_name("tail|POSITION|@FILE");
+
+    add("seal", "Seal a stream: it accepts no more events but stays readable",
+        "Examples:\n  millrace stream seal logs/dpkg", seal_stream);
+    add("delete", "Delete a sealed stream and its events",
+        "Examples:\n  millrace stream seal logs/dpkg && millrace stream delete logs/dpkg", delete_stream);
+    add_stream_epochs_command(*stream, line);
+    add_stream_heatmap_command(*stream, line);
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// millrace transaction list|status|abort
+#include <CLI/CLI.hpp>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands.h"
+#include "cli/controller_call.h"
+#include "cli/render/text_table.h"
+#include "proto/controller/controller.pb.h"
+#include "proto/controller/methods.h"
+#include "server/frontend/json_text.h"
+
+namespace millrace::cli {
+namespace {
+
+struct TransactionArguments {
+    std::string stream;
+    std::string id;
+};
+
+std::string transaction_word(TransactionStatus status) {
+    constexpr std::array kWords{"open", "committing", "committed", "aborting", "aborted"};
+    return kWords.at(static_cast<std::size_t>(status));
+}
+
+nlohmann::ordered_json transaction_json(TransactionId id, TransactionStatus status) {
+    return {{"transaction", id.to_string()}, {"status", transaction_word(status)}};
+}
+
+int list_transactions(const CommandLine& line, const TransactionArguments& arguments) {
+    namespace api = io::pravega::controller::stream::api::grpc::v1;
+    const auto name = StreamName::parse(arguments.stream);
+    if (!name) return fail_usage(line, name.error());
+    api::ListCompletedTxnRequest request;
+    request.mutable_streaminfo()->set_scope(name->scope);
+    request.mutable_streaminfo()->set_stream(name->stream);
+    const auto body = call_controller(line, proto::controller_method("listCompletedTransactions"),
+                                      request.SerializeAsString(), "transactions");
+    if (!body) return fail(line, body.error());
+    api::ListCompletedTxnResponse reply;
+    if (!reply.ParseFromString(*body))
+        return fail(line, {ErrorCode::kBadRequest, "the list of transactions is malformed"});
+
+    auto listed = nlohmann::ordered_json::array();
+    std::vector<std::vector<std::string>> rows{{"TRANSACTION", "STATUS"}};
+    for (const api::TxnResponse& ended : reply.response()) {
+        const TransactionId id{ended.txnid().highbits(), ended.txnid().lowbits()};
+        const auto status =
+            ended.status() == api::TxnResponse::COMMITTED ? TransactionStatus::kCommitted : TransactionStatus::kAborted;
+        listed.push_back(transaction_json(id, status));
+        rows.push_back({id.to_string(), transaction_word(status)});
+    }
+    return print_line(line, line.json() ? json_text({{"transactions", listed}}) : format_table(rows)) ? kDone : kFailed;
+}
+
+int with_transaction(const CommandLine& line, const TransactionArguments& arguments,
+                     const std::function<int(TransactionalWriter&, TransactionId)>& act) {
+    const auto name = StreamName::parse(arguments.stream);
+    if (!name) return fail_usage(line, name.error());
+    const auto id = TransactionId::parse(arguments.id);
+    if (!id) return fail_usage(line, id.error());
+    auto client = connect(line);
+    if (!client) return fail_usage(line, client.error());
+    // Use the shortest lease, which every server accepts.
+    const auto writer = (*client)->create_transactional_writer(*name, {.lease = std::chrono::seconds{10}});
+    return writer ? act(**writer, *id) : fail(line, writer.error());
+}
+
+int show_transaction(const CommandLine& line, const TransactionArguments& arguments) {
+    return with_transaction(line, arguments, [&](TransactionalWriter& writer, TransactionId id) {
+        const auto status = writer.status(id);
+        if (!status) return fail(line, status.error());
+        return print_line(line, line.json() ? json_text(transaction_json(id, *status)) : transaction_word(*status))
+                   ? kDone
+                   : kFailed;
+    });
+}
+
+int abort_transaction(const CommandLine& line, const TransactionArguments& arguments) {
+    return with_transaction(line, arguments, [&](TransactionalWriter& writer, TransactionId id) {
+        const auto transaction = writer.resume(id);
+        if (!transaction) return fail(line, transaction.error());
+        if (const auto aborted = (*transaction)->abort(); !aborted) return fail(line, aborted.error());
+        return report_done(line, line.json() ? json_text(transaction_json(id, TransactionStatus::kAborted))
+                                             : "transaction " + id.to_string() + " aborted");
+    });
+}
+
+}  // namespace
+
+void add_transaction_commands(CLI::App& root, CommandLine& line) {
+    CLI::App* transaction = root.add_subcommand("transaction", "List, check and abort the transactions of a stream");
+    transaction->require_subcommand(1);
+    const auto arguments = std::make_shared<TransactionArguments>();
+    const auto add = [&](const std::string& name, const char* about, auto* act) {
+        CLI::App* command = transaction->add_subcommand(name, about);
+        command->add_option("SCOPE/STREAM", arguments->stream, "The stream")->required();
+        std::string example = "Examples:\n  millrace transaction " + name + " logs/dpkg";
+        if (name != "list") {
+            command->add_option("ID", arguments->id, "The transaction's id")->required();
+            example += " 00000000-0000-0000-0000-00000000002a";
+        }
+        add_client_options(*command, line);
+        command->footer(example);
+        command->callback(
+            [&line, arguments, act] { line.action = [&line, arguments, act] { return act(line, *arguments); }; });
+    };
+    add("list", "List the most recently finished transactions", list_transactions);
+    add("status", "Print a transaction's status: open, committing, committed, aborting or aborted", show_transaction);
+    add("abort", "Abort a transaction and discard its events; fails if it is committed", abort_transaction);
+}
+
+}  // namespace millrace::cli

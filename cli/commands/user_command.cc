@@ -1,0 +1,315 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/commands/user_command.h"
+
+#include <algorithm>
+
+#include <CLI/CLI.hpp>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands/user_command_io.h"
+#include "cli/render/text_table.h"
+#include "cli/settings_options.h"
+#include "common/auth/roles.h"
+#include "server/frontend/json_text.h"
+#include "server/settings/users_file_settings.h"
+
+namespace millrace::cli {
+namespace {
+
+struct UserArguments {
+    UsersFileSettings place;
+    std::string path;  // the users file that `place` names
+    std::optional<std::string> name;
+
+    std::optional<std::string> password_file;
+    bool generate = false;
+    bool no_password = false;
+
+    std::vector<std::string> read, write, read_table, write_table, rules;
+    bool admin = false;
+};
+using UserAction = int (*)(const CommandLine&, const UserArguments&);
+
+Result<std::vector<auth::Role>> roles_of(const UserArguments& arguments) {
+    std::vector<auth::Role> roles;
+    const auto add = [&roles](const char* flag, const std::vector<std::string>& values, auto make) -> Result<void> {
+        for (const std::string& value : values) {
+            Result<auth::Role> role = make(value);
+            if (!role) return std::move(role).error().while_doing(std::string{flag} + " '" + value + "'");
+            roles.push_back(std::move(*role));
+        }
+        return ok();
+    };
+    using auth::Role;
+    using enum Permission;
+    MR_TRY_VOID(add("--read", arguments.read, [](auto& text) { return Role::on_streams(text, kRead); }));
+    MR_TRY_VOID(add("--write", arguments.write, [](auto& text) { return Role::on_streams(text, kReadUpdate); }));
+    MR_TRY_VOID(add("--read-table", arguments.read_table, [](auto& text) { return Role::on_table(text, kRead); }));
+    MR_TRY_VOID(
+        add("--write-table", arguments.write_table, [](auto& text) { return Role::on_table(text, kReadUpdate); }));
+    MR_TRY_VOID(add("--rule", arguments.rules, [](const std::string& text) -> Result<Role> {
+        MR_TRY(auth::Rule rule, auth::Rule::parse(text));
+        return Role{std::move(rule), {}};
+    }));
+    if (arguments.admin) roles.push_back(Role::administrator());
+    return roles;
+}
+
+struct NewPassword {
+    std::optional<auth::PasswordHash> hash;
+    std::string generated;  // empty unless the command made the password up
+};
+
+Result<NewPassword> new_password_of(const CommandLine& line, const UserArguments& arguments) {
+    NewPassword made;
+    if (arguments.no_password) return made;
+    if (arguments.generate) {
+        made.generated = auth::generate_password();
+        made.hash = auth::PasswordHash::of(made.generated);
+        return made;
+    }
+    MR_TRY(const std::string password, read_new_password(arguments.password_file));
+    if (password.size() < 8) remark(line, "a password of fewer than 8 characters is easy to guess");
+    made.hash = auth::PasswordHash::of(password);
+    return made;
+}
+
+Result<auth::User> existing_user(const UsersFile& file, const UserArguments& arguments) {
+    if (const auto user = file.users.find(*arguments.name)) return *user;
+    return Error{ErrorCode::kNotFound, "'" + arguments.path + "' has no user " + *arguments.name};
+}
+
+Result<auth::Users> change_user(const UserArguments& arguments,
+                                const std::function<Result<void>(auth::User&)>& change) {
+    return edit_users_file(arguments.path, false, [&](const UsersFile& file) -> Result<std::string> {
+        MR_TRY(auth::User user, existing_user(file, arguments));
+        MR_TRY_VOID(change(user));
+        return auth::with_user(file.text, user);
+    });
+}
+
+nlohmann::ordered_json user_as_json(const auth::User& user) {
+    auto rules = nlohmann::ordered_json::array();
+    for (const auth::Rule& rule : user.rules) rules.push_back(rule.to_string());
+    return {{"user", user.name}, {"has_password", user.password.has_value()}, {"rules", std::move(rules)}};
+}
+
+// A generated password is the only text on stdout, so that a script can send it to a file.
+int report_user(const CommandLine& line, const auth::User& user, const std::string& sentence,
+                const std::string& generated = {}) {
+    nlohmann::ordered_json json = user_as_json(user);
+    if (generated.empty()) return report_done(line, line.json() ? json_text(json) : sentence);
+    json["password"] = generated;
+    if (!line.json()) remark(line, sentence + "; the password is shown only this once");
+    if (print_line(line, line.json() ? json_text(json) : generated)) return kDone;
+    remark(line, "the new password is in force but was not shown; set another with 'millrace user passwd'");
+    return kFailed;
+}
+
+std::string rules_as_sentence(const auth::User& user) {
+    std::string text = user.rules.empty() ? "no rules" : "these rules:";
+    for (const auth::Rule& rule : user.rules) text += "\n  " + rule.to_string();
+    return text;
+}
+
+void remark_if_no_administrator(const CommandLine& line, const auth::Users& users) {
+    const bool has_one = std::ranges::any_of(users.all(), [](const auto& entry) {
+        return auth::permission_on(entry.second->rules, auth::root_resource()) == Permission::kReadUpdate;
+    });
+    if (!has_one) remark(line, "the file has no administrator; 'millrace user grant NAME --admin' makes one");
+}
+
+int add_user(const CommandLine& line, const UserArguments& arguments) {
+    const auto roles = roles_of(arguments);
+    if (!roles) return fail_usage(line, roles.error());
+    // A new file in a secrets directory would keep the server from making its administrator there.
+    const bool may_create = !arguments.place.users_file->text.empty();
+    const Error exists{ErrorCode::kAlreadyExists,
+                       "user " + *arguments.name + " already exists; use 'millrace user passwd' or 'grant'"};
+    // This first look spares the operator a needless password prompt.
+    const auto before = read_users_file(arguments.path, may_create);
+    if (!before && before.error().is(ErrorCode::kNotFound))
+        return fail(
+            line, {ErrorCode::kNotFound, before.error().detail() + "; start the server once with --security on, or run "
+                                                                   "'millrace secrets init'"});
+    if (!before) return fail(line, before.error());
+    if (before->users.find(*arguments.name)) return fail(line, exists);
+
+    const auto password = new_password_of(line, arguments);
+    if (!password) return fail_usage(line, password.error());
+    auth::User user{*arguments.name, password->hash, {}};
+    for (const auth::Role& role : *roles) auth::grant(user.rules, role);
+    const auto after = edit_users_file(arguments.path, may_create, [&](const UsersFile& file) -> Result<std::string> {
+        if (file.users.find(user.name)) return exists;
+        return auth::with_user(file.text, user);
+    });
+    if (!after) return fail(line, after.error());
+    const std::string rules = password->generated.empty() ? ", with " + rules_as_sentence(user) : "";
+    return report_user(line, user, "user " + user.name + " added" + rules, password->generated);
+}
+
+int set_user_password(const CommandLine& line, const UserArguments& arguments) {
+    const auto before = read_users_file(arguments.path, false);
+    if (!before) return fail(line, before.error());
+    if (const auto user = existing_user(*before, arguments); !user) return fail(line, user.error());
+
+    const auto password = new_password_of(line, arguments);
+    if (!password) return fail_usage(line, password.error());
+    const auto after = change_user(arguments, [&](auth::User& user) {
+        user.password = password->hash;
+        return ok();
+    });
+    if (!after) return fail(line, after.error());
+    if (*arguments.name == "admin" && arguments.place.secrets_path())
+        remark(line, "admin.profile uses the file admin.password, which still holds the old password");
+    return report_user(line, *after->find(*arguments.name),
+                       "password of user " + *arguments.name + (password->hash ? " changed" : " removed"),
+                       password->generated);
+}
+
+int remove_user(const CommandLine& line, const UserArguments& arguments) {
+    const auto after = edit_users_file(arguments.path, false, [&](const UsersFile& file) -> Result<std::string> {
+        MR_TRY(const auth::User user, existing_user(file, arguments));
+        return auth::without_user(file.text, user.name);
+    });
+    if (!after) return fail(line, after.error());
+    remark_if_no_administrator(line, *after);
+    return report_done(line, line.json() ? json_text({{"user", *arguments.name}, {"removed", true}})
+                                         : "user " + *arguments.name + " removed");
+}
+
+int list_users(const CommandLine& line, const UserArguments& arguments) {
+    const auto file = read_users_file(arguments.path, false);
+    if (!file) return fail(line, file.error());
+    if (arguments.name) {
+        if (const auto user = existing_user(*file, arguments); !user) return fail(line, user.error());
+    }
+    for (const std::string& warning : file->users.warnings()) remark(line, warning);
+    auto json = nlohmann::ordered_json::array();
+    std::vector<std::vector<std::string>> rows{{"USER", "PASSWORD", "RULES"}};
+    for (const auto& [name, user] : file->users.all()) {
+        if (arguments.name && name != *arguments.name) continue;
+        json.push_back(user_as_json(*user));
+        const bool weak = user->password && user->password->rounds < auth::kDefaultHashRounds;
+        rows.push_back({name, weak ? "weak hash" : user->password ? "yes" : "no", "-"});
+        for (std::size_t i = 0; i < user->rules.size(); ++i) {
+            if (i > 0) rows.emplace_back(3);
+            rows.back()[2] = user->rules[i].to_string();
+        }
+    }
+    return print_line(line, line.json() ? json_text(json) : format_table(rows)) ? kDone : kFailed;
+}
+
+int change_user_rules(const CommandLine& line, const UserArguments& arguments, bool granting) {
+    const auto roles = roles_of(arguments);
+    if (!roles) return fail_usage(line, roles.error());
+    if (roles->empty())
+        return fail_usage(line, {ErrorCode::kInvalidArgument,
+                                 "give --read, --write, --read-table, --write-table, --admin or --rule"});
+    const auto after = change_user(arguments, [&](auth::User& user) -> Result<void> {
+        const auth::User before = user;
+        for (const auth::Role& role : *roles) {
+            if (granting)
+                auth::grant(user.rules, role);
+            else if (!auth::revoke(user.rules, role))
+                return Error{ErrorCode::kNotFound, "user " + user.name + " lacks the rule " + role.main.to_string() +
+                                                       ", and has " + rules_as_sentence(before)};
+        }
+        return ok();
+    });
+    if (!after) return fail(line, after.error());
+    const auth::User& user = *after->find(*arguments.name);
+    if (!granting) {
+        for (const auth::Role& role : *roles) {
+            const Permission left = auth::permission_on(user.rules, role.main.pattern);
+            if (role.main.permission != Permission::kNone && left >= role.main.permission)
+                remark(line, "another rule still gives " + std::string{auth::permission_name(left)} + " on " +
+                                 role.main.pattern);
+        }
+        if (arguments.admin) remark_if_no_administrator(line, *after);
+    }
+    return report_user(line, user, "user " + user.name + " now has " + rules_as_sentence(user));
+}
+
+int grant_to_user(const CommandLine& line, const UserArguments& arguments) {
+    return change_user_rules(line, arguments, true);
+}
+int revoke_from_user(const CommandLine& line, const UserArguments& arguments) {
+    return change_user_rules(line, arguments, false);
+}
+
+int run_user_action(const CommandLine& line, UserArguments& arguments, UserAction action) {
+    if (auto loaded = load_settings(line, arguments.place); !loaded) return fail_usage(line, loaded.error());
+    const auto path = arguments.place.users_path();
+    if (!path) return fail_usage(line, path.error());
+    arguments.path = *path;
+    if (arguments.name) {
+        if (auto checked = auth::check_login_name(*arguments.name); !checked) return fail_usage(line, checked.error());
+    }
+    return action(line, arguments);
+}
+
+void add_password_options(CLI::App& command, UserArguments& arguments) {
+    CLI::Option* file = add_text_option(command, "--password-file", arguments.password_file,
+                                        "Take the password from this file's first line, not from a prompt or stdin")
+                            ->type_name("FILE");
+    CLI::Option* generate =
+        command.add_flag("--generate", arguments.generate, "Make up a password and print it")->excludes(file);
+    command
+        .add_flag("--no-password", arguments.no_password,
+                  "Set no password; the user logs in with a bearer token or a certificate")
+        ->excludes(file)
+        ->excludes(generate);
+}
+
+void add_role_options(CLI::App& command, UserArguments& arguments) {
+    const auto add = [&command](const char* flag, std::vector<std::string>& values, const char* type,
+                                const char* about) {
+        command.add_option(flag, values, about)->type_name(type)->allow_extra_args(false);
+    };
+    add("--read", arguments.read, "SCOPE[/STREAM]", "Read the stream, also with reader groups, or all in the scope");
+    add("--write", arguments.write, "SCOPE[/STREAM]",
+        "Write, change and delete the stream, or do everything in the scope");
+    add("--read-table", arguments.read_table, "SCOPE/TABLE", "Read the table");
+    add("--write-table", arguments.write_table, "SCOPE/TABLE", "Read, change and delete the table");
+    command.add_flag("--admin", arguments.admin, "Do everything, in all scopes and with the cluster");
+    add("--rule", arguments.rules, "RULE", "A rule in Pravega's syntax, such as 'prn::/scope:shop/*,READ'");
+}
+
+}  // namespace
+
+void add_user_commands(CLI::App& root, CommandLine& line) {
+    CLI::App* user = root.add_subcommand("user", "Manage users and their permissions in the server's users file");
+    user->require_subcommand(1);
+    const auto arguments = std::make_shared<UserArguments>();
+    const auto add_command = [&](const char* name, const char* about, UserAction action, const std::string& examples) {
+        CLI::App* command = user->add_subcommand(name, about);
+        add_text_option(*command, "NAME", arguments->name, "The user's name")->required(action != list_users);
+        if (action == add_user || action == set_user_password) add_password_options(*command, *arguments);
+        if (action == add_user || action == grant_to_user || action == revoke_from_user)
+            add_role_options(*command, *arguments);
+        for (const config::SettingBase* setting : arguments->place.all()) add_setting_flag(*command, line, *setting);
+        add_output_option(*command, line);
+        command->footer("Works on the file, which a running server reloads within two seconds.\nExamples:\n" +
+                        examples);
+        command->callback([&line, arguments, action] {
+            line.action = [&line, arguments, action] { return run_user_action(line, *arguments, action); };
+        });
+    };
+    add_command("add", "Add a user", add_user,
+                "  millrace user add ann --write shop --data-dir data\n"
+                "  millrace user add reports --read shop/orders --generate --data-dir data");
+    add_command("remove", "Remove a user", remove_user, "  millrace user remove ann --data-dir data");
+    add_command("list", "List all users, or one, with their rules", list_users,
+                "  millrace user list --data-dir data\n  millrace user list ann --users-file users --output json");
+    add_command("passwd", "Change or remove a user's password", set_user_password,
+                "  millrace user passwd ann --data-dir data\n"
+                "  millrace user passwd ann --password-file ann.password --config /etc/millrace.conf");
+    add_command("grant", "Give a user more permissions", grant_to_user,
+                "  millrace user grant ann --read logs --write logs/audit --data-dir data\n"
+                "  millrace user grant ann --rule 'prn::/scope:logs/stream:secret*,NONE' --data-dir data");
+    add_command("revoke", "Take back what 'add' or 'grant' gave with the same options", revoke_from_user,
+                "  millrace user revoke ann --write logs/audit --data-dir data");
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/commands/user_command_io.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+
+#include "cli/input/secret_file.h"
+#include "cli/render/saved_file.h"
+#include "cli/terminal.h"
+#include "common/auth/text.h"
+#include "server/os/machine.h"
+
+namespace millrace::cli {
+namespace {
+
+constexpr std::int64_t kUsersLockWaitNs = 60'000'000'000;
+
+// The lock is on the directory, because each change replaces the file.
+Result<Descriptor> lock_directory_of_users(const std::string& path) {
+    std::error_code error;
+    const auto real = std::filesystem::weakly_canonical(std::filesystem::absolute(path, error), error);
+    if (error) return system_error("cannot find '" + path + "'", error.value());
+    const std::string directory = real.parent_path();
+    const int number = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (number < 0) return system_error("cannot open the directory '" + directory + "'", errno);
+    Descriptor opened{number};
+    for (const std::int64_t end = now_ns() + kUsersLockWaitNs; ::flock(number, LOCK_EX | LOCK_NB) != 0;) {
+        if (errno != EWOULDBLOCK) return system_error("cannot lock '" + directory + "'", errno);
+        if (now_ns() > end)
+            return Error{ErrorCode::kInUse, "another process has locked '" + directory + "' for a minute"};
+        sleep_until_ns(now_ns() + 10'000'000);
+    }
+    return opened;
+}
+
+// On a full disk, SavedFile overwrites the file in place. Reserved space keeps it from stopping halfway.
+Result<void> reserve_space_for_users(const std::string& path, std::size_t bytes) {
+    const int number = ::open(path.c_str(), O_WRONLY | O_CLOEXEC);
+    if (number < 0) return ok();
+    const Descriptor file{number};
+    if (::fallocate(number, FALLOC_FL_KEEP_SIZE, 0, static_cast<off_t>(bytes)) != 0 &&
+        (errno == ENOSPC || errno == EDQUOT))
+        return system_error("cannot write '" + path + "'", errno);
+    return ok();
+}
+
+Result<std::string> ask_twice_for_password() {
+    const auto password = ask_for_secret("New password: ");
+    const auto again = password ? ask_for_secret("Once more: ") : std::nullopt;
+    if (!again) return auth::malformed("no password was typed; for a user without one, give --no-password");
+    if (*again != *password) return auth::malformed("the two passwords differ");
+    return *password;
+}
+
+}  // namespace
+
+Result<UsersFile> read_users_file(const std::string& path, bool may_be_absent) {
+    struct stat about{};
+    if (::stat(path.c_str(), &about) == 0 && !S_ISREG(about.st_mode))
+        return auth::malformed("the users file '" + path + "' is not a regular file");
+    auto opened = open_for_reading(path);
+    if (!opened && may_be_absent && opened.error().is(ErrorCode::kNotFound)) return UsersFile{};
+    if (!opened) return std::move(opened).error();
+    UsersFile file;
+    std::string chunk(1 << 16, '\0');
+    while (file.text.size() <= auth::kMaxUsersFileBytes) {
+        MR_TRY(const std::size_t count, read_some(opened->number(), chunk.data(), chunk.size()));
+        if (count == 0) break;
+        file.text.append(chunk, 0, count);
+    }
+    auto users = auth::Users::parse(file.text);
+    if (!users) return std::move(users).error().while_doing("users file '" + path + "'");
+    file.users = std::move(*users);
+    return file;
+}
+
+Result<auth::Users> edit_users_file(const std::string& path, bool may_be_absent,
+                                    const std::function<Result<std::string>(const UsersFile&)>& change) {
+    MR_TRY(const Descriptor directory, lock_directory_of_users(path));
+    MR_TRY(const UsersFile before, read_users_file(path, may_be_absent));
+    MR_TRY(const std::string text, change(before));
+    // The server would refuse a file beyond the limits, also at its next start.
+    MR_TRY(auth::Users after, auth::Users::parse(text));
+    if (text == before.text) return after;
+
+    const bool is_new = ::access(path.c_str(), F_OK) != 0;
+    ::umask(0077);
+    MR_TRY_VOID(reserve_space_for_users(path, text.size()));
+    MR_TRY(SavedFile saved, SavedFile::open(path));
+    MR_TRY_VOID(saved.save(text));
+    struct stat owner{};
+    if (is_new && ::geteuid() == 0 &&
+        (::fstat(directory.number(), &owner) != 0 || ::lchown(path.c_str(), owner.st_uid, owner.st_gid) != 0))
+        return system_error("cannot give '" + path + "' to the owner of its directory", errno);
+    // Without this, a power cut could bring a removed user back.
+    if (::fsync(directory.number()) != 0 && errno != EINVAL)
+        return system_error("cannot sync the directory of '" + path + "'", errno);
+    return after;
+}
+
+Result<std::string> read_new_password(const std::optional<std::string>& file) {
+    const bool asks = !file && is_terminal(kStandardInput);
+    MR_TRY(std::string password, asks ? ask_twice_for_password() : read_secret_line(file.value_or("/dev/stdin")));
+    if (password.size() > auth::kMaxPasswordBytes) return auth::malformed("the password is longer than 1,024 bytes");
+    if (password.find('\0') != std::string::npos)
+        return auth::malformed("the password contains a zero byte; save it as UTF-8 text");
+    return password;
+}
+
+}  // namespace millrace::cli

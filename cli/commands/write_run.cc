@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/commands/write_run.h"
+
+#include <algorithm>
+
+#include "server/os/machine.h"
+
+namespace millrace::cli {
+namespace {
+
+// This is below the writer's own limit, at which write() would block without noticing a stop signal.
+constexpr std::uint64_t kOutstandingMax = WriteRun::kWriterMemoryBytes * 2 / 3;
+// Limits the out-of-order acknowledgements to track while one segment stalls.
+constexpr std::uint64_t kApartMax = 4 * 1024 * 1024;
+// The run checks the outstanding limit after this many bytes or events, because small events cost more than their size.
+constexpr std::uint64_t kBytesPerCheck = 1024 * 1024;
+constexpr std::uint64_t kEventsPerCheck = 4096;
+// A waiting run checks for stop signals and updates the progress line at this interval.
+constexpr std::chrono::milliseconds kPauseBetweenChecks{50};
+// The run continues once this fraction of the outstanding events is acknowledged.
+constexpr std::uint64_t kRoomPart = 16;
+
+}  // namespace
+
+Result<void> WriteRun::write_all_events() {
+    while (input_.number() < arguments_.skip) {
+        MR_TRY(const bool more, input_.skip());
+        if (!more) {
+            return Error{ErrorCode::kInvalidArgument,
+                         "the input has only " + std::to_string(input_.number()) + " " + std::string{input_.noun()} +
+                             "s; nothing is left after --skip " + std::to_string(arguments_.skip)};
+        }
+    }
+    std::uint64_t next_check_at = kBytesPerCheck;
+    while (true) {
+        MR_TRY(const EventInput::Item item, input_.next());
+        if (item.end) return ok();
+        MR_TRY_VOID(write_one(item.text));
+        ++totals_.events;
+        totals_.bytes += item.text.size() + 1;
+        if (totals_.bytes < next_check_at && totals_.events % kEventsPerCheck != 0) continue;
+        next_check_at = totals_.bytes + kBytesPerCheck;
+        progress_.show(totals_.events, totals_.bytes);
+        MR_TRY_VOID(wait_for_room());
+    }
+}
+
+Result<void> WriteRun::write_one(std::string_view text) {
+    const std::uint64_t number = input_.number();
+    std::string_view payload = text;
+    if (arguments_.number) {
+        numbered_ = std::to_string(number);
+        numbered_ += ' ';
+        numbered_ += text;
+        payload = numbered_;
+    }
+    const auto which = [&] { return std::string{input_.noun()} + " " + std::to_string(number); };
+    if (payload.size() > kMaxEventBytes) {
+        return Error{ErrorCode::kTooLarge, which() + " is longer than " + std::to_string(kMaxEventBytes) +
+                                               " bytes with its number before it"};
+    }
+    progress_.note_event(payload.size());
+    const auto ended = [this, number](const Result<void>& result) { acknowledgements_.ended(number, result.ok()); };
+    if (rule_ == nullptr) return writer_.write_unkeyed(payload, ended);
+
+    std::optional<std::string_view> key = rule_->key_of(text);
+    if (!key && arguments_.has_key_regex) {
+        return Error{ErrorCode::kInvalidArgument,
+                     which() + " does not match the --key-regex '" + arguments_.key_regex + "'"};
+    }
+    if (!key) {
+        ++totals_.without_field;
+        key = std::string_view{};
+    }
+    return writer_.write(*key, payload, ended);
+}
+
+Result<void> WriteRun::check_stall() {
+    const std::chrono::nanoseconds stalled = progress_.stalled();
+    if (retry_.count() == 0 || stalled < retry_) return ok();
+    return Error{ErrorCode::kTimedOut,
+                 "nothing was acknowledged for " + config::to_string(config::Duration{retry_}) +
+                     " (--retry-timeout): the server is gone, or its disk is full",
+                 Fate::kUnknown};
+}
+
+Result<void> WriteRun::wait_for_room() {
+    progress_.begin_waiting();
+    const auto full = [this] {
+        const std::uint64_t outstanding = writer_.stats().outstanding_bytes;
+        // A failed writer has nothing outstanding, so the next write reports its error.
+        return outstanding > kOutstandingMax || (outstanding > 0 && acknowledged().apart > kApartMax);
+    };
+    while (full()) {
+        if (stop_requested()) return Error{ErrorCode::kCancelled, "interrupted"};
+        MR_TRY_VOID(check_stall());
+        const std::uint64_t ended = acknowledged().ended;
+        acknowledgements_.wait_until_ended(ended + std::max<std::uint64_t>((totals_.events - ended) / kRoomPart, 1),
+                                           kPauseBetweenChecks);
+    }
+    return ok();
+}
+
+Result<void> WriteRun::settle() {
+    const std::int64_t interrupted_at_most = arguments_.atomic ? 0 : max_wait_.count();
+    std::optional<std::int64_t> interrupted_ns;
+    progress_.begin_waiting();
+    while (acknowledged().ended < totals_.events) {
+        progress_.show(totals_.events, totals_.bytes);
+        auto waited = check_stall();
+        if (stop_requested() && !interrupted_ns) interrupted_ns = now_ns();
+        if (waited.ok() && interrupted_ns && now_ns() - *interrupted_ns > interrupted_at_most) {
+            waited = Error{ErrorCode::kCancelled, "interrupted; not everything was acknowledged", Fate::kUnknown};
+        }
+        if (!waited) {
+            progress_.wipe();
+            return waited;
+        }
+        acknowledgements_.wait_until_ended(totals_.events, kPauseBetweenChecks);
+    }
+    progress_.wipe();
+    // Nothing is outstanding now, so close() only reports the reason for a failure.
+    return writer_.close();
+}
+
+std::string WriteRun::how_to_resume() const {
+    const std::string noun{input_.noun()};
+    const std::uint64_t last = acknowledged().all_up_to;
+    std::string text =
+        last == 0 ? "no " + noun + " is stored for certain: begin again"
+                  : noun + "s 1 to " + std::to_string(last) + " are stored: resume with --skip " + std::to_string(last);
+    const std::uint64_t sent_behind = totals_.events - (last - arguments_.skip);
+    if (sent_behind == 0) return text;
+    return text + ". Of the " + std::to_string(sent_behind) + " " + noun +
+           "s after that, some may also be stored, and resuming would duplicate them";
+}
+
+}  // namespace millrace::cli

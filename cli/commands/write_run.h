@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Moves the input of `millrace write` to a writer, and waits for the acknowledgements.
+// Thread rule: one thread. Lifetime: outlives the writer, whose callbacks refer to it.
+#pragma once
+
+#include <string>
+
+#include "cli/command.h"
+#include "cli/commands/acknowledgements.h"
+#include "cli/input/event_input.h"
+#include "cli/input/key_rule.h"
+#include "cli/render/write_progress.h"
+
+namespace millrace::cli {
+
+struct WriteArguments {
+    std::string stream;
+    std::string file = "-";
+    std::string framing = "lines";
+    std::uint32_t key_field = 0;  // 0: not given
+    std::string key_regex;
+    std::string key;
+    bool has_key_regex = false;
+    bool has_key = false;
+    bool number = false;
+    std::uint64_t skip = 0;
+    bool atomic = false;
+    std::string lease = "60s";
+};
+
+struct WriteTotals {
+    std::uint64_t events = 0;
+    std::uint64_t bytes = 0;
+    std::uint64_t without_field = 0;
+};
+
+class WriteRun {
+public:
+    static constexpr std::size_t kWriterMemoryBytes = 96 * 1024 * 1024;
+
+    WriteRun(const CommandLine& line, const WriteArguments& arguments, EventInput& input, KeyRule* rule,
+             EventWriter& writer)
+        : arguments_{arguments},
+          input_{input},
+          rule_{rule},
+          writer_{writer},
+          progress_{writer, input.noun(), *line.client.timeout},
+          max_wait_{*line.client.timeout},
+          retry_{*line.client.retry_timeout},
+          acknowledgements_{arguments.skip} {}
+
+    Result<void> write_all_events();
+    // Waits for the written events, and closes the writer. Fails unless all were acknowledged.
+    Result<void> settle();
+    void wipe_progress() { progress_.wipe(); }
+
+    // Tells the user where to resume after a failure.
+    std::string how_to_resume() const;
+
+    const WriteTotals& totals() const { return totals_; }
+    Acknowledgements::Totals acknowledged() const { return acknowledgements_.totals(); }
+
+private:
+    Result<void> write_one(std::string_view text);
+    Result<void> wait_for_room();
+    Result<void> check_stall();
+
+    const WriteArguments& arguments_;
+    EventInput& input_;
+    KeyRule* const rule_;
+    EventWriter& writer_;
+    WriteProgress progress_;
+    const std::chrono::nanoseconds max_wait_;
+    const std::chrono::nanoseconds retry_;  // 0 means no limit
+    Acknowledgements acknowledgements_;
+    WriteTotals totals_;
+    std::string numbered_;
+};
+
+}  // namespace millrace::cli

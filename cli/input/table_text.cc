@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/input/table_text.h"
+
+#include "common/base/bytes.h"
+#include "common/model/utf8.h"
+
+namespace millrace::cli {
+namespace {
+
+constexpr std::string_view kFieldEscapeBytes = "\t\n\r\\";
+constexpr std::string_view kFieldEscapeLetters = "tnr\\";
+
+bool is_stray_byte(CodePoint point) { return point.value == kReplacementCharacter && point.bytes == 1; }
+
+bool is_hex_text(std::string_view text) {
+    return text.size() % 2 == 0 && text.find_first_not_of("0123456789abcdefABCDEF") == std::string_view::npos;
+}
+
+Result<std::string> unescape_field(std::string_view text) {
+    std::string bytes;
+    for (;;) {
+        const std::size_t backslash = text.find('\\');
+        bytes += text.substr(0, backslash);
+        if (backslash == std::string_view::npos) return bytes;
+        text.remove_prefix(backslash + 1);
+        const std::size_t letter = text.empty() ? std::string_view::npos : kFieldEscapeLetters.find(text.front());
+        if (letter != std::string_view::npos) {
+            bytes += kFieldEscapeBytes[letter];
+            text.remove_prefix(1);
+        } else if (text.size() >= 3 && text.front() == 'x' && is_hex_text(text.substr(1, 2))) {
+            bytes += as_text(from_hex(text.substr(1, 2)).view());
+            text.remove_prefix(3);
+        } else {
+            return Error{ErrorCode::kInvalidArgument, R"(a backslash must start one of \t, \n, \r, \\ and \xNN)"};
+        }
+    }
+}
+
+}  // namespace
+
+bool is_valid_utf8(std::string_view bytes) {
+    while (!bytes.empty()) {
+        const CodePoint point = code_point_at(bytes, 0);
+        if (is_stray_byte(point)) return false;
+        bytes.remove_prefix(point.bytes);
+    }
+    return true;
+}
+
+Result<std::string> TableText::parse_argument(std::string_view text) const {
+    if (!hex) return std::string{text};
+    if (is_hex_text(text)) return std::string{as_text(from_hex(text).view())};
+    return Error{ErrorCode::kInvalidArgument,
+                 "--hex needs pairs of hexadecimal digits, not '" + TableText{}.field(text.substr(0, 40)) + "'"};
+}
+
+Result<TablePut> TableText::parse_line(std::string_view line) const {
+    const auto parse_field = [this](std::string_view text) {
+        return hex ? parse_argument(text) : unescape_field(text);
+    };
+    if (line.ends_with('\r')) line.remove_suffix(1);  // a Windows line end
+    if (line.find('\r') != std::string_view::npos) {
+        return Error{ErrorCode::kInvalidArgument,
+                     R"(a carriage return is inside the line; end lines with LF or CRLF, and write \r in values)"};
+    }
+    TablePut put;
+    for (std::string* const part : {&put.key.primary, &put.key.secondary}) {
+        const std::size_t tab = line.find('\t');
+        if (tab == std::string_view::npos) {
+            return Error{ErrorCode::kInvalidArgument, std::string{"a tab is missing; each line should be KEY<tab>"} +
+                                                          (with_secondary ? "SECONDARY<tab>VALUE" : "VALUE")};
+        }
+        MR_TRY(*part, parse_field(line.substr(0, tab)));
+        line.remove_prefix(tab + 1);
+        if (!with_secondary) break;
+    }
+    line = line.substr(0, line.find_last_not_of('\t') + 1);  // a spreadsheet's empty columns
+    if (line.find('\t') != std::string_view::npos) {
+        return Error{ErrorCode::kInvalidArgument, R"(there are too many columns; write \t for a tab inside a value)"};
+    }
+    MR_TRY(put.value, parse_field(line));
+    return put;
+}
+
+std::string TableText::field(std::string_view bytes) const {
+    if (hex) return to_hex(as_bytes(bytes));
+    std::string text;
+    while (!bytes.empty()) {
+        const CodePoint point = code_point_at(bytes, 0);
+        const bool control = point.value < 0x20 || (point.value >= 0x7F && point.value < 0xA0);
+        // A byte-order mark is escaped too, because the input may start with one that is not data.
+        if (!control && !is_stray_byte(point) && point.value != '\\' && point.value != 0xFEFF) {
+            text += bytes.substr(0, point.bytes);
+            bytes.remove_prefix(point.bytes);
+            continue;
+        }
+        const std::size_t letter = kFieldEscapeBytes.find(bytes.front());
+        text += letter == std::string_view::npos ? "\\x" + to_hex(as_bytes(bytes.substr(0, 1)))
+                                                 : std::string{'\\', kFieldEscapeLetters[letter]};
+        bytes.remove_prefix(1);
+    }
+    return text;
+}
+
+std::string TableText::key_fields(const TableKey& key) const {
+    const TableKey shown = hex ? key : key.trimmed();
+    // `load` skips a line of nothing but tabs, so an empty key keeps one byte of its padding.
+    const std::string primary = shown.primary.empty() ? "\\x00" : field(shown.primary);
+    return with_secondary ? primary + "\t" + field(shown.secondary) : primary;
+}
+
+}  // namespace millrace::cli

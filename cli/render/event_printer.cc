@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/render/event_printer.h"
+
+#include <string_view>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "cli/input/length_reader.h"
+#include "common/wire/event.h"
+
+namespace millrace::cli {
+namespace {
+
+constexpr std::int64_t kSaveEveryNs = 1'000'000'000;
+constexpr std::size_t kOutputBytes = 1024 * 1024;
+
+std::string base64(std::string_view bytes) {
+    constexpr std::string_view kDigits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    std::string text;
+    for (std::size_t i = 0; i < bytes.size(); i += 3) {
+        std::uint32_t group = 0;
+        for (std::size_t j = 0; j < 3; ++j) {
+            group = group << 8 | (i + j < bytes.size() ? static_cast<unsigned char>(bytes[i + j]) : 0u);
+        }
+        for (std::size_t j = 0; j < 4; ++j) text += i + j <= bytes.size() ? kDigits[group >> (18 - 6 * j) & 63] : '=';
+    }
+    return text;
+}
+
+std::string event_json(const Event& event, const StreamName* stream) {
+    nlohmann::ordered_json json{{"segment", event.segment.value}, {"offset", event.offset}};
+    if (stream != nullptr) json["stream"] = stream->to_string();
+    const std::string payload{as_text(event.payload)};
+    json["payload"] = payload;
+    try {
+        return json.dump();
+    } catch (const nlohmann::json::type_error&) {  // not UTF-8
+        json.erase("payload");
+        json["payload_base64"] = base64(payload);
+        return json.dump();
+    }
+}
+
+}  // namespace
+
+void append_event(std::string& text, EventFormat format, const Event& event, const StreamName* stream) {
+    // Reserve space, or appending the newline would copy a large event again.
+    if (event.payload.size() > kOutputBytes) text.reserve(text.size() + event.payload.size() + kLengthBytes);
+    if (format == EventFormat::kLengths) {
+        const auto prefix = length_prefix(event.payload.size());
+        text.append(prefix.data(), prefix.size());
+    }
+    if (format == EventFormat::kJson)
+        text += event_json(event, stream);
+    else
+        text += as_text(event.payload);
+    if (format != EventFormat::kLengths) text += '\n';
+}
+
+EventPrinter::EventPrinter(EventFormat format, Output& output, std::optional<SavedFile> save_to,
+                           const EventReader& reader)
+    : format_{format}, output_{output}, save_to_{std::move(save_to)}, reader_{reader}, saved_ns_{now_ns()} {
+    buffer_.reserve(kOutputBytes + kOutputBytes / 4);
+    if (save_to_) written_ = reader_.position();
+}
+
+Result<void> EventPrinter::print(const Event& event) {
+    append_event(buffer_, format_, event);
+    if (save_to_) {
+        const std::size_t framed = wire::kEventHeaderBytes + event.payload.size();
+        ends_.push_back({buffer_.size(), event.segment, event.offset + static_cast<std::int64_t>(framed)});
+    }
+    return buffer_.size() >= kOutputBytes ? flush() : ok();
+}
+
+Result<void> EventPrinter::flush() {
+    if (buffer_.empty()) return ok();
+    auto [bytes, result] = output_.write(buffer_);
+    if (save_to_ && result) {
+        written_ = reader_.position();
+    } else if (save_to_) {
+        // The position may list a segment together with its successors.
+        for (const End& end : ends_) {
+            if (end.in_buffer > bytes) break;
+            written_.offsets[end.segment] = end.offset;
+        }
+    }
+    buffer_.clear();
+    ends_.clear();
+    if (result) return ok();
+    cut_off_ = true;
+    // Callers take kFailedPrecondition to mean an invalid position, so report kIo instead.
+    if (result.error().is(ErrorCode::kFailedPrecondition)) return Error{ErrorCode::kIo, result.error().detail()};
+    if (!result.error().is(ErrorCode::kCancelled)) return result;
+    return Error{ErrorCode::kCancelled, result.error().detail() + "; the last event there may be cut off"};
+}
+
+Result<void> EventPrinter::save() {
+    if (!save_to_) return ok();
+    saved_ns_ = now_ns();
+    // Truncation advances the reader's position without returning an event.
+    saved_ = (cut_off_ ? written_ : reader_.position()).to_string() + "\n";
+    if (!cut_off_) MR_TRY_VOID(output_.sync());
+    return save_to_->save(saved_);
+}
+
+Result<void> EventPrinter::save_now_and_then() {
+    if (!save_to_ || now_ns() < saved_ns_ + kSaveEveryNs) return ok();
+    MR_TRY_VOID(flush());
+    return reader_.position().to_string() + "\n" == saved_ ? ok() : save();
+}
+
+}  // namespace millrace::cli

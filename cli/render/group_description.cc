@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/render/group_description.h"
+
+#include "cli/render/text_table.h"
+#include "common/base/text.h"
+
+namespace millrace::cli {
+namespace {
+
+using OwnedSegments = std::vector<GroupDescription::Segment>;
+
+std::vector<std::string> owner_row(const std::string& owner, const char* takeover, const OwnedSegments& segments,
+                                   bool name_streams) {
+    constexpr std::size_t kListedMax = 6;
+    std::vector<std::string> listed;
+    for (const auto& segment : segments) {
+        if (listed.size() == kListedMax) {
+            listed.emplace_back("...");
+            break;
+        }
+        listed.push_back((name_streams ? segment.stream.stream + ":" : "") + to_string(segment.id.epoch()) + "." +
+                         std::to_string(segment.id.number()) + "@" +
+                         (segment.offset < 0 ? "end" : std::to_string(segment.offset)));
+    }
+    return {owner, takeover, std::to_string(segments.size()), join(listed, " ")};
+}
+
+}  // namespace
+
+std::string group_as_tables(const GroupName& name, const GroupDescription& group) {
+    std::string text = name.to_string() + ": " + std::to_string(group.readers.size()) +
+                       (group.readers.size() == 1 ? " reader, " : " readers, ") +
+                       with_commas(static_cast<std::uint64_t>(group.unread_bytes)) + " unread bytes";
+    if (group.config.subscription != GroupConfig::Subscription::kNone) text += ", subscriber";
+    if (!group.pending_checkpoints.empty()) text += "\npending checkpoints: " + join(group.pending_checkpoints, ", ");
+
+    std::vector<std::vector<std::string>> streams{{"STREAM", "UNREAD_BYTES"}};
+    for (const GroupDescription::Stream& stream : group.streams) {
+        streams.push_back({stream.position.stream.to_string(),
+                           stream.deleted ? "unknown: the stream was deleted; reset or delete the group"
+                                          : std::to_string(stream.unread_bytes)});
+    }
+    const bool several = group.streams.size() > 1;
+    std::vector<std::vector<std::string>> owners{{"READER", "TAKEOVER", "SEGMENTS", "POSITIONS"}};
+    for (const GroupDescription::Reader& reader : group.readers) {
+        owners.push_back(
+            owner_row(reader.name, reader.sends_heartbeats ? "automatic" : "manual", reader.segments, several));
+    }
+    if (!group.unassigned.empty()) owners.push_back(owner_row("(unassigned)", "-", group.unassigned, several));
+    return text + "\n\n" + format_table(streams) + (owners.size() > 1 ? "\n\n" + format_table(owners) : "");
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/render/recovery_report.h"
+
+#include <nlohmann/json.hpp>
+
+#include "cli/command.h"
+#include "cli/render/admin_table.h"
+#include "cli/render/text_table.h"
+#include "server/frontend/json_text.h"
+
+namespace millrace::cli {
+namespace {
+
+std::string complete_text(std::int64_t complete_ms) {
+    if (complete_ms == controller::backup::kCompleteForGood) return "sealed";
+    return complete_ms <= 0 ? "unknown" : time_text(static_cast<std::uint64_t>(complete_ms));
+}
+
+// In the form that `millrace read --from` and `millrace group reset --to` take.
+std::string end_position(const controller::backup::RecoveredStream& stream) {
+    std::string text;
+    for (const auto& [id, offset] : stream.end) {
+        text += (text.empty() ? stream.name.to_string() + ":" : ",") + to_string(id.epoch()) + "." +
+                std::to_string(id.number()) + "@" + std::to_string(offset);
+    }
+    return text;
+}
+
+}  // namespace
+
+std::string report_as_text(const migrate::RecoveryReport& report) {
+    std::vector<std::vector<std::string>> containers{{"CONTAINER", "COMPLETE UNTIL", "SEGMENTS", "KNOWN LOST BYTES"}};
+    for (const migrate::RecoveryReport::Container& one : report.containers) {
+        containers.push_back({std::to_string(containers.size() - 1),
+                              one.snapshot.empty() ? "never tiered" : complete_text(one.complete_ms),
+                              std::to_string(one.segments), std::to_string(one.lost_bytes)});
+    }
+    std::vector<std::vector<std::string>> streams{{"STREAM", "COMPLETE UNTIL", "BYTES", "END"}};
+    for (const controller::backup::RecoveredStream& one : report.streams) {
+        streams.push_back(
+            {one.name.to_string(), complete_text(one.complete_ms), std::to_string(one.bytes), end_position(one)});
+    }
+    std::string text = "metadata: " + report.copy + ", saved at " + complete_text(report.copy_ms) + "\n\n" +
+                       format_table(containers) + "\n\n" + format_table(streams) + "\n\n";
+    for (const controller::backup::Finding& finding : report.findings)
+        text += finding.subject + ": " + finding.text + "\n";
+    text +=
+        "Events and table changes after the times above were never tiered, and are lost; the storage cannot tell how "
+        "many there were.\nUnfinished transactions are lost, and so are new streams and other changes after the saved "
+        "metadata "
+        "that no line above names.";
+    return report.stored_as.empty() ? text : text + "\nThe storage keeps this report as " + report.stored_as + ".";
+}
+
+std::string report_as_json(const migrate::RecoveryReport& report) {
+    using Json = nlohmann::ordered_json;
+    Json containers = Json::array();
+    for (const migrate::RecoveryReport::Container& one : report.containers) {
+        containers.push_back({{"container", containers.size()},
+                              {"snapshot", one.snapshot},
+                              {"complete_until", complete_text(one.complete_ms)},
+                              {"segments", one.segments},
+                              {"known_lost_bytes", one.lost_bytes}});
+    }
+    Json streams = Json::array();
+    for (const controller::backup::RecoveredStream& one : report.streams) {
+        streams.push_back({{"stream", one.name.to_string()},
+                           {"complete_until", complete_text(one.complete_ms)},
+                           {"bytes", one.bytes},
+                           {"end", end_position(one)}});
+    }
+    Json findings = Json::array();
+    for (const controller::backup::Finding& one : report.findings) {
+        findings.push_back({{"subject", one.subject}, {"text", one.text}});
+    }
+    return json_text({{"metadata", report.copy},
+                      {"metadata_saved", complete_text(report.copy_ms)},
+                      {"containers", containers},
+                      {"streams", streams},
+                      {"findings", findings}});
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/render/top_view.h"
+
+#include <algorithm>
+#include <cmath>
+#include <sstream>
+#include <tuple>
+#include <vector>
+
+#include <nlohmann/json.hpp>
+
+#include "cli/command.h"
+#include "cli/input/table_text.h"
+#include "cli/render/cluster_status.h"
+#include "cli/render/heatmap_view.h"
+#include "cli/render/text_table.h"
+#include "common/base/text.h"
+#include "server/frontend/json_text.h"
+#include "server/frontend/status_json.h"
+
+namespace millrace::cli {
+namespace {
+
+using TopRows = std::vector<std::vector<std::string>>;
+
+// A table with its header, or only a sentence.
+struct TopSection {
+    TopRows table;
+    std::string note;
+
+    std::size_t rows() const { return table.empty() ? 0 : table.size() - 1; }
+    // Counts the empty line above the section.
+    std::size_t lines() const { return 1 + (rows() > 0 ? table.size() : 0) + (note.empty() ? 0 : 1); }
+};
+
+std::string count_of(std::size_t count, const std::string& noun) {
+    return with_commas(count) + " " + noun + (count == 1 ? "" : "s");
+}
+
+std::vector<std::pair<GroupName, GroupLag>> by_lag(const TopView& view, std::size_t limit) {
+    std::vector<std::pair<GroupName, GroupLag>> groups{view.groups.begin(), view.groups.end()};
+    std::ranges::sort(groups, [](const auto& one, const auto& other) {
+        return std::tie(other.second.unread_bytes, one.first) < std::tie(one.second.unread_bytes, other.first);
+    });
+    groups.resize(std::min(groups.size(), limit));
+    return groups;
+}
+
+TopSection node_section(const TopView& view) {
+    if (!view.status) return {{}, "nodes: " + view.status.error().detail()};
+    TopSection section{{{"NODE", "STATE", "CONTAINERS", "ADDRESS", "TROUBLE"}}, {}};
+    // If the terminal is too small for all nodes, those that need attention must stay.
+    std::vector<cluster::Status::Node> nodes = view.status->nodes;
+    std::ranges::sort(nodes, {}, [](const cluster::Status::Node& node) {
+        return std::pair{node.state == cluster::NodeState::kServing && node.report.troubles.empty(), node.id};
+    });
+    for (const cluster::Status::Node& node : nodes) {
+        const auto& troubles = node.report.troubles;
+        section.table.push_back(
+            {std::to_string(node.id), std::string{to_string(node.state)} + (node.drained ? ",drained" : ""),
+             std::to_string(node.containers), node.address.to_string(), troubles.empty() ? "-" : troubles[0].sentence});
+    }
+    if (view.status->unserved() > 0 || view.status->under_replicated > 0) {
+        section.note = count_of(view.status->unserved(), "container") + " without a node, " +
+                       std::to_string(view.status->under_replicated) + " under-replicated";
+    }
+    return section;
+}
+
+TopSection stream_section(const TopView& view, std::size_t limit) {
+    if (!view.rates) return {{}, "streams: " + view.rates.error().detail()};
+    TopSection section{{{"STREAM", "EVENTS/S", "BYTES/S", "SEGMENTS"}}, {}};
+    for (const auto& one : view.rates->streams) {
+        if (section.rows() == limit) break;
+        section.table.push_back({one.stream.to_string(), short_number(one.events_per_second),
+                                 short_number(one.bytes_per_second), with_commas(one.segments)});
+    }
+    if (section.rows() == 0) section.note = "no stream is being written";
+    if (!view.rates->complete) section.note = "some streams may be missing, because a controller did not answer";
+    return section;
+}
+
+TopSection group_section(const TopView& view, std::size_t limit) {
+    TopSection section{{{"GROUP", "UNREAD BYTES", "READERS"}}, {}};
+    for (const auto& [name, lag] : by_lag(view, limit)) {
+        section.table.push_back(
+            {name.to_string(), short_number(static_cast<double>(lag.unread_bytes)), with_commas(lag.readers)});
+    }
+    if (section.rows() == 0) section.note = "no reader groups";
+    if (!view.groups_complete) section.note = "still asking the reader groups";
+    if (view.groups_error) section.note = "reader groups: " + view.groups_error->detail();
+    return section;
+}
+
+std::string top_title(const TopView& view) {
+    std::string title = "millrace top  " + format_local(view.time, "%H:%M:%S");
+    if (view.status) title += "  " + count_of(view.status->nodes.size(), "node");
+    if (!view.rates) return title;
+    double events = 0;
+    double bytes = 0;
+    for (const auto& one : view.rates->streams) {
+        events += one.events_per_second;
+        bytes += one.bytes_per_second;
+    }
+    return title + "  " + short_number(events) + " events/s  " + short_number(bytes) + " bytes/s";
+}
+
+// Escapes control characters, and cuts the line between two characters of UTF-8.
+std::string terminal_line(std::string_view text, std::size_t columns) {
+    std::string line = TableText{}.field(text);
+    std::size_t end = 0;
+    for (std::size_t characters = 0; end < line.size(); ++end) {
+        const bool begins_character = (static_cast<unsigned char>(line[end]) & 0xC0U) != 0x80U;
+        if (begins_character && characters++ == columns) break;
+    }
+    line.resize(end);
+    return line + "\n";
+}
+
+}  // namespace
+
+std::string draw_top(const TopView& view, const TopFrame& frame) {
+    std::vector<TopSection> sections{node_section(view), stream_section(view, frame.rows),
+                                     group_section(view, frame.rows)};
+    const auto height = [&] { return 1 + sections[0].lines() + sections[1].lines() + sections[2].lines(); };
+    while (height() > frame.lines) {
+        TopSection& longest = *std::ranges::max_element(sections, {}, &TopSection::rows);
+        if (longest.rows() == 0) break;
+        longest.table.pop_back();
+    }
+    std::vector<std::string> lines{top_title(view)};
+    for (const TopSection& section : sections) {
+        lines.emplace_back();
+        std::istringstream table{section.rows() > 0 ? format_table(section.table) : ""};
+        for (std::string row; std::getline(table, row);) lines.push_back(row);
+        if (!section.note.empty()) lines.push_back(section.note);
+    }
+    lines.resize(std::min(lines.size(), frame.lines));
+    std::string text;
+    for (const std::string& line : lines) text += terminal_line(line, frame.columns);
+    return text;
+}
+
+std::string top_as_json(const TopView& view, std::size_t rows) {
+    using Json = nlohmann::ordered_json;
+    Json json{{"time", format_utc(view.time)},
+              {"cluster", nullptr},
+              {"streams", Json::array()},
+              {"groups", Json::array()},
+              {"complete", view.rates && view.rates->complete && view.groups_complete && !view.groups_error},
+              {"errors", Json::object()}};
+    if (view.status) json["cluster"] = Json::parse(status_as_json(*view.status));
+    if (!view.status) json["errors"]["cluster"] = view.status.error().detail();
+    if (!view.rates) json["errors"]["streams"] = view.rates.error().detail();
+    if (view.groups_error) json["errors"]["groups"] = view.groups_error->detail();
+    for (std::size_t i = 0; view.rates && i < std::min(rows, view.rates->streams.size()); ++i) {
+        const auto& one = view.rates->streams[i];
+        json["streams"].push_back({{"scope", one.stream.scope},
+                                   {"stream", one.stream.stream},
+                                   {"events_per_second", std::round(one.events_per_second * 1000) / 1000},
+                                   {"bytes_per_second", std::round(one.bytes_per_second * 1000) / 1000},
+                                   {"segments", one.segments}});
+    }
+    for (const auto& [name, lag] : by_lag(view, rows)) {
+        json["groups"].push_back({{"scope", name.scope},
+                                  {"group", name.group},
+                                  {"unread_bytes", lag.unread_bytes},
+                                  {"readers", lag.readers}});
+    }
+    return json_text(json);
+}
+
+}  // namespace millrace::cli
