@@ -23,7 +23,7 @@
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/inspect/store_view.h"
 #include "segmentstore/inspect/verify.h"
-#include "segmentstore/server/store_format.h"
+#include "segmentstore/store/store_format.h"
 #include "server/frontend/json_text.h"
 #include "server/os/machine.h"
 

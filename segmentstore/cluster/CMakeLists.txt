@@ -3,5 +3,5 @@
 # cluster_store: a segment store as a node of a cluster. It serves the containers that the map assigns to it,
 # and reports their load to the controllers.
 millrace_library(cluster_store
-  SOURCES assignments.cc cluster_store.cc load_reporter.cc load_sender.cc hand_overs.cc
+  SOURCES assignments.cc cluster_store.cc load_sender.cc hand_overs.cc
   USES segmentstore container ledger ledger_records limits cluster storage metadata rpc telemetry model runtime base)

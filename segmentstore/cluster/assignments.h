@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "common/cluster/view.h"
-#include "segmentstore/server/segment_store.h"
+#include "segmentstore/store/segment_store.h"
 
 namespace millrace::segmentstore {
 

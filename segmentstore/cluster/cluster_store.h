@@ -16,7 +16,7 @@
 #include "segmentstore/cluster/hand_overs.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/log_records.h"
-#include "segmentstore/server/segment_store.h"
+#include "segmentstore/store/segment_store.h"
 
 namespace millrace::segmentstore {
 

@@ -12,8 +12,8 @@
 #include <set>
 
 #include "common/cluster/view.h"
-#include "segmentstore/server/container_directory.h"
-#include "segmentstore/server/segment_store.h"
+#include "segmentstore/store/container_directory.h"
+#include "segmentstore/store/segment_store.h"
 
 namespace millrace::segmentstore {
 

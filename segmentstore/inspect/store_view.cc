@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "segmentstore/server/store_format.h"
+#include "segmentstore/store/store_format.h"
 
 namespace millrace::inspect {
 

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "segmentstore/inspect/object_check.h"
-#include "segmentstore/server/store_format.h"
+#include "segmentstore/store/store_format.h"
 
 namespace millrace::inspect {
 

@@ -7,7 +7,7 @@
 #include <gtest/gtest.h>
 
 #include "segmentstore/log/journal/journal.h"
-#include "segmentstore/server/store_format.h"
+#include "segmentstore/store/store_format.h"
 #include "segmentstore/tiering/object_format.h"
 #include "tests/sim/world.h"
 

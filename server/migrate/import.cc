@@ -9,7 +9,7 @@
 
 #include "common/metadata/embedded/embedded_metadata_store.h"
 #include "controller/store/paths.h"
-#include "segmentstore/server/store_moved.h"
+#include "segmentstore/store/store_moved.h"
 #include "server/migrate/export_container.h"
 #include "server/migrate/metadata_copies.h"
 #include "server/migrate/new_cluster.h"

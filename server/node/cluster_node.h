@@ -16,8 +16,8 @@
 #include "common/telemetry/health.h"
 #include "controller/server/controller.h"
 #include "segmentstore/cluster/cluster_store.h"
-#include "segmentstore/cluster/load_reporter.h"
 #include "segmentstore/cluster/load_sender.h"
+#include "segmentstore/store/load_reporter.h"
 #include "server/node/node_bookie.h"
 #include "server/node/node_metrics.h"
 

@@ -19,7 +19,7 @@
 #include "controller/access/guard.h"
 #include "controller/server/controller.h"
 #include "segmentstore/log/ledger/start_tls.h"
-#include "segmentstore/server/signed_tokens.h"
+#include "segmentstore/port/signed_tokens.h"
 #include "server/security/first_secrets.h"
 #include "server/security/rpc_metrics.h"
 #include "server/security/secret_files.h"

@@ -10,7 +10,7 @@
 #include "common/telemetry/log.h"
 #include "controller/scaling/options.h"
 #include "controller/server/controller.h"
-#include "segmentstore/server/segment_store.h"
+#include "segmentstore/store/segment_store.h"
 #include "server/settings/security_settings.h"
 
 namespace millrace::cli {

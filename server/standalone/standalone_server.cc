@@ -5,7 +5,7 @@
 
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/telemetry/log.h"
-#include "segmentstore/server/store_format.h"
+#include "segmentstore/store/store_format.h"
 #include "server/node/identity.h"
 #include "server/os/machine.h"
 #include "server/os/storage_lock.h"

@@ -11,7 +11,7 @@
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/testing/block_on.h"
 #include "controller/server/controller.h"
-#include "segmentstore/server/segment_store.h"
+#include "segmentstore/store/segment_store.h"
 
 namespace millrace::testing {
 namespace {

@@ -16,7 +16,7 @@
 #include "segmentstore/log/bookie/ledger_state.h"
 #include "segmentstore/log/journal/batch.h"
 #include "segmentstore/log/journal/format.h"
-#include "segmentstore/server/store_format.h"
+#include "segmentstore/store/store_format.h"
 
 namespace millrace {
 namespace {

@@ -16,7 +16,7 @@
 #include "segmentstore/container/entry.h"
 #include "segmentstore/container/snapshot.h"
 #include "segmentstore/log/journal/batch.h"
-#include "segmentstore/server/store_format.h"
+#include "segmentstore/store/store_format.h"
 #include "segmentstore/tiering/object_format.h"
 #include "tests/fuzz/seeds.h"
 

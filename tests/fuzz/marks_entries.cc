@@ -6,9 +6,9 @@
 
 #include "common/base/crc32c.h"
 #include "segmentstore/log/journal/format.h"
-#include "segmentstore/server/store_format.h"
 #include "segmentstore/storage/file/file_storage.h"
 #include "segmentstore/storage/object_name.h"
+#include "segmentstore/store/store_format.h"
 #include "tests/fuzz/allocation_bound.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"

@@ -35,7 +35,7 @@ WRITER = bytes(range(16))
 
 # `needs` is "nothing", "login", "node", or a permission and a resource, such as "read stream".
 Call = collections.namedtuple("Call", "method request needs note")
-# `resource` and `permission` are the names of segmentstore/server/access.h.
+# `resource` and `permission` are the names of segmentstore/port/access.h.
 Frame = collections.namedtuple("Frame", "name code layout resource permission")
 
 
@@ -75,7 +75,7 @@ def routes():
 def frames():
     """The frames that only clients send, except for padding."""
     access = {}
-    source = (ROOT / "segmentstore/server/access.h").read_text()
+    source = (ROOT / "segmentstore/port/access.h").read_text()
     shorthands = {
         "kReads": "Resource::kSegment, Permission::kRead",
         "kChanges": "Resource::kSegment, Permission::kReadUpdate",

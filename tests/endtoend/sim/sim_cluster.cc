@@ -2,8 +2,8 @@
 #include "tests/endtoend/sim/sim_cluster.h"
 
 #include "controller/server/controller.h"
-#include "segmentstore/cluster/load_reporter.h"
-#include "segmentstore/server/segment_store.h"
+#include "segmentstore/store/load_reporter.h"
+#include "segmentstore/store/segment_store.h"
 #include "tests/endtoend/sim/embedded_metadata.h"
 #include "tests/sim/sim_loops.h"
 

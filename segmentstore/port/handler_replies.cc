@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Handles replies that wait for commits, including when a container fills up or closes.
+#include <utility>
+
+#include "segmentstore/port/handler.h"
+
+namespace millrace::segmentstore {
+
+Task<Result<void>> Handler::room_for_replies() {
+    while (!replies_have_room() && !stopped_ && !outlet_.over()) {
+        if (outlet_.queued_bytes() > shared_.send_queue_bytes) {
+            MR_CO_TRY_VOID(co_await outlet_.drained(shared_.send_queue_bytes));
+        } else {
+            co_await fewer_replies_.wait();
+        }
+    }
+    co_return ok();
+}
+
+ReplyQueue& Handler::queue_of(const ContainerHandle& container) {
+    auto& queue = queues_[container->id().number()];
+    if (!queue) {
+        queue = std::make_unique<ReplyQueue>(container);
+    } else if (queue->container() != container) {
+        // The container has reopened. All requests that waited for the old instance were answered.
+        queue->set_container(container);
+    }
+    return *queue;
+}
+
+void Handler::reply_later(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
+                          wire::RequestId request, std::string segment, std::shared_ptr<SessionWriter> writer,
+                          bool close_after, std::shared_ptr<SessionWriter> set_up) {
+    if (finished_) return;
+    if (container->refuses() && !container->committed(depends_on.lsn)) {
+        // The reply would wait for as long as the disk is full.
+        if (writer) return turn_away(*writer, request, kFullMessage);
+        if (set_up) return refuse_set_up(*set_up, request, kFullMessage);
+        return outlet_.send(error_frame(container::Status::kFull, {request, segment}));
+    }
+    ReplyQueue& queue = queue_of(container);
+    queue.add_reply(depends_on, std::move(frame), std::move(writer), close_after, std::move(segment), request,
+                    std::move(set_up));
+    flush_or_listen(queue);
+}
+
+void Handler::reply_frame(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
+                          const Asked& asked, std::shared_ptr<SessionWriter> set_up) {
+    if (container->settled(depends_on)) return outlet_.send(std::move(frame));
+    reply_later(container, depends_on, std::move(frame), asked.request, asked.segment, nullptr, false,
+                std::move(set_up));
+}
+
+void Handler::flush_or_listen(ReplyQueue& queue) {
+    ++waiting_replies_;
+    waiting_reply_bytes_ += queue.newest_bytes();
+    flush(queue);
+    if (queue.listening || queue.empty()) return;
+    queue.listening = true;
+    queue.container()->add_listener(*this);
+}
+
+void Handler::flush(ReplyQueue& queue) {
+    const std::size_t before = queue.size();
+    const std::size_t bytes_before = queue.bytes();
+    ByteBuffer out;
+    bool should_end = false;
+    while (queue.collect(out) == ReplyQueue::Then::kClose) should_end = true;
+    waiting_replies_ -= before - queue.size();
+    waiting_reply_bytes_ -= bytes_before - queue.bytes();
+    if (before != queue.size()) fewer_replies_.notify_all();
+    if (!out.empty()) outlet_.send(std::move(out));
+    // One writer's error must not close a connection that others use.
+    if (should_end) outlet_.tell([](SessionCalls& session) { session.end_unless_in_use(); });
+}
+
+void Handler::end_after_drain() {
+    outlet_.tell([](SessionCalls& session) { session.end_after_drain(); });
+}
+
+void Handler::refuse_stopped(const Asked& asked) {
+    if (stopped_) return end_after_drain();
+    if (shared_.containers.moves_away(shared_.containers.container_of(asked.segment))) {
+        return send_message(wrong_host(asked, kStoppedMessage));
+    }
+    late_.add([this, refusal = wrong_host(asked, kStoppedMessage)] { send_message(refusal); });
+}
+
+void Handler::forget(const container::Container& closed) {
+    for (const auto* const writers : {&writers_, &retired_}) {
+        for (const auto& writer : *writers) {
+            if (writer->container.get() != &closed) continue;
+            writer->handle = {};
+            writer->container.reset();
+        }
+    }
+    const auto queue = queues_.find(closed.id().number());
+    if (queue == queues_.end() || queue->second->container().get() != &closed) return;
+    if (!queue->second->empty()) on_stopped(closed.id());
+    queue->second->set_container(nullptr);
+}
+
+// An idle Java writer would otherwise keep this address, and try it for half a minute after the process has ended. The
+// writers stay set up, because other clients ignore a reply that they do not wait for. Their next append gets another
+// WrongHost.
+void Handler::redirect_writers(ContainerId place) {
+    if (stopped_) return;
+    for (const auto& writer : writers_) {
+        const bool is_set_up = writer->queue != nullptr && !writer->failed;
+        if (writer->place == place && is_set_up)
+            send_message(wrong_host({writer->request, writer->set_up->segment}, "the container has moved"));
+    }
+}
+
+bool Handler::on_committed(ContainerId container, container::Lsn) {
+    ReplyQueue& queue = *queues_.at(container.number());
+    flush(queue);
+    queue.listening = !queue.empty();
+    return queue.listening;
+}
+
+std::vector<ReplyQueue::GivenUp> Handler::give_up(ContainerId container) {
+    ReplyQueue& queue = *queues_.at(container.number());
+    waiting_replies_ -= queue.size();
+    waiting_reply_bytes_ -= queue.bytes();
+    fewer_replies_.notify_all();
+    return queue.give_up();
+}
+
+void Handler::on_full(ContainerId container) {
+    const std::vector<ReplyQueue::GivenUp> requests = give_up(container);
+    for (const ReplyQueue::GivenUp& one : requests) {
+        if (!one.writer) outlet_.send(error_frame(container::Status::kFull, {one.request, one.segment}));
+    }
+    for (const ReplyQueue::GivenUp& one : requests) {
+        if (one.set_up)
+            refuse_set_up(*one.writer, one.request, kFullMessage);
+        else if (one.writer)
+            turn_away(*one.writer, one.request, kFullMessage);
+    }
+}
+
+// Only the container's next owner knows whether the waiting requests took effect.
+void Handler::on_stopped(ContainerId container) {
+    queues_.at(container.number())->listening = false;
+    for (const ReplyQueue::GivenUp& one : give_up(container)) {
+        if (stopped_) continue;
+        if (one.set_up)
+            refuse_set_up(*one.writer, one.request, kStoppedMessage);
+        else if (one.writer)
+            turn_away(*one.writer, one.request, kStoppedMessage);
+        else
+            refuse_stopped({one.request, one.segment});
+    }
+    if (stopped_) end_after_drain();
+}
+
+}  // namespace millrace::segmentstore

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Holds a connection's requests while their container opens, is paused for a move, or has no room in its log. Each
+// container has its own FIFO queue, so it never delays another.
+// Thread rule: the shard's executor. Lifetime: the gate must have closed before destruction.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <deque>
+#include <map>
+
+#include "common/base/unique_function.h"
+#include "common/runtime/gate.h"
+#include "common/runtime/signal.h"
+#include "common/wire/catalogue.h"
+#include "segmentstore/port/session_shared.h"
+
+namespace millrace::segmentstore {
+
+// Back-pressure from a connection's unsent replies.
+class ReplyRoom {
+public:
+    virtual bool replies_have_room() const = 0;
+    // Waits until more replies fit. Fails if the connection has ended.
+    virtual Task<Result<void>> room_for_replies() = 0;
+
+protected:
+    ~ReplyRoom() = default;
+};
+
+class HeldRequests {
+public:
+    // One throttled request still gets through at this interval.
+    static constexpr std::chrono::seconds kThrottledRequestEvery{4};
+    static constexpr std::chrono::seconds kThrottledCheckEvery{1};
+    // How long requests wait for a container to open.
+    static constexpr std::chrono::seconds kOpeningLimit{30};
+    // The session keeps reading until it holds this many bytes of requests, so that it can serve the ones behind them.
+    static constexpr std::size_t kBytesMax = 1024 * 1024;
+    // While all connections together hold more than this, each may hold only kLittle.
+    static constexpr std::size_t kAllBytesMax = 256 * 1024 * 1024;
+    static constexpr std::size_t kLittle = 16 * 1024;
+
+    // Called once, unless the connection ends first.
+    using Answer = UniqueFunction<void(bool refused)>;
+
+    // The object's coroutines run in `gate`.
+    HeldRequests(SessionShared& shared, ReplyRoom& replies, Gate& gate)
+        : shared_{shared}, replies_{replies}, gate_{gate} {}
+
+    // Whether a request must be held, either because it cannot run yet or because earlier requests are held.
+    bool has_to_wait(wire::FrameType type, ContainerId place) const;
+    void hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer);
+
+    bool empty() const { return requests_.empty(); }
+    bool are_too_many() const { return bytes_ > bytes_max(); }
+    // Both waits also end after stop().
+    Task<void> wait_until_fewer();
+    Task<void> wait_until_empty();
+
+    // Drops all held requests without answering them.
+    void stop();
+
+private:
+    struct Request {
+        wire::FrameType type{};
+        std::size_t bytes = 0;
+        MonotonicTime since;
+        Answer answer;
+    };
+
+    std::size_t bytes_max() const { return shared_.held_bytes > kAllBytesMax / shared_.loops ? kLittle : kBytesMax; }
+    void forget(const Request& request) {
+        bytes_ -= request.bytes;
+        shared_.held_bytes -= request.bytes;
+    }
+    Task<void> serve(ContainerId place);
+    // Waits until the request's turn has come. Returns nothing if it cannot be served.
+    Task<std::optional<container::AdmissionCredits::Claim>> wait_for_turn(ContainerId place, const Request& request);
+
+    SessionShared& shared_;
+    ReplyRoom& replies_;
+    Gate& gate_;
+    std::map<ContainerId, std::deque<Request>> requests_;  // a queue stays, even if empty, while it is being served
+    std::size_t bytes_ = 0;
+    bool stopped_ = false;
+    Signal fewer_;
+};
+
+}  // namespace millrace::segmentstore

@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/port/segment_reads.h"
+
+#include <iterator>
+#include <utility>
+
+#include "common/transport/send_reservation.h"
+
+namespace millrace::segmentstore {
+
+std::size_t size_of(const container::ReadOutcome& outcome) {
+    std::size_t bytes = outcome.data.size();
+    for (const Bytes& piece : outcome.more) bytes += piece.size();
+    return bytes;
+}
+
+void SegmentReads::read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit) {
+    container::ReadCursor cursor = container->open_read(asked.segment, asked.offset);
+    const bool at_once = !cursor.found() || (readable_.empty() && outlet_.has_drained(kReadBelowQueued));
+    container::ReadOutcome outcome;
+    std::size_t charged = limit;
+    if (at_once) {
+        outcome = container->read_now(cursor, limit);
+        container->read_on(cursor, limit, outcome);
+        settle(permit, charged, outcome);
+        if (answers_.answer_read(container, asked, outcome)) return;
+    }
+    static_assert(sizeof(Read) <= 160, "a waiting read is cheap");
+    Read& read = readable_.emplace_back(*this, container, std::move(cursor), limit, asked.request);
+    read.place = std::prev(readable_.end());
+    if (permit.expires() || permit.tenant) read.terms = std::make_unique<Terms>(permit, charged);
+    count_.fetch_add(1, std::memory_order_relaxed);
+    ++shared_.waiting_reads;
+    shared_.metrics.waiting_reads.add(1);
+    if (at_once)
+        put_by(read, outcome.status);
+    else
+        answer_soon();
+}
+
+void SegmentReads::put_by(Read& read, container::ReadStatus status) {
+    if (status == container::ReadStatus::kNotYet) {
+        waiting_.splice(waiting_.end(), readable_, read.place);
+        read.container->wait_readable(read.cursor, read);
+        return;
+    }
+    MR_CHECK(status == container::ReadStatus::kNotCached);
+    uncached_.splice(uncached_.end(), readable_, read.place);
+    if (std::exchange(reading_back_, true)) return;
+    gate_.spawn(shared_.runtime.executor, [this] { return read_back(); });
+}
+
+void SegmentReads::Read::on_readable() {
+    reads.readable_.splice(reads.readable_.end(), reads.waiting_, place);
+    reads.answer_soon();
+}
+
+void SegmentReads::answer_expired(MonotonicTime now) {
+    for (auto next = waiting_.begin(); next != waiting_.end();) {
+        Read& read = *next++;
+        if (!read.terms || now < read.terms->permit.until) continue;
+        read.unlink();
+        read.on_readable();
+    }
+}
+
+bool SegmentReads::answer(const Read& read, container::ReadOutcome& outcome) {
+    if (read.terms && read.terms->permit.has_expired(shared_.runtime.clock)) {
+        // After an empty reply, clients ask again at once, with a fresh token.
+        outcome = {};
+        outcome.status = container::ReadStatus::kData;
+    }
+    if (read.terms) settle(read.terms->permit, read.terms->charged, outcome);
+    return answers_.answer_read(read.container, {read.request, read.cursor.segment(), read.cursor.offset()}, outcome);
+}
+
+void SegmentReads::settle(const Permit& permit, std::size_t& charged, const container::ReadOutcome& outcome) {
+    if (!permit.tenant || outcome.status == container::ReadStatus::kNotCached) return;
+    permit.budget().settle_read(std::exchange(charged, 0), size_of(outcome), shared_.runtime.clock.now());
+}
+
+void SegmentReads::answer_soon() {
+    if (std::exchange(answering_, true)) return;
+    gate_.spawn(shared_.runtime.executor, [this] { return answer_readable(); });
+}
+
+Task<void> SegmentReads::answer_readable() {
+    while (!readable_.empty() && !outlet_.over()) {
+        if (!outlet_.has_drained(kReadBelowQueued)) {
+            if (!co_await outlet_.drained(kReadBelowQueued)) break;
+            continue;
+        }
+        Read& read = readable_.front();
+        container::ReadOutcome outcome = read.container->read_now(read.cursor, read.limit);
+        read.container->read_on(read.cursor, read.limit, outcome);
+        if (answer(read, outcome))
+            forget_first(readable_);
+        else
+            put_by(read, outcome.status);
+    }
+    answering_ = false;
+}
+
+// Loads one read at a time, because room_to_prepare() grants room for only one.
+Task<void> SegmentReads::read_back() {
+    while (!uncached_.empty()) {
+        const auto drained = co_await outlet_.drained(kReadBelowQueued);
+        if (!drained || !co_await outlet_.room_to_prepare()) break;
+        Read& read = uncached_.front();
+        container::ReadOutcome outcome;
+        {
+            const transport::SendReservation reserved{shared_.connections, read.limit};
+            outcome = co_await read.container->read_back(read.cursor, read.limit);
+        }
+        if (outlet_.over()) break;
+        read.container->read_on(read.cursor, read.limit, outcome);
+        if (answer(read, outcome)) {
+            forget_first(uncached_);
+        } else {
+            readable_.splice(readable_.end(), uncached_, read.place);
+            answer_soon();
+        }
+    }
+    reading_back_ = false;
+}
+
+void SegmentReads::forget_first(std::list<Read>& reads) {
+    reads.pop_front();
+    count_.fetch_sub(1, std::memory_order_relaxed);
+    --shared_.waiting_reads;
+    shared_.metrics.waiting_reads.add(-1);
+}
+
+Task<bool> SegmentReads::wait_for_room() {
+    Clock& clock = shared_.runtime.clock;
+    const MonotonicTime limit = clock.now() + kRoomLimit;
+    while (!have_room() && !stopped_) {
+        if (clock.now() >= limit) {
+            // The session is not reading from the connection, so it would not notice a dead peer.
+            const Error reason{ErrorCode::kTimedOut, std::to_string(waiting_.size()) + " reads of " + outlet_.peer() +
+                                                         " wait, and too many on all connections for another"};
+            outlet_.tell([reason](SessionCalls& session) { session.shut(reason); });
+            co_return false;
+        }
+        co_await stop_.wait_until(clock, clock.now() + kRoomCheckEvery);
+    }
+    co_return true;
+}
+
+void SegmentReads::stop() {
+    stopped_ = true;
+    stop_.notify_all();
+}
+
+void SegmentReads::clear() {
+    for (std::list<Read>* const reads : {&waiting_, &readable_, &uncached_}) {
+        while (!reads->empty()) forget_first(*reads);
+    }
+}
+
+}  // namespace millrace::segmentstore

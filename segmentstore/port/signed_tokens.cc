@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/port/signed_tokens.h"
+
+#include <string>
+#include <unordered_map>
+#include <utility>
+
+namespace millrace::segmentstore {
+
+namespace {
+
+class TokenHolder final : public Principal {
+public:
+    // A token from the future counts as expired.
+    TokenHolder(auth::VerifiedToken token, WallTime now)
+        : token_{std::move(token)}, expires_{token_.expired(now) ? WallTime{} : token_.expires} {}
+
+    bool may(Permission permission, std::string_view segment) const override { return token_.may(permission, segment); }
+    WallTime expires() const override { return expires_; }
+    bool is_node() const override { return token_.node; }
+    std::string_view user() const override { return token_.user; }
+
+private:
+    const auth::VerifiedToken token_;
+    const WallTime expires_;
+};
+
+class SignedTokens final : public TokenVerifier {
+public:
+    // Forgetting everything this often also ends the tokens of a key that was removed.
+    static constexpr std::chrono::seconds kRememberFor{2};
+    static constexpr std::size_t kRememberedBytesMax = 4 << 20;
+
+    SignedTokens(const auth::TokenAuthority& authority, const Clock& clock) : authority_{authority}, clock_{clock} {}
+
+    Result<std::shared_ptr<const Principal>> verify(std::string_view token) const override {
+        if (std::shared_ptr<const Principal> known = recall(token)) return known;
+        MR_TRY(auth::VerifiedToken verified, authority_.verify(token));
+        std::shared_ptr<const Principal> holder = std::make_shared<TokenHolder>(std::move(verified), clock_.wall_now());
+        const MutexLock lock{mutex_};
+        known_.emplace(token, holder);
+        bytes_ += token.size();
+        return holder;
+    }
+
+private:
+    std::shared_ptr<const Principal> recall(std::string_view token) const {
+        const MonotonicTime now = clock_.now();
+        const MutexLock lock{mutex_};
+        if (now >= forget_at_ || bytes_ > kRememberedBytesMax) {
+            known_.clear();
+            bytes_ = 0;
+            forget_at_ = now + kRememberFor;
+        }
+        const auto found = known_.find(token);
+        return found == known_.end() ? nullptr : found->second;
+    }
+
+    struct Hash {
+        using is_transparent = void;
+        std::size_t operator()(std::string_view token) const { return std::hash<std::string_view>{}(token); }
+    };
+    // Takes the same time wherever two tokens differ, so that nobody can guess a remembered token byte by byte.
+    struct Equal {
+        using is_transparent = void;
+        bool operator()(std::string_view a, std::string_view b) const {
+            if (a.size() != b.size()) return false;
+            unsigned char difference = 0;
+            for (std::size_t i = 0; i < a.size(); ++i) difference |= static_cast<unsigned char>(a[i] ^ b[i]);
+            return difference == 0;
+        }
+    };
+
+    const auth::TokenAuthority& authority_;
+    const Clock& clock_;
+    mutable Mutex mutex_;
+    mutable std::unordered_map<std::string, std::shared_ptr<const Principal>, Hash, Equal> known_ MR_GUARDED_BY(mutex_);
+    mutable std::size_t bytes_ MR_GUARDED_BY(mutex_) = 0;
+    mutable MonotonicTime forget_at_ MR_GUARDED_BY(mutex_){};
+};
+
+}  // namespace
+
+std::shared_ptr<const TokenVerifier> signed_tokens(const auth::TokenAuthority& authority, const Clock& clock) {
+    return std::make_shared<SignedTokens>(authority, clock);
+}
+
+}  // namespace millrace::segmentstore

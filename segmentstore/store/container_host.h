@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Opens and closes a store's containers independently, while connections stay open: Away -> Opening -> Serving ->
+// Closing -> Away. A ContainerDirectory lists the serving containers. One coroutine per container drives it to the
+// wanted state.
+//
+// Corruption halts only the affected container. Other failures depend on the kind of log. A container with its own log
+// fails alone: it stays away if another process has taken over the log, and otherwise reopens. If the logs share one
+// journal, a journal failure stops the whole store.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "common/base/result.h"
+#include "common/runtime/gate.h"
+#include "common/runtime/runtime.h"
+#include "common/runtime/signal.h"
+#include "segmentstore/container/container.h"
+#include "segmentstore/log/logs.h"
+#include "segmentstore/store/container_directory.h"
+#include "segmentstore/store/container_status.h"
+#include "segmentstore/store/server_metrics.h"
+
+namespace millrace::segmentstore {
+
+class ContainerHost {
+public:
+    // The initial and the maximum backoff between attempts to open a container.
+    static constexpr std::chrono::seconds kRetry{1};
+    static constexpr std::chrono::seconds kRetryMax{30};
+    // A closing container abandons uncommitted operations after this time, because its own log may have no quorum.
+    static constexpr std::chrono::seconds kCommitLimit{10};
+
+    // All of these must outlive the host.
+    struct Parts {
+        Runtime runtime;
+        log::Logs& logs;
+        storage::ObjectStorage& storage;
+        container::AdmissionCredits& credits;
+        container::DataCache& cache;
+        ContainerDirectory& directory;
+        ServerMetrics& metrics;
+    };
+    struct Options {
+        container::TieringOptions tiering;
+        // See LogWriter::Events::refusing.
+        std::function<bool()> log_refusing;
+        bool logs_share_a_journal = false;
+        // Whether the shared journal has failed. The host must ask, because there may be no open container to report
+        // it.
+        std::function<bool()> journal_has_failed;
+        tables::Shared* tables = nullptr;  // null: the store has no tables
+    };
+    struct Events {
+        std::function<void(Error)> journal_failed;  // the process must end
+        std::function<void()> changed;              // a container's state has changed; may be empty
+        // The container has stopped, so its users should drop their handles.
+        std::function<void(const container::Container&)> closed;
+    };
+
+    ContainerHost(Parts parts, Options options, Events events);
+    ~ContainerHost();
+
+    // Begins to open the containers that should serve.
+    void start();
+    // Sets whether a container should serve here; initially none does. Calling it again retries a halted container.
+    void serve(ContainerId id, bool here);
+    ContainerStatus status(ContainerId id) const;
+
+    // Completes after one attempt to open each container that should serve. Returns the error of a container that
+    // neither serves nor is halted.
+    Task<Result<void>> tried();
+    // Returns the first corruption error if all containers that the host has tried are halted.
+    std::optional<Error> total_damage() const;
+    // Describes the containers that are down because of damage or a failure to open. Empty if there are none.
+    std::string halted() const;
+
+    // Commits what was admitted, closes the containers and their logs, then `logs`.
+    Task<void> close();
+
+private:
+    enum class State : std::uint8_t { kAway, kOpening, kServing, kClosing };
+    struct Place {
+        explicit Place(ContainerId its_id) : id{its_id} {}
+
+        const ContainerId id;
+        State state = State::kAway;
+        bool wanted = false;
+        bool tried = false;
+        std::unique_ptr<log::DurableLog> log;
+        std::optional<MonotonicTime> taking_over_since;
+        std::optional<Error> error;   // why the container is not serving
+        std::optional<Error> failed;  // the failure that ended its service
+        bool halted = false;          // stopped by damaged data, which `error` describes
+        bool failing = false;         // the last attempt to open it failed
+        Signal changed;               // notified when `wanted`, `failed` or closing_ changes
+    };
+
+    Task<void> run(Place& place);
+    Task<Result<ContainerHandle>> open(Place& place);
+    Task<void> serve_until_it_ends(Place& place, ContainerHandle container);
+    Task<void> close(Place& place, ContainerHandle container);
+    void enter(Place& place, State state);
+    void on_failed(Place& place, Error error);
+    // Decides whether to retry after a container has failed or could not open.
+    void give_up_or_retry(Place& place, Error error);
+    bool any_in(State state) const;
+
+    const Parts parts_;
+    const Options options_;
+    const Events events_;
+    std::deque<Place> places_;  // indexed by container id
+    Signal changed_;            // notified when a container's state or `tried` changes
+    bool closing_ = false;
+    Gate gate_;
+};
+
+}  // namespace millrace::segmentstore

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Does the store's periodic work, and reports its health.
+#include <algorithm>
+#include <utility>
+
+#include "common/limits/limits.h"
+#include "common/limits/stored_bytes.h"
+#include "segmentstore/store/segment_store_impl.h"
+#include "segmentstore/store/stored_meter.h"
+
+namespace millrace::segmentstore {
+
+Task<bool> SegmentStoreImpl::pause(std::chrono::nanoseconds time) {
+    if (!closing_) co_await closed_.wait_until(runtime_.clock, runtime_.clock.now() + time);
+    co_return !closing_;
+}
+
+Task<void> SegmentStoreImpl::collect_reports() {
+    std::vector<Shard::Report> collected;
+    co_await visit(commons_.loops, [&](Shard& shard) -> Task<void> {
+        if (&shard != &shards_.front()) collected.push_back(shard.report());
+        co_return;
+    });
+    far_reports_ = std::move(collected);
+}
+
+std::vector<Shard::Report> SegmentStoreImpl::reports() const {
+    std::vector<Shard::Report> all{shards_.front().report()};
+    all.insert(all.end(), far_reports_.begin(), far_reports_.end());
+    return all;
+}
+
+Task<void> SegmentStoreImpl::watch_shards() {
+    const std::chrono::seconds period = commons_.container_loops > 1 ? kCheckEvery : kHousekeepingEvery;
+    for (std::chrono::seconds passed = period; co_await pause(period); passed += period) {
+        co_await collect_reports();
+        if (passed % kHousekeepingEvery == std::chrono::seconds{0}) keep_house();
+    }
+}
+
+void SegmentStoreImpl::keep_house() {
+    if (!shards_.front().credits().log_short())
+        short_since_.reset();
+    else if (!short_since_)
+        short_since_ = runtime_.clock.now();
+    Shard::Report sum;
+    std::vector<transport::ConnectionCounters> connections;
+    for (const Shard::Report& report : reports()) {
+        sum.cache_bytes += report.cache_bytes;
+        sum.admitted_bytes += report.admitted_bytes;
+        sum.idle_buffer_bytes += report.idle_buffer_bytes;
+        connections.push_back(report.connections);
+    }
+    ServerMetrics& metrics = commons_.metrics;
+    metrics.log_full.set(short_since_ ? 1 : 0);
+    metrics.count(connections, *commons_.received, sum.idle_buffer_bytes);
+    metrics.cache_bytes.set(static_cast<double>(sum.cache_bytes));
+    metrics.admitted_bytes.set(static_cast<double>(sum.admitted_bytes));
+    metrics.admitted_bytes_max.set(static_cast<double>(options_.admitted_bytes_max));
+}
+
+// Polls for free space, because the operating system sends no notification when other programs change it.
+Task<void> SegmentStoreImpl::watch_space() {
+    do {
+        co_await storage_->check_free_space();
+        const bool is_short =
+            !storage_->lack_of_space().empty() || (journal_ != nullptr && !journal_->lack_of_space().empty());
+        if (journal_ != nullptr) journal_room_.refresh(*journal_);
+        for (std::size_t loop = 0; loop < commons_.container_loops; ++loop) {
+            tell(loop, [is_short](Shard& shard) {
+                shard.containers().for_each([is_short](container::Container& one) { one.space_is_short(is_short); });
+            });
+        }
+        if (options_.logs_lack_room) shards_.front().credits().changed().notify_all();
+    } while (co_await pause(kCheckEvery));
+}
+
+Task<std::int64_t> SegmentStoreImpl::measure_scopes() {
+    limits::StoredBytes& stored = options_.limits->stored_bytes();
+    std::int64_t segments = 0;
+    if (!options_.limits->tenants().limits_stored_bytes()) {
+        stored.skip_round();
+        co_return segments;
+    }
+    stored.begin_round();
+    const std::shared_ptr<const limits::LimitsFile> file = options_.limits->tenants().file();
+    limits::Usage usage;
+    co_await visit(commons_.container_loops, [&](Shard& shard) -> Task<void> {
+        segments += co_await measure_stored_bytes(shard.runtime().clock, shard.containers(), *file, usage);
+    });
+    co_await stored.end_round(std::move(usage), options_.containers);
+    co_return segments;
+}
+
+// The pause grows with the number of segments, so measuring always takes a small share of the time.
+Task<void> SegmentStoreImpl::watch_stored_bytes() {
+    constexpr std::chrono::microseconds kPausePerSegment{20};
+    std::int64_t segments = 0;
+    do {
+        segments = co_await measure_scopes();
+    } while (co_await pause(std::max<std::chrono::nanoseconds>(kCheckEvery, segments * kPausePerSegment)));
+}
+
+SegmentStore::Health SegmentStoreImpl::health() const {
+    if (failure_) return Health::kFailed;
+    if (std::ranges::any_of(reports(), &Shard::Report::is_full)) return Health::kFull;
+    if (journal_ == nullptr) return logs_->trouble().empty() ? Health::kServing : Health::kShort;
+    const bool waiting = shards_.front().credits().log_short() && !journal_->lack_of_space().empty() && short_since_ &&
+                         runtime_.clock.now() - *short_since_ >= kShortAfter;
+    return waiting ? Health::kShort : Health::kServing;
+}
+
+std::string SegmentStoreImpl::storage_trouble() const {
+    for (const Shard::Report& report : reports()) {
+        if (!report.storage_trouble.empty()) return report.storage_trouble;
+    }
+    return storage_->lack_of_space();
+}
+
+std::string SegmentStoreImpl::journal_trouble() const { return logs_->trouble(); }
+
+std::string SegmentStoreImpl::halted() const {
+    std::string all;
+    for (const Shard::Report& report : reports()) {
+        if (!report.halted.empty()) all += (all.empty() ? "" : "; ") + report.halted;
+    }
+    return all;
+}
+
+}  // namespace millrace::segmentstore

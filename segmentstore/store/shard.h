@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The part of a segment store that runs on one event loop: some of the connections, and perhaps some of the containers
+// with their cache and tables. A store with one loop has one shard. See docs/internals/decisions/loops.md.
+// Thread rule: the shard's loop. The main loop constructs a shard and sets it up, before that loop first uses it.
+// Lifetime: close_containers() and close_sessions() must have completed before destruction.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <functional>
+#include <list>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "common/runtime/gate.h"
+#include "segmentstore/container/container.h"
+#include "segmentstore/port/session.h"
+#include "segmentstore/store/container_host.h"
+#include "segmentstore/store/rate_limit.h"
+#include "segmentstore/store/segment_store.h"
+#include "segmentstore/store/throttle.h"
+#include "segmentstore/tables/shared.h"
+
+namespace millrace::segmentstore {
+
+// All shards of a store use this object, so it must outlive them. Any thread.
+struct ShardCommons {
+    const SegmentStoreOptions& options;
+    const bool with_journal;
+    const std::size_t loops;
+    const std::size_t container_loops;  // the first loops run the containers
+    ServerMetrics metrics{};
+    const std::shared_ptr<MemoryBudget> received = std::make_shared<MemoryBudget>(options.received_bytes_max);
+    const std::shared_ptr<StoreShared> sessions = std::make_shared<StoreShared>();
+    const std::shared_ptr<std::atomic<std::size_t>> table_hot_bytes = std::make_shared<std::atomic<std::size_t>>();
+    std::atomic<std::size_t> admitted_bytes{0};
+};
+
+class Shard {
+public:
+    // The state of a shard at one moment.
+    struct Report {
+        bool is_full = false;  // a container refuses appends
+        std::string storage_trouble;
+        std::string halted;
+        std::uint64_t segments = 0;
+        std::size_t cache_bytes = 0;
+        std::size_t admitted_bytes = 0;
+        std::size_t idle_buffer_bytes = 0;
+        transport::ConnectionCounters connections;
+    };
+
+    // The main loop has the number 0.
+    Shard(Runtime runtime, ShardCommons& commons, std::size_t loop);
+    ~Shard();
+
+    // Lets this shard's sessions reach the containers of `shards[0 .. container_loops)`.
+    void connect(std::deque<Shard>& shards);
+    // Lets the shard run containers. `logs` and `storage` belong to its loop, and must outlive it.
+    void make_host(log::Logs& logs, storage::ObjectStorage& storage, ContainerHost::Options options,
+                   ContainerHost::Events events);
+
+    const Runtime& runtime() const { return shared_.runtime; }
+    // Null if the shard runs no containers.
+    ContainerHost* host() const { return host_.get(); }
+    ContainerDirectory& containers() { return containers_; }
+    container::AdmissionCredits& credits() { return credits_; }
+    const container::AdmissionCredits& credits() const { return credits_; }
+    container::DataCache& cache() { return cache_; }
+    SessionShared& shared() { return shared_; }
+
+    // Serves a connection that already belongs to this loop, and calls `ended` afterwards.
+    void start_session(std::unique_ptr<ByteStream> stream, UniqueFunction<void()> ended);
+    void set_cache_budget(std::size_t bytes);
+    Report report() const;
+
+    // Stops reading requests. Admitted ones still commit and get their replies.
+    void stop_intake();
+    void disconnect_clients();
+    Task<void> close_containers();
+    Task<void> close_sessions();
+
+private:
+    void report_bad_peer(const std::string& peer, const Error& reason);
+
+    ShardCommons& commons_;
+    transport::ConnectionResources connections_;
+    RateLimit bad_peers_;
+    container::AdmissionCredits credits_;
+    container::DataCache cache_;
+    ContainerDirectory containers_;
+    Throttle throttle_;
+    SessionShared shared_;
+    std::deque<Route> routes_;
+    std::optional<tables::Shared> tables_;
+    std::unique_ptr<ContainerHost> host_;
+    std::list<std::unique_ptr<Session>> sessions_;
+    Gate session_gate_;
+};
+
+}  // namespace millrace::segmentstore
