@@ -3,6 +3,7 @@
 # The data plane: everything that keeps segments.
 add_subdirectory(log)
 add_subdirectory(storage)
+add_subdirectory(state)
 add_subdirectory(tiering)
 add_subdirectory(container)
 add_subdirectory(tables)

@@ -1,14 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # container: one container's segments, operation order, commit, reads, replay, on one durable log.
-# container_state: what committed operations have made of the segments, in memory and as a snapshot; the cache.
-millrace_library(container_state
-  SOURCES container_metrics.cc data_cache.cc entry.cc extent_map.cc object_table.cc operation.cc segment_table.cc snapshot.cc
-          merges.cc segment_table_merges.cc segment_table_windows.cc tiered_map.cc time_index.cc
-  USES tiering log telemetry model runtime base)
 millrace_library(container
   SOURCES container.cc container_merges.cc extent_loader.cc log_writer.cc ownership.cc reader.cc replay.cc settlement.cc load_meter.cc
-  USES container_state mover tiering storage log telemetry model runtime base)
+  USES state tiering storage log telemetry model runtime base)
 millrace_test(container SOURCES codec_test.cc container_test.cc container_tiering_test.cc extent_loader_test.cc
           tiering_test.cc time_index_test.cc many_segments_test.cc large_appends_test.cc USES container sim)
 millrace_test(container_sim

@@ -2,10 +2,10 @@
 #include <gtest/gtest.h>
 
 #include "common/runtime/random.h"
-#include "segmentstore/container/data_cache.h"
-#include "segmentstore/container/entry.h"
-#include "segmentstore/container/extent_map.h"
-#include "segmentstore/container/operation.h"
+#include "segmentstore/state/data_cache.h"
+#include "segmentstore/state/entry.h"
+#include "segmentstore/state/extent_map.h"
+#include "segmentstore/state/operation.h"
 
 namespace millrace::container {
 namespace {

@@ -15,8 +15,8 @@
 #include "common/runtime/executor.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
-#include "segmentstore/container/data_cache.h"
-#include "segmentstore/container/tiered_map.h"
+#include "segmentstore/state/data_cache.h"
+#include "segmentstore/state/tiered_map.h"
 #include "segmentstore/storage/object_storage.h"
 
 namespace millrace::container {

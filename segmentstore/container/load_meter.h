@@ -8,8 +8,8 @@
 #include <unordered_set>
 #include <vector>
 
-#include "segmentstore/container/segment_load.h"
-#include "segmentstore/container/segment_table.h"
+#include "segmentstore/state/segment_load.h"
+#include "segmentstore/state/segment_table.h"
 
 namespace millrace::container {
 

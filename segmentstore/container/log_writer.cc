@@ -6,7 +6,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/crc32c_pieces.h"
 #include "common/runtime/mutant.h"
-#include "segmentstore/container/data_cache.h"
+#include "segmentstore/state/data_cache.h"
 
 namespace millrace::container {
 

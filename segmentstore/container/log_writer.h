@@ -21,9 +21,9 @@
 #include "common/runtime/clock.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
-#include "segmentstore/container/appended_piece.h"
-#include "segmentstore/container/entry.h"
 #include "segmentstore/log/durable_log.h"
+#include "segmentstore/state/appended_piece.h"
+#include "segmentstore/state/entry.h"
 
 namespace millrace::container {
 

@@ -6,9 +6,9 @@
 #include <deque>
 #include <set>
 
-#include "segmentstore/container/merges.h"
 #include "segmentstore/container/testing/container_fixture.h"
 #include "segmentstore/container/testing/fake_storage.h"
+#include "segmentstore/state/merges.h"
 #include "segmentstore/tiering/snapshot_encoder.h"
 
 namespace millrace::container {

@@ -16,7 +16,7 @@
 #include "common/model/ids.h"
 #include "common/runtime/signal.h"
 #include "segmentstore/container/ownership.h"
-#include "segmentstore/container/segment.h"
+#include "segmentstore/state/segment.h"
 
 namespace millrace::container {
 

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "segmentstore/container/entry.h"
-#include "segmentstore/container/merges.h"
+#include "segmentstore/state/entry.h"
+#include "segmentstore/state/merges.h"
 
 namespace millrace::container {
 

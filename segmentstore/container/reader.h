@@ -14,12 +14,12 @@
 
 #include "common/runtime/clock.h"
 #include "common/runtime/gate.h"
-#include "segmentstore/container/container_metrics.h"
 #include "segmentstore/container/extent_loader.h"
 #include "segmentstore/container/outcomes.h"
-#include "segmentstore/container/segment_table.h"
 #include "segmentstore/container/settlement.h"
 #include "segmentstore/log/durable_log.h"
+#include "segmentstore/state/container_metrics.h"
+#include "segmentstore/state/segment_table.h"
 
 namespace millrace::container {
 

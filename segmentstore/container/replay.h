@@ -12,10 +12,10 @@
 #include "common/base/result.h"
 #include "common/runtime/executor.h"
 #include "common/runtime/task.h"
-#include "segmentstore/container/entry.h"
-#include "segmentstore/container/segment_table.h"
 #include "segmentstore/container/settlement.h"
 #include "segmentstore/log/durable_log.h"
+#include "segmentstore/state/entry.h"
+#include "segmentstore/state/segment_table.h"
 
 namespace millrace::container {
 

@@ -17,8 +17,8 @@
 #include "common/runtime/signal.h"
 #include "segmentstore/container/outcomes.h"
 #include "segmentstore/container/ownership.h"
-#include "segmentstore/container/segment_table.h"
 #include "segmentstore/log/durable_log.h"
+#include "segmentstore/state/segment_table.h"
 
 namespace millrace::container {
 

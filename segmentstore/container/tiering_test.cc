@@ -4,9 +4,9 @@
 #include <gtest/gtest.h>
 
 #include "common/base/crc32c.h"
-#include "segmentstore/container/object_table.h"
-#include "segmentstore/container/snapshot.h"
-#include "segmentstore/container/tiered_map.h"
+#include "segmentstore/state/object_table.h"
+#include "segmentstore/state/snapshot.h"
+#include "segmentstore/state/tiered_map.h"
 
 namespace millrace::container {
 namespace {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/time_index.h"
+#include "segmentstore/state/time_index.h"
 
 #include <gtest/gtest.h>
 
 #include "common/runtime/random.h"
-#include "segmentstore/container/segment_table.h"
+#include "segmentstore/state/segment_table.h"
 
 namespace millrace::container {
 namespace {

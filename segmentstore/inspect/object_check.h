@@ -8,7 +8,7 @@
 
 #include "common/base/result.h"
 #include "common/runtime/task.h"
-#include "segmentstore/container/snapshot.h"
+#include "segmentstore/state/snapshot.h"
 #include "segmentstore/storage/object_storage.h"
 #include "segmentstore/tiering/object_format.h"
 

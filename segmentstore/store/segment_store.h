@@ -18,9 +18,9 @@
 #include "common/model/container_count.h"
 #include "common/model/ids.h"
 #include "common/runtime/runtime.h"
-#include "segmentstore/container/segment_load.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/logs.h"
+#include "segmentstore/state/segment_load.h"
 #include "segmentstore/storage/object_storage.h"
 #include "segmentstore/store/container_status.h"
 

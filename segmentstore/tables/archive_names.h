@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "common/model/store_attributes.h"
-#include "segmentstore/container/operation.h"
+#include "segmentstore/state/operation.h"
 
 namespace millrace::tables {
 

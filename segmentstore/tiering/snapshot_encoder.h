@@ -8,8 +8,8 @@
 
 #include <map>
 
-#include "segmentstore/container/segment_table.h"
-#include "segmentstore/container/snapshot.h"
+#include "segmentstore/state/segment_table.h"
+#include "segmentstore/state/snapshot.h"
 
 namespace millrace::tiering {
 

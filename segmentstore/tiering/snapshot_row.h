@@ -3,8 +3,8 @@
 // A segment as a snapshot stores it. Pure.
 #pragma once
 
-#include "segmentstore/container/segment.h"
-#include "segmentstore/container/snapshot.h"
+#include "segmentstore/state/segment.h"
+#include "segmentstore/state/snapshot.h"
 
 namespace millrace::tiering {
 

@@ -9,9 +9,9 @@
 #include <set>
 
 #include "common/runtime/clock.h"
-#include "segmentstore/container/segment_table.h"
-#include "segmentstore/container/snapshot.h"
 #include "segmentstore/log/durable_log.h"
+#include "segmentstore/state/segment_table.h"
+#include "segmentstore/state/snapshot.h"
 #include "segmentstore/storage/object_storage.h"
 #include "segmentstore/tiering/steps.h"
 #include "segmentstore/tiering/turns.h"

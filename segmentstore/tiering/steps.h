@@ -13,8 +13,8 @@
 #include "common/base/result.h"
 #include "common/runtime/clock.h"
 #include "common/runtime/task.h"
-#include "segmentstore/container/operation.h"
-#include "segmentstore/container/segment.h"
+#include "segmentstore/state/operation.h"
+#include "segmentstore/state/segment.h"
 #include "segmentstore/storage/object_storage.h"
 
 namespace millrace::tiering {

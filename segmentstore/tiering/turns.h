@@ -10,7 +10,7 @@
 #include "common/runtime/clock.h"
 #include "common/runtime/executor.h"
 #include "common/runtime/rare.h"
-#include "segmentstore/tiering/pace.h"
+#include "segmentstore/state/pace.h"
 
 namespace millrace::tiering {
 

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "segmentstore/container/merges.h"
+#include "segmentstore/state/merges.h"
 
 namespace millrace::tiering {
 

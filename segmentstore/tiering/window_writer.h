@@ -8,7 +8,7 @@
 #include <memory>
 #include <vector>
 
-#include "segmentstore/container/segment_table.h"
+#include "segmentstore/state/segment_table.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "segmentstore/tiering/steps.h"
 #include "segmentstore/tiering/turns.h"

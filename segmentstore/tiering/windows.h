@@ -9,8 +9,8 @@
 #include <optional>
 
 #include "common/runtime/clock.h"
-#include "segmentstore/container/operation.h"
-#include "segmentstore/tiering/pace.h"
+#include "segmentstore/state/operation.h"
+#include "segmentstore/state/pace.h"
 #include "segmentstore/tiering/steps.h"
 
 namespace millrace::tiering {

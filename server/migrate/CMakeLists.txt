@@ -4,6 +4,5 @@
 # that the latter needs.
 millrace_library(migrate
   SOURCES container_image.cc export_container.cc salvage.cc import.cc copy_keeper.cc metadata_copies.cc new_cluster.cc recover.cc
-  USES node backup controller cluster inspect segmentstore tables container container_state mover tiering storage_open storage
-    ledger_records metadata_embedded metadata keyvalue proto telemetry model runtime base)
+  USES node backup controller cluster inspect segmentstore tables container state tiering storage_open storage ledger_records metadata_embedded metadata keyvalue proto telemetry model runtime base)
 millrace_test(migrate SOURCES migrate_test.cc USES migrate node tables tiering metadata_testing sim LABELS sim)

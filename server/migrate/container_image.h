@@ -8,7 +8,7 @@
 #include <set>
 #include <vector>
 
-#include "segmentstore/container/snapshot.h"
+#include "segmentstore/state/snapshot.h"
 #include "segmentstore/storage/object_storage.h"
 
 namespace millrace::migrate {

@@ -6,9 +6,9 @@
 #include <span>
 #include <utility>
 
-#include "segmentstore/container/time_marks.h"
 #include "segmentstore/container/transient.h"
 #include "segmentstore/inspect/object_check.h"
+#include "segmentstore/state/time_marks.h"
 #include "segmentstore/tables/archive_names.h"
 #include "segmentstore/tiering/object_writer.h"
 

@@ -11,11 +11,11 @@
 #include <string>
 
 #include "common/base/bytes.h"
-#include "segmentstore/container/entry.h"
-#include "segmentstore/container/operation.h"
 #include "segmentstore/log/bookie/ledger_state.h"
 #include "segmentstore/log/journal/batch.h"
 #include "segmentstore/log/journal/format.h"
+#include "segmentstore/state/entry.h"
+#include "segmentstore/state/operation.h"
 #include "segmentstore/store/store_format.h"
 
 namespace millrace {

@@ -7,8 +7,8 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
-#include "segmentstore/container/entry.h"
-#include "segmentstore/container/operation.h"
+#include "segmentstore/state/entry.h"
+#include "segmentstore/state/operation.h"
 #include "tests/fuzz/allocation_bound.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"

@@ -5,8 +5,8 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
-#include "segmentstore/container/snapshot.h"
 #include "segmentstore/inspect/object_check.h"
+#include "segmentstore/state/snapshot.h"
 #include "segmentstore/tiering/object_format.h"
 #include "tests/fuzz/allocation_bound.h"
 #include "tests/fuzz/entries.h"

@@ -3,7 +3,7 @@
 // Fuzzes snapshots and their anchors. The caller verifies a body's checksum, so every input reaches the decoder.
 #include <algorithm>
 
-#include "segmentstore/container/snapshot.h"
+#include "segmentstore/state/snapshot.h"
 #include "tests/fuzz/allocation_bound.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"

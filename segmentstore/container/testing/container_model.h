@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "segmentstore/container/operation.h"
+#include "segmentstore/state/operation.h"
 
 namespace millrace::container {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/data_cache.h"
+#include "segmentstore/state/data_cache.h"
 
 #include <algorithm>
 #include <bit>

@@ -17,10 +17,10 @@
 
 #include "common/base/bytes.h"
 #include "common/base/fifo.h"
-#include "segmentstore/container/object_table.h"
-#include "segmentstore/container/operation.h"
-#include "segmentstore/container/segment.h"
-#include "segmentstore/container/segments_by_key.h"
+#include "segmentstore/state/object_table.h"
+#include "segmentstore/state/operation.h"
+#include "segmentstore/state/segment.h"
+#include "segmentstore/state/segments_by_key.h"
 
 namespace millrace::container {
 

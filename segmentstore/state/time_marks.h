@@ -5,7 +5,7 @@
 
 #include <vector>
 
-#include "segmentstore/container/time_index.h"
+#include "segmentstore/state/time_index.h"
 
 namespace millrace::container {
 

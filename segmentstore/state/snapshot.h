@@ -13,10 +13,10 @@
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
-#include "segmentstore/container/object_table.h"
-#include "segmentstore/container/operation.h"
-#include "segmentstore/container/tiered_map.h"
-#include "segmentstore/container/time_index.h"
+#include "segmentstore/state/object_table.h"
+#include "segmentstore/state/operation.h"
+#include "segmentstore/state/tiered_map.h"
+#include "segmentstore/state/time_index.h"
 
 namespace millrace::container {
 

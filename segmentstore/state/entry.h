@@ -9,9 +9,9 @@
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
-#include "segmentstore/container/extent_map.h"
-#include "segmentstore/container/operation.h"
 #include "segmentstore/log/durable_log.h"
+#include "segmentstore/state/extent_map.h"
+#include "segmentstore/state/operation.h"
 
 namespace millrace::container {
 
@@ -74,4 +74,4 @@ Result<void> walk_run(const Extent& extent, SegmentKey segment, const Bytes& bod
 
 }  // namespace millrace::container
 
-#include "segmentstore/container/entry_walk.h"
+#include "segmentstore/state/entry_walk.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/tiered_map.h"
+#include "segmentstore/state/tiered_map.h"
 
 #include <algorithm>
 #include <iterator>

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/time_index.h"
+#include "segmentstore/state/time_index.h"
 
 #include <algorithm>
 #include <bit>
 #include <cstdlib>
 #include <utility>
 
-#include "segmentstore/container/time_marks.h"
+#include "segmentstore/state/time_marks.h"
 
 namespace millrace::container {
 

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "segmentstore/container/merges.h"
-#include "segmentstore/container/segment_table.h"
+#include "segmentstore/state/merges.h"
+#include "segmentstore/state/segment_table.h"
 
 namespace millrace::container {
 

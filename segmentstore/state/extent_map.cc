@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/extent_map.h"
+#include "segmentstore/state/extent_map.h"
 
 #include <algorithm>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/tiering/pace.h"
+#include "segmentstore/state/pace.h"
 
 #include <algorithm>
 

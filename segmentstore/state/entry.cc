@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/entry.h"
+#include "segmentstore/state/entry.h"
 
 #include <algorithm>
 

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "segmentstore/container/entry.h"
+#include "segmentstore/state/entry.h"
 
 namespace millrace::container {
 

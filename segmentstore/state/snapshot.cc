@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/snapshot.h"
+#include "segmentstore/state/snapshot.h"
 
 #include "common/base/binary.h"
 

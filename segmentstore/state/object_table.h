@@ -9,8 +9,8 @@
 #include <map>
 #include <vector>
 
-#include "segmentstore/container/operation.h"
-#include "segmentstore/container/tiered_map.h"
+#include "segmentstore/state/operation.h"
+#include "segmentstore/state/tiered_map.h"
 
 namespace millrace::container {
 

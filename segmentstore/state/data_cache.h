@@ -22,9 +22,9 @@
 #include "common/model/ids.h"
 #include "common/runtime/clock.h"
 #include "common/runtime/permits.h"
-#include "segmentstore/container/appended_piece.h"
 #include "segmentstore/log/durable_log.h"
-#include "segmentstore/tiering/pace.h"
+#include "segmentstore/state/appended_piece.h"
+#include "segmentstore/state/pace.h"
 
 namespace millrace::container {
 

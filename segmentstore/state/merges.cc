@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/merges.h"
+#include "segmentstore/state/merges.h"
 
 #include <algorithm>
 

@@ -13,13 +13,13 @@
 #include <vector>
 
 #include "common/model/ids.h"
-#include "segmentstore/container/data_cache.h"
-#include "segmentstore/container/extent_map.h"
-#include "segmentstore/container/operation.h"
-#include "segmentstore/container/segment_load.h"
-#include "segmentstore/container/tiered_map.h"
-#include "segmentstore/container/time_index.h"
-#include "segmentstore/container/waiting_reader.h"
+#include "segmentstore/state/data_cache.h"
+#include "segmentstore/state/extent_map.h"
+#include "segmentstore/state/operation.h"
+#include "segmentstore/state/segment_load.h"
+#include "segmentstore/state/tiered_map.h"
+#include "segmentstore/state/time_index.h"
+#include "segmentstore/state/waiting_reader.h"
 
 namespace millrace::container {
 

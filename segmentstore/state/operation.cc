@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/operation.h"
+#include "segmentstore/state/operation.h"
 
 #include <algorithm>
 

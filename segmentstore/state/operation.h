@@ -16,8 +16,8 @@
 #include "common/base/strong_id.h"
 #include "common/model/ids.h"
 #include "common/model/segment_name.h"
-#include "segmentstore/container/tiered_map.h"
 #include "segmentstore/log/durable_log.h"
+#include "segmentstore/state/tiered_map.h"
 
 namespace millrace::container {
 

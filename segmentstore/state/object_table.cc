@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/object_table.h"
+#include "segmentstore/state/object_table.h"
 
 #include <algorithm>
 

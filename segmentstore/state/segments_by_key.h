@@ -8,7 +8,7 @@
 #include <memory>
 #include <vector>
 
-#include "segmentstore/container/segment.h"
+#include "segmentstore/state/segment.h"
 
 namespace millrace::container {
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/segment_table.h"
+#include "segmentstore/state/segment_table.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "common/base/check.h"
 #include "common/model/store_attributes.h"
-#include "segmentstore/container/merges.h"
+#include "segmentstore/state/merges.h"
 
 namespace millrace::container {
 

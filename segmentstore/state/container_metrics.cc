@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/container/container_metrics.h"
+#include "segmentstore/state/container_metrics.h"
 
 namespace millrace::container {
 

@@ -1,0 +1,7 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# state: what committed operations have made of a container's segments, in memory and as a snapshot; the cache.
+millrace_library(state
+  SOURCES container_metrics.cc data_cache.cc entry.cc extent_map.cc merges.cc object_table.cc operation.cc pace.cc
+    segment_table.cc segment_table_merges.cc segment_table_windows.cc snapshot.cc tiered_map.cc time_index.cc
+  USES base log model runtime telemetry)
