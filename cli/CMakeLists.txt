@@ -18,7 +18,9 @@ millrace_library(cli
     render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc render/heatmap_view.cc render/output.cc
     render/recovery_report.cc render/reference_page.cc render/saved_file.cc render/text_table.cc render/top_view.cc
     render/write_progress.cc run.cc settings_options.cc terminal.cc wall_time.cc
-  USES access auth base bookie client cluster config state controller frontend inspect keyvalue_rocksdb limits log loops migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio security segmentstore settings standalone storage_s3 tables telemetry tls transport wire
+  USES access auth base bookie client cluster config controller frontend http inspect keyvalue_rocksdb limits load log
+    migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio security segmentstore settings
+    standalone state storage_s3 tables telemetry tls transport wire
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
 # A new commit recompiles only one small file.

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "common/cluster/heatmap.h"
+#include "common/load/heatmap.h"
 #include "millrace/stream_config.h"
 
 namespace millrace::cli {

@@ -12,8 +12,8 @@
 
 #include "cli/wall_time.h"
 #include "common/base/result.h"
-#include "common/cluster/rates.h"
 #include "common/cluster/status.h"
+#include "common/load/rates.h"
 #include "millrace/reader_group.h"
 
 namespace millrace::cli {

@@ -2,8 +2,8 @@
 #
 # runtime: the seams to clock, disk, network, randomness and threads, and coroutine helpers over them.
 millrace_library(runtime
-  SOURCES assert_on.cc clock.cc executor.cc gate.cc memory_budget.cc network.cc random.cc reserve_file.cc signal.cc
-    transfer_buffer.cc
+  SOURCES assert_on.cc clock.cc courier.cc executor.cc gate.cc memory_budget.cc network.cc random.cc reserve_file.cc
+    signal.cc transfer_buffer.cc
   USES base)
 millrace_test(runtime SOURCES memory_budget_test.cc runtime_test.cc values_test.cc USES runtime RUNS tsan)
 add_subdirectory(asio)

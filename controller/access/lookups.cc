@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "common/cluster/rates.h"
+#include "common/load/rates.h"
 #include "controller/store/buckets.h"
 
 namespace millrace::controller::access {

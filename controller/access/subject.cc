@@ -5,7 +5,7 @@
 #include <array>
 
 #include "common/cluster/change.h"
-#include "common/cluster/heatmap.h"
+#include "common/load/heatmap.h"
 #include "proto/records/overview.pb.h"
 
 namespace millrace::controller::access {

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "common/cluster/heatmap.h"
+#include "common/load/heatmap.h"
 
 namespace millrace::controller::scaling {
 

@@ -11,7 +11,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/cluster/rates.h"
+#include "common/load/rates.h"
 #include "controller/scaling/scaling_metrics.h"
 #include "controller/scaling/stream_load.h"
 #include "controller/workflow/engine.h"

@@ -12,7 +12,7 @@
 
 #include <boost/unordered/unordered_flat_map.hpp>
 
-#include "common/cluster/load_report.h"
+#include "common/load/load_report.h"
 #include "controller/scaling/load_history.h"
 #include "controller/scaling/planner.h"
 #include "proto/records/controller.pb.h"

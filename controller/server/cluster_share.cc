@@ -5,7 +5,7 @@
 #include <chrono>
 #include <memory>
 
-#include "common/cluster/load_report.h"
+#include "common/load/load_report.h"
 #include "controller/store/values.h"
 
 namespace millrace::controller {

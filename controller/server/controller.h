@@ -11,8 +11,8 @@
 
 #include "common/base/result.h"
 #include "common/base/tunable.h"
-#include "common/cluster/load_report.h"
 #include "common/cluster/view.h"
+#include "common/load/load_report.h"
 #include "common/metadata/metadata_store.h"
 #include "common/model/container_count.h"
 #include "common/rpc/rpc.h"

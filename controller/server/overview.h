@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/cluster/rates.h"
+#include "common/load/rates.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/transactions/router.h"
 
-#include "common/cluster/load_report.h"
+#include "common/load/load_report.h"
 
 namespace millrace::controller::transactions {
 

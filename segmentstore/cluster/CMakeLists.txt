@@ -4,4 +4,5 @@
 # and reports their load to the controllers.
 millrace_library(cluster_store
   SOURCES assignments.cc cluster_store.cc load_sender.cc hand_overs.cc
-  USES segmentstore container ledger ledger_records limits cluster storage metadata rpc telemetry model runtime base)
+  USES base cluster container ledger ledger_records limits load metadata model rpc runtime segmentstore storage
+    telemetry)

@@ -9,8 +9,8 @@
 #include <map>
 #include <memory>
 
-#include "common/cluster/load_report.h"
 #include "common/cluster/view.h"
+#include "common/load/load_report.h"
 #include "common/rpc/rpc.h"
 
 namespace millrace::segmentstore {

@@ -11,7 +11,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/loops/courier.h"
+#include "common/runtime/courier.h"
 #include "common/runtime/gate.h"
 #include "segmentstore/port/outlet.h"
 #include "segmentstore/port/session_shared.h"

@@ -7,7 +7,7 @@
 #include <chrono>
 #include <functional>
 
-#include "common/cluster/load_report.h"
+#include "common/load/load_report.h"
 #include "common/runtime/gate.h"
 #include "segmentstore/store/segment_store.h"
 

@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/loops/other_loops.h"
 #include "common/runtime/crossing.h"
+#include "common/runtime/other_loops.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/store/segment_store_impl.h"
 #include "segmentstore/store/store_format.h"

@@ -3,8 +3,8 @@
 // Accepts the connections of the data port, and gives each to an event loop.
 #include <utility>
 
-#include "common/loops/other_loops.h"
 #include "common/runtime/crossing.h"
+#include "common/runtime/other_loops.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/store/segment_store_impl.h"
 

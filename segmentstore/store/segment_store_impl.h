@@ -11,7 +11,6 @@
 #include <string>
 #include <vector>
 
-#include "common/loops/placement.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "segmentstore/log/journal/journal.h"
@@ -19,6 +18,7 @@
 #include "segmentstore/store/far_logs.h"
 #include "segmentstore/store/far_storage.h"
 #include "segmentstore/store/journal_room.h"
+#include "segmentstore/store/placement.h"
 #include "segmentstore/store/rate_limit.h"
 #include "segmentstore/store/segment_store.h"
 #include "segmentstore/store/shard.h"

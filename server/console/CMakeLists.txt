@@ -25,6 +25,6 @@ add_custom_command(OUTPUT ${header}
   COMMAND ${CMAKE_COMMAND} "-DFILES=${files}" -DOUTPUT=${header} -P ${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake
   DEPENDS ${files} embed.cmake VERBATIM)
 
-millrace_library(console SOURCES pages.cc USES telemetry)
+millrace_library(console SOURCES pages.cc USES http telemetry)
 target_sources(millrace_console PRIVATE ${header})
 target_include_directories(millrace_console PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)

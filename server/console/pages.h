@@ -6,7 +6,7 @@
 #include <optional>
 #include <string_view>
 
-#include "common/telemetry/http_server.h"
+#include "common/http/http_server.h"
 
 namespace millrace::cli {
 

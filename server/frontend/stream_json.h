@@ -8,7 +8,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 
-#include "common/cluster/heatmap.h"
+#include "common/load/heatmap.h"
 #include "millrace/stream_manager.h"
 
 namespace millrace::cli {

@@ -13,7 +13,7 @@
 
 #include "common/base/tunable.h"
 #include "common/cluster/membership.h"
-#include "common/telemetry/health.h"
+#include "common/http/health.h"
 #include "controller/server/controller.h"
 #include "segmentstore/cluster/cluster_store.h"
 #include "segmentstore/cluster/load_sender.h"

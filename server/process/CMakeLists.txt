@@ -3,4 +3,4 @@
 # process: what every server process does alike: log, limits, event loops, and the pages on the HTTP port.
 millrace_library(process
   SOURCES event_loops.cc memory_limit.cc server_process.cc
-  USES auth base loops os rest runtime_asio security settings telemetry tls)
+  USES auth base http os rest runtime runtime_asio security settings telemetry tls)

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "common/base/result.h"
-#include "common/loops/other_loops.h"
+#include "common/runtime/other_loops.h"
 
 namespace millrace {
 class LoopGroup;

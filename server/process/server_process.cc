@@ -7,10 +7,10 @@
 #include <utility>
 
 #include "common/auth/auth_service.h"
+#include "common/http/probe_pages.h"
 #include "common/runtime/asio/thread_pool.h"
 #include "common/telemetry/log_writer.h"
 #include "common/telemetry/metrics.h"
-#include "common/telemetry/probe_pages.h"
 #include "server/os/machine.h"
 #include "server/process/exit_codes.h"
 #include "server/process/memory_limit.h"

@@ -8,9 +8,9 @@
 #include <memory>
 
 #include "common/base/result.h"
+#include "common/http/health.h"
+#include "common/http/http_server.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "common/telemetry/health.h"
-#include "common/telemetry/http_server.h"
 #include "server/security/security.h"
 #include "server/settings/server_settings.h"
 

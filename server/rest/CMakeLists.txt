@@ -4,7 +4,7 @@
 millrace_library(rest
   SOURCES api.cc call.cc newest_events.cc origin.cc own_routes.cc pravega_config.cc pravega_routes.cc routes.cc
     search_routes.cc
-  USES auth base client cluster console controller frontend proto runtime security telemetry
+  USES auth base client cluster console controller frontend http load proto runtime security telemetry
   LIBRARIES nlohmann_json::nlohmann_json)
 file(READ openapi.yaml openapi)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS openapi.yaml)

@@ -10,7 +10,7 @@
 #include <memory>
 #include <string>
 
-#include "common/telemetry/http_server.h"
+#include "common/http/http_server.h"
 #include "server/frontend/local_calls.h"
 
 namespace millrace::auth {

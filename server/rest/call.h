@@ -15,7 +15,7 @@
 
 #include "client/client_core.h"
 #include "common/auth/authenticator.h"
-#include "common/telemetry/http_server.h"
+#include "common/http/http_server.h"
 
 namespace millrace::cli::rest {
 

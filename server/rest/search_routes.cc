@@ -8,7 +8,7 @@
 #include "client/streams/at_once.h"
 #include "client/streams/stream_admin.h"
 #include "common/base/text.h"
-#include "common/cluster/rates.h"
+#include "common/load/rates.h"
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
 #include "server/rest/routes.h"

@@ -7,7 +7,7 @@
 #include <map>
 #include <string>
 
-#include "common/telemetry/http_server.h"
+#include "common/http/http_server.h"
 
 namespace millrace::auth {
 class Authenticator;

@@ -12,9 +12,9 @@
 #include <string>
 #include <vector>
 
+#include "common/http/health.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/gate.h"
-#include "common/telemetry/health.h"
 #include "server/frontend/local_calls.h"
 #include "server/settings/server_settings.h"
 

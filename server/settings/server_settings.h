@@ -5,8 +5,8 @@
 #pragma once
 
 #include "common/config/settings_set.h"
+#include "common/http/http_server.h"
 #include "common/keyvalue/keyvalue.h"
-#include "common/telemetry/http_server.h"
 #include "common/telemetry/log.h"
 #include "controller/scaling/options.h"
 #include "controller/server/controller.h"

@@ -3,5 +3,5 @@
 # standalone: metadata store, segment store and controller in one process, on one disk.
 millrace_library(standalone
   SOURCES standalone_server.cc
-  USES base controller keyvalue keyvalue_rocksdb metadata_embedded node os process rpc runtime security segmentstore
-    settings telemetry)
+  USES base controller http keyvalue keyvalue_rocksdb metadata_embedded node os process rpc runtime security
+    segmentstore settings telemetry)

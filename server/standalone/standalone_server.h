@@ -9,14 +9,14 @@
 #include <string>
 
 #include "common/base/result.h"
+#include "common/http/health.h"
+#include "common/http/http_server.h"
 #include "common/keyvalue/keyvalue.h"
 #include "common/metadata/embedded/embedded_metadata_store.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
 #include "common/runtime/signal.h"
-#include "common/telemetry/health.h"
-#include "common/telemetry/http_server.h"
 #include "common/telemetry/process_metrics.h"
 #include "controller/server/controller.h"
 #include "segmentstore/store/load_reporter.h"

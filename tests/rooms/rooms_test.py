@@ -30,7 +30,7 @@ FORBIDDEN = [
 # Controllers, segment stores and commands all read the records of a cluster.
 EXCEPTIONS = {
     ("common/cluster/records.h", "proto/records/cluster.pb.h"),
-    ("common/cluster/rates.cc", "proto/records/overview.pb.h"),
+    ("common/load/rates.cc", "proto/records/overview.pb.h"),
 }
 
 # Headers of libraries and of the kernel: (header pattern, paths that may include it). Tests may include all of them.
@@ -42,8 +42,8 @@ OUTSIDE = [
     (r"<CLI/", ("cli/",)),
     (r"<(curl/|pugixml)", ("segmentstore/storage/s3/",)),
     (r"<openssl/", ("common/auth/", "common/tls/", "segmentstore/storage/s3/")),
-    (r"<nlohmann/", ("cli/", "server/frontend/", "server/rest/", "common/auth/", "common/telemetry/", "segmentstore/storage/s3/")),
-    (r"<boost/beast/", ("common/telemetry/",)),
+    (r"<nlohmann/", ("cli/", "server/frontend/", "server/rest/", "common/auth/", "common/http/", "common/telemetry/", "segmentstore/storage/s3/")),
+    (r"<boost/beast/", ("common/http/",)),
     # Buffers and addresses are values; everything else of Asio is a seam's business.
     (
         r"<boost/asio/(?!awaitable|any_io_executor|buffer\b|ip/address\b)",

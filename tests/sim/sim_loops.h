@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <deque>
 
-#include "common/loops/other_loops.h"
+#include "common/runtime/other_loops.h"
 #include "tests/sim/node_executor.h"
 #include "tests/sim/world.h"
 

@@ -7,7 +7,7 @@
 
 #include "common/base/base64.h"
 #include "common/cluster/change.h"
-#include "common/cluster/heatmap.h"
+#include "common/load/heatmap.h"
 #include "common/metadata/testing/memory_metadata_store.h"
 #include "controller/access/guard.h"
 #include "controller/access/lookups.h"

@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "common/telemetry/http_server.h"
+#include "common/http/http_server.h"
 #include "common/telemetry/process_metrics.h"
 #include "server/migrate/copy_keeper.h"
 #include "server/node/cluster_node.h"

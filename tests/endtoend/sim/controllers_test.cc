@@ -2,7 +2,7 @@
 //
 // Three controllers divide retention and watermarks among themselves, and take over from each other.
 #include "client/writer/time_notes.h"
-#include "common/cluster/load_report.h"
+#include "common/load/load_report.h"
 #include "controller/retention/retention_metrics.h"
 #include "controller/time/watermark_metrics.h"
 #include "tests/endtoend/sim/nodes_fixture.h"

@@ -3,8 +3,8 @@
 // Automatic scaling in a simulated cluster, from the stores' counts to new epochs. Times are simulated.
 #include <cmath>
 
-#include "common/cluster/heatmap.h"
-#include "common/cluster/load_report.h"
+#include "common/load/heatmap.h"
+#include "common/load/load_report.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 
 namespace millrace::testing {

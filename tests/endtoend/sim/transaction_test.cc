@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Transactions in a simulated cluster, with one fault or one kind of bad input at a time.
-#include "common/cluster/load_report.h"
+#include "common/load/load_report.h"
 #include "controller/segments/wire_segments.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 #include "tests/endtoend/sim/transaction_load.h"

@@ -3,8 +3,8 @@
 
 #include <bit>
 
-#include "common/cluster/heatmap.h"
-#include "common/cluster/load_report.h"
+#include "common/load/heatmap.h"
+#include "common/load/load_report.h"
 #include "common/runtime/random.h"
 
 namespace millrace::cluster {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/telemetry/health.h"
+#include "common/http/health.h"
 
 #include <utility>
 

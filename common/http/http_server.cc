@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/telemetry/http_server.h"
+#include "common/http/http_server.h"
 
 #include <algorithm>
 #include <cctype>
@@ -15,8 +15,8 @@
 #include <boost/beast/http/string_body.hpp>
 #include <boost/beast/http/verb.hpp>
 
+#include "common/http/http_metrics.h"
 #include "common/runtime/gate.h"
-#include "common/telemetry/http_metrics.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::telemetry {

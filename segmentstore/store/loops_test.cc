@@ -6,17 +6,17 @@
 
 #include <numeric>
 
-#include "common/loops/courier.h"
-#include "common/loops/placement.h"
 #include "common/runtime/asio/asio_network.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/loop_group.h"
 #include "common/runtime/assert_on.h"
+#include "common/runtime/courier.h"
 #include "common/runtime/crossing.h"
 #include "common/runtime/gate.h"
 #include "common/tls/certificates.h"
 #include "common/tls/move.h"
 #include "common/tls/network.h"
+#include "segmentstore/store/placement.h"
 
 namespace millrace::loops {
 namespace {

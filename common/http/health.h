@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/telemetry/http_server.h"
+#include "common/http/http_server.h"
 
 namespace millrace::telemetry {
 

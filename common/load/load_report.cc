@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/cluster/load_report.h"
+#include "common/load/load_report.h"
 
 #include <array>
 #include <utility>

@@ -10,8 +10,8 @@
 #include <map>
 #include <string>
 
-#include "common/telemetry/health.h"
-#include "common/telemetry/http_server.h"
+#include "common/http/health.h"
+#include "common/http/http_server.h"
 
 namespace millrace::telemetry {
 

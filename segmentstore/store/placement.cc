@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/loops/placement.h"
+#include "segmentstore/store/placement.h"
 
 #include <algorithm>
 #include <string>

@@ -7,11 +7,11 @@
 
 #include <gtest/gtest.h>
 
+#include "common/http/health.h"
+#include "common/http/http_server.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/testing/block_on.h"
 #include "common/runtime/gate.h"
-#include "common/telemetry/health.h"
-#include "common/telemetry/http_server.h"
 #include "common/telemetry/metrics.h"
 
 namespace millrace::telemetry {

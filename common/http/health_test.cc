@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/telemetry/health.h"
+#include "common/http/health.h"
 
 #include <gtest/gtest.h>
 
-#include "common/telemetry/probe_pages.h"
+#include "common/http/probe_pages.h"
 
 namespace millrace::telemetry {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/cluster/heatmap.h"
+#include "common/load/heatmap.h"
 
 #include <algorithm>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/cluster/rates.h"
+#include "common/load/rates.h"
 
 #include <algorithm>
 #include <cmath>

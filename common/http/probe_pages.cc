@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/telemetry/probe_pages.h"
+#include "common/http/probe_pages.h"
 
 #include <string_view>
 #include <utility>

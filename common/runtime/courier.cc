@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/loops/courier.h"
+#include "common/runtime/courier.h"
 
 #include <utility>
 #include <vector>

@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# http: the HTTP server that carries health, metrics, the REST API and the console.
+millrace_library(http
+  SOURCES health.cc http_server.cc probe_pages.cc
+  USES base runtime telemetry
+  LIBRARIES nlohmann_json::nlohmann_json)
+millrace_test(http SOURCES health_test.cc http_server_test.cc USES http runtime runtime_asio telemetry RUNS tsan)
