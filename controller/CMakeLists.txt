@@ -14,8 +14,8 @@ millrace_library(controller
     time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc cluster/cluster_topology.cc cluster/leader.cc
     cluster/node_timers.cc cluster/placement.cc cluster/store_links.cc store/transaction_store.cc transactions/book.cc
     transactions/calls.cc transactions/coordinator.cc transactions/outcomes.cc transactions/roll.cc
-    transactions/router.cc transactions/segment_work.cc transactions/transactions.cc store/buckets.cc tables/jobs.cc
-    tables/lifecycle.cc tables/scope_deletion.cc tables/table_service.cc tables/table_store.cc server/controller.cc
+    transactions/router.cc transactions/segment_work.cc transactions/transactions.cc store/buckets.cc workflow/jobs.cc
+    tables/lifecycle.cc scopes/scope_deletion.cc service/table_service.cc tables/table_store.cc server/controller.cc
     server/cluster_share.cc cluster/changes.cc server/overview.cc store/large_streams.cc
   USES base cluster load metadata model proto rpc runtime telemetry transport wire)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc

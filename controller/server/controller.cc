@@ -13,7 +13,7 @@
 #include "controller/server/cluster_share.h"
 #include "controller/server/overview.h"
 #include "controller/service/handlers.h"
-#include "controller/tables/table_service.h"
+#include "controller/service/table_service.h"
 #include "controller/time/watermarks.h"
 #include "controller/transactions/calls.h"
 #include "proto/controller/methods.h"

@@ -5,7 +5,7 @@
 
 #include <utility>
 
-#include "controller/tables/table_service.h"
+#include "controller/service/table_service.h"
 #include "proto/controller/methods.h"
 
 namespace millrace::controller::service {

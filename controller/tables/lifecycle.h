@@ -6,8 +6,8 @@
 #pragma once
 
 #include "controller/segments/segments.h"
-#include "controller/tables/jobs.h"
 #include "controller/tables/table_store.h"
+#include "controller/workflow/jobs.h"
 
 namespace millrace::controller::tables {
 

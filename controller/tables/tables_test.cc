@@ -5,7 +5,7 @@
 // resumes and must do no harm.
 #include <gtest/gtest.h>
 
-#include "controller/tables/table_service.h"
+#include "controller/service/table_service.h"
 #include "controller/testing/cluster.h"
 
 namespace millrace::controller::tables {

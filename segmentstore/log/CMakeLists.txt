@@ -9,7 +9,7 @@ millrace_test(log SOURCES journal/format_test.cc journal/journal_test.cc journal
   journal/sync_interval_test.cc journal/fill_pace_test.cc USES log sim)
 millrace_test(log_sim SOURCES journal/journal_sim_test.cc journal/testing/journal_workload.cc USES log sim LABELS sim RUNS release)
 millrace_test(log_disk SOURCES journal/journal_disk_test.cc USES log runtime_asio LABELS conformance)
-add_subdirectory(bookkeeper)
+add_subdirectory(bookie_protocol)
 add_subdirectory(ledger)
 add_subdirectory(bookie)
 add_subdirectory(testing)

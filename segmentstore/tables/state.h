@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "common/runtime/gate.h"
-#include "segmentstore/tables/archive.h"
+#include "segmentstore/tables/changelog.h"
 #include "segmentstore/tables/hot_rows.h"
 
 namespace millrace::tables {

@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "common/metadata/testing/memory_metadata_store.h"
-#include "segmentstore/tables/archive_names.h"
+#include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "server/migrate/metadata_copies.h"
 #include "server/migrate/salvage.h"

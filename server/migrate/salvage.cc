@@ -9,7 +9,7 @@
 #include "segmentstore/container/transient.h"
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/state/time_marks.h"
-#include "segmentstore/tables/archive_names.h"
+#include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::migrate {

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "common/cluster/view.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 
 namespace millrace::cli {
 

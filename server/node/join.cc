@@ -9,7 +9,7 @@
 #include "common/metadata/settled_store.h"
 #include "common/model/segment_name.h"
 #include "common/telemetry/log.h"
-#include "segmentstore/log/bookkeeper/ledger_paths.h"
+#include "segmentstore/log/bookie_protocol/ledger_paths.h"
 #include "server/node/retry.h"
 #include "server/node/unfinished_cluster.h"
 

@@ -6,8 +6,8 @@
 
 #include "common/runtime/with_network.h"
 #include "common/telemetry/log.h"
-#include "segmentstore/log/bookkeeper/ledger_paths.h"
-#include "segmentstore/log/bookkeeper/service_info.h"
+#include "segmentstore/log/bookie_protocol/ledger_paths.h"
+#include "segmentstore/log/bookie_protocol/service_info.h"
 
 namespace millrace::cli {
 namespace {

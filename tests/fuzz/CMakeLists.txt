@@ -5,9 +5,9 @@
 # runs them. Without it, tests replay the corpus and mutations of it.
 option(MILLRACE_FUZZ "build the libFuzzer programs" OFF)
 
-millrace_library(wire_seeds NO_PCH SOURCES wire_seeds.cc USES wire_testing wire bookkeeper ledger)
+millrace_library(wire_seeds NO_PCH SOURCES wire_seeds.cc USES wire_testing wire bookie_protocol ledger)
 millrace_library(disk_seeds SOURCES disk_seeds.cc USES backup controller proto segmentstore container tiering storage log metadata_embedded)
-millrace_test(wire_fuzz NO_PCH SOURCES bookkeeper_entries.cc corpus_test.cc wire_entries.cc USES wire_seeds wire_testing wire bookie bookkeeper ledger)
+millrace_test(wire_fuzz NO_PCH SOURCES bookkeeper_entries.cc corpus_test.cc wire_entries.cc USES wire_seeds wire_testing wire bookie bookie_protocol ledger)
 millrace_test(disk_fuzz
   SOURCES disk_corpus_test.cc allocation_bound.cc container_entries.cc controller_entries.cc described_journal.cc journal_directory_entry.cc
     journal_record_entries.cc marks_entries.cc metadata_entries.cc object_entries.cc snapshot_entries.cc metadata_copy_entry.cc
@@ -51,16 +51,16 @@ if(MILLRACE_FUZZ)
   millrace_fuzzer(frames SOURCES wire_entries.cc USES telemetry wire)
   millrace_fuzzer(appends SOURCES wire_entries.cc USES telemetry wire)
   millrace_fuzzer(events SOURCES wire_entries.cc USES telemetry wire)
-  millrace_fuzzer(bookie_messages SOURCES bookkeeper_entries.cc USES telemetry bookie bookkeeper ledger)
-  millrace_fuzzer(bookkeeper_nodes SOURCES bookkeeper_entries.cc USES telemetry bookie bookkeeper ledger)
+  millrace_fuzzer(bookie_messages SOURCES bookkeeper_entries.cc USES telemetry bookie bookie_protocol ledger)
+  millrace_fuzzer(bookkeeper_nodes SOURCES bookkeeper_entries.cc USES telemetry bookie bookie_protocol ledger)
   millrace_fuzzer(container_entries SOURCES container_entries.cc allocation_bound.cc USES telemetry container)
   millrace_fuzzer(container_operation SOURCES container_entries.cc allocation_bound.cc USES telemetry container)
   millrace_fuzzer(controller_records SOURCES controller_entries.cc allocation_bound.cc USES controller metadata_testing sim)
   millrace_fuzzer(controller_requests SOURCES controller_entries.cc allocation_bound.cc USES controller metadata_testing sim)
   millrace_fuzzer(journal_directory SOURCES journal_directory_entry.cc described_journal.cc allocation_bound.cc USES log sim)
   millrace_fuzzer(journal_records SOURCES journal_record_entries.cc allocation_bound.cc USES telemetry log)
-  millrace_fuzzer(ledger_header SOURCES bookkeeper_entries.cc USES telemetry bookie bookkeeper ledger)
-  millrace_fuzzer(ledger_state SOURCES bookkeeper_entries.cc USES telemetry bookie bookkeeper ledger)
+  millrace_fuzzer(ledger_header SOURCES bookkeeper_entries.cc USES telemetry bookie bookie_protocol ledger)
+  millrace_fuzzer(ledger_state SOURCES bookkeeper_entries.cc USES telemetry bookie bookie_protocol ledger)
   millrace_fuzzer(marks SOURCES marks_entries.cc allocation_bound.cc USES segmentstore storage log)
   millrace_fuzzer(metadata_copy SOURCES metadata_copy_entry.cc USES backup sim)
   millrace_fuzzer(metadata_rows SOURCES metadata_entries.cc allocation_bound.cc USES metadata_embedded keyvalue_testing sim)

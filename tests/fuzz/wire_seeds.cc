@@ -6,9 +6,9 @@
 #include "common/wire/event.h"
 #include "common/wire/messages.h"
 #include "common/wire/testing/golden_frames.h"
-#include "segmentstore/log/bookkeeper/ledger_metadata.h"
-#include "segmentstore/log/bookkeeper/messages.h"
-#include "segmentstore/log/bookkeeper/service_info.h"
+#include "segmentstore/log/bookie_protocol/ledger_metadata.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
+#include "segmentstore/log/bookie_protocol/service_info.h"
 #include "segmentstore/log/ledger/ledger_header.h"
 
 namespace millrace::fuzz {

@@ -20,7 +20,7 @@
 #include "common/model/ids.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/log/journal/journal.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 
 namespace millrace::bookie {
 

@@ -8,7 +8,7 @@
 
 #include "common/base/binary.h"
 #include "common/telemetry/log.h"
-#include "segmentstore/log/bookkeeper/fields.h"
+#include "segmentstore/log/bookie_protocol/fields.h"
 
 namespace millrace::bookie {
 

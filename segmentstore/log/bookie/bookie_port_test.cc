@@ -3,8 +3,8 @@
 // The bookie's port, frame by frame: the requests of BookKeeper's tools, bad input, and peers that stall.
 #include "common/base/binary.h"
 #include "segmentstore/log/bookie/testing/bookie_fixture.h"
-#include "segmentstore/log/bookkeeper/fields.h"
-#include "segmentstore/log/bookkeeper/messages.h"
+#include "segmentstore/log/bookie_protocol/fields.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
 
 namespace millrace::bookie::testing {
 namespace {

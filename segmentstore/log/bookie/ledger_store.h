@@ -20,7 +20,7 @@
 #include "segmentstore/log/bookie/bookie.h"
 #include "segmentstore/log/bookie/bookie_metrics.h"
 #include "segmentstore/log/bookie/ledger_state.h"
-#include "segmentstore/log/bookkeeper/messages.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
 
 namespace millrace::log {
 class JournalImpl;

@@ -4,7 +4,7 @@
 #include "segmentstore/log/bookie/queries.h"
 
 #include "common/base/binary.h"
-#include "segmentstore/log/bookkeeper/fields.h"
+#include "segmentstore/log/bookie_protocol/fields.h"
 
 namespace millrace::bookie {
 

@@ -8,7 +8,7 @@
 #include <optional>
 #include <vector>
 
-#include "segmentstore/log/bookkeeper/messages.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
 
 namespace millrace::bookie {
 

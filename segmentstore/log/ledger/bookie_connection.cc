@@ -14,7 +14,7 @@
 #include "common/runtime/clock.h"
 #include "common/runtime/rare.h"
 #include "common/runtime/signal.h"
-#include "segmentstore/log/bookkeeper/messages.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
 #include "segmentstore/log/ledger/bookie_errors.h"
 
 namespace millrace::ledger {

@@ -12,8 +12,8 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/network.h"
 #include "common/runtime/runtime.h"
-#include "segmentstore/log/bookkeeper/entry.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/bookie_protocol/entry.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 
 namespace millrace::ledger {
 

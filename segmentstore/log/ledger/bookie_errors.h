@@ -3,8 +3,8 @@
 // Converts a bookie's error status to the errors of BookieConnection. Pure; any thread.
 #pragma once
 
-#include "segmentstore/log/bookkeeper/messages.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 
 namespace millrace::ledger {
 

@@ -16,7 +16,7 @@
 
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 
 namespace millrace::ledger {
 

@@ -13,8 +13,8 @@
 #include "common/runtime/rare.h"
 #include "common/runtime/signal.h"
 #include "common/telemetry/log.h"
-#include "segmentstore/log/bookkeeper/ledger_paths.h"
-#include "segmentstore/log/bookkeeper/service_info.h"
+#include "segmentstore/log/bookie_protocol/ledger_paths.h"
+#include "segmentstore/log/bookie_protocol/service_info.h"
 #include "segmentstore/log/ledger/bookie_connection.h"
 
 namespace millrace::ledger {

@@ -11,7 +11,7 @@
 
 #include "common/metadata/sessions.h"
 #include "common/runtime/runtime.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 
 namespace millrace::ledger {
 

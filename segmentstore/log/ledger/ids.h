@@ -3,7 +3,7 @@
 // Names of ledgers, their entries and bookies.
 #pragma once
 
-#include "segmentstore/log/bookkeeper/ids.h"
+#include "segmentstore/log/bookie_protocol/ids.h"
 
 namespace millrace::ledger {
 

@@ -12,7 +12,7 @@
 #include <set>
 #include <vector>
 
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 #include "segmentstore/log/ledger/ledger_header.h"
 
 namespace millrace::ledger {

@@ -10,7 +10,7 @@
 #include "common/base/bytes.h"
 #include "common/base/result.h"
 #include "common/model/ids.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 
 namespace millrace::ledger {
 

@@ -16,9 +16,9 @@
 #include "segmentstore/log/ledger/copy_audit.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/ledger_reader.h"
+#include "segmentstore/log/ledger/ledger_recovery.h"
 #include "segmentstore/log/ledger/ledger_writer.h"
 #include "segmentstore/log/ledger/record_keeper.h"
-#include "segmentstore/log/ledger/tail_reader.h"
 
 namespace millrace::ledger {
 

@@ -12,7 +12,7 @@
 #include <string>
 
 #include "common/runtime/runtime.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 #include "segmentstore/log/ledger/log_record.h"
 #include "segmentstore/log/logs.h"
 

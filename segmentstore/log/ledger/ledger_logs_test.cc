@@ -5,8 +5,8 @@
 
 #include <gtest/gtest.h>
 
-#include "segmentstore/log/bookkeeper/ledger_metadata.h"
-#include "segmentstore/log/bookkeeper/ledger_paths.h"
+#include "segmentstore/log/bookie_protocol/ledger_metadata.h"
+#include "segmentstore/log/bookie_protocol/ledger_paths.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/log/ledger/testing/log_process.h"
 

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "common/base/binary.h"
-#include "segmentstore/log/bookkeeper/fields.h"
-#include "segmentstore/log/bookkeeper/messages.h"
+#include "segmentstore/log/bookie_protocol/fields.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
 
 namespace millrace::ledger {
 namespace {

@@ -21,7 +21,7 @@
 #include "common/runtime/clock.h"
 #include "common/runtime/executor.h"
 #include "common/runtime/gate.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 
 namespace millrace::ledger::testing {
 

@@ -22,8 +22,8 @@
 #include "common/runtime/clock.h"
 #include "common/runtime/random.h"
 #include "common/runtime/task.h"
-#include "segmentstore/log/bookkeeper/messages.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 
 namespace millrace::ledger::testing {
 

@@ -20,7 +20,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/random.h"
 #include "common/runtime/runtime.h"
-#include "segmentstore/log/ledger/bookie.h"
+#include "segmentstore/log/ledger/bookie_client.h"
 #include "segmentstore/log/ledger/testing/fake_bookie.h"
 
 namespace millrace::ledger::testing {

@@ -5,7 +5,7 @@
 #include <cstring>
 #include <utility>
 
-#include "segmentstore/log/bookkeeper/ledger_paths.h"
+#include "segmentstore/log/bookie_protocol/ledger_paths.h"
 #include "segmentstore/log/ledger/ledger_header.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/log/ledger/testing/log_process.h"

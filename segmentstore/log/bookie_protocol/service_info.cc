@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Field numbers of BookieServiceInfoFormat in BookKeeper's DataFormats.proto.
-#include "segmentstore/log/bookkeeper/service_info.h"
+#include "segmentstore/log/bookie_protocol/service_info.h"
 
 #include <string>
 
-#include "segmentstore/log/bookkeeper/fields.h"
+#include "segmentstore/log/bookie_protocol/fields.h"
 
 namespace millrace::bookkeeper {
 namespace {

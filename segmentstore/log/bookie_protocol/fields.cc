@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/log/bookkeeper/fields.h"
+#include "segmentstore/log/bookie_protocol/fields.h"
 
 namespace millrace::bookkeeper {
 namespace {

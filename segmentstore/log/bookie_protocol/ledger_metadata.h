@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "common/base/result.h"
-#include "segmentstore/log/bookkeeper/ids.h"
+#include "segmentstore/log/bookie_protocol/ids.h"
 
 namespace millrace::bookkeeper {
 

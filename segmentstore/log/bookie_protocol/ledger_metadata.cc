@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Field numbers of LedgerMetadataFormat in BookKeeper's DataFormats.proto.
-#include "segmentstore/log/bookkeeper/ledger_metadata.h"
+#include "segmentstore/log/bookie_protocol/ledger_metadata.h"
 
 #include <limits>
 #include <utility>
 
-#include "segmentstore/log/bookkeeper/fields.h"
+#include "segmentstore/log/bookie_protocol/fields.h"
 
 namespace millrace::bookkeeper {
 namespace {

@@ -4,8 +4,8 @@
 // (docs/protocol/controller.md). Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
+#include "controller/scopes/scope_deletion.h"
 #include "controller/service/protocol.h"
-#include "controller/tables/scope_deletion.h"
 
 namespace millrace::controller::tables {
 

@@ -13,7 +13,7 @@
 #include "common/base/result.h"
 #include "common/runtime/deadline.h"
 #include "common/runtime/task.h"
-#include "segmentstore/log/bookkeeper/entry.h"
+#include "segmentstore/log/bookie_protocol/entry.h"
 #include "segmentstore/log/ledger/ids.h"
 
 namespace millrace::ledger {

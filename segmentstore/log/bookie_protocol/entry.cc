@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/log/bookkeeper/entry.h"
+#include "segmentstore/log/bookie_protocol/entry.h"
 
 #include <utility>
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
-#include "segmentstore/log/bookkeeper/sha1.h"
+#include "segmentstore/log/bookie_protocol/sha1.h"
 
 namespace millrace::bookkeeper {
 namespace {

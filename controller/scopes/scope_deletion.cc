@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "controller/tables/scope_deletion.h"
+#include "controller/scopes/scope_deletion.h"
 
 #include "common/telemetry/log.h"
 #include "controller/store/buckets.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "controller/tables/jobs.h"
+#include "controller/workflow/jobs.h"
 
 #include <algorithm>
 #include <chrono>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/log/bookkeeper/sha1.h"
+#include "segmentstore/log/bookie_protocol/sha1.h"
 
 #include <algorithm>
 #include <bit>

@@ -15,7 +15,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
-#include "segmentstore/log/bookkeeper/ids.h"
+#include "segmentstore/log/bookie_protocol/ids.h"
 
 namespace millrace::bookkeeper {
 

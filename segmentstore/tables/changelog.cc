@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/tables/archive.h"
+#include "segmentstore/tables/changelog.h"
 
 #include <algorithm>
 #include <set>
 
 #include "common/base/crc32c.h"
-#include "segmentstore/tables/archive_names.h"
+#include "segmentstore/tables/changelog_names.h"
 
 namespace millrace::tables {
 

@@ -11,8 +11,8 @@
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
-#include "segmentstore/log/bookkeeper/entry.h"
-#include "segmentstore/log/bookkeeper/ids.h"
+#include "segmentstore/log/bookie_protocol/entry.h"
+#include "segmentstore/log/bookie_protocol/ids.h"
 
 namespace millrace::bookkeeper {
 

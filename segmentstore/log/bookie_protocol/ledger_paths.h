@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "common/base/result.h"
-#include "segmentstore/log/bookkeeper/ids.h"
+#include "segmentstore/log/bookie_protocol/ids.h"
 
 namespace millrace::bookkeeper {
 

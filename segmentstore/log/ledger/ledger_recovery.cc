@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/log/ledger/tail_reader.h"
+#include "segmentstore/log/ledger/ledger_recovery.h"
 
 #include <algorithm>
 #include <utility>

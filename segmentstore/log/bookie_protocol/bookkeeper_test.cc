@@ -7,12 +7,12 @@
 #include <utility>
 
 #include "common/base/binary.h"
-#include "segmentstore/log/bookkeeper/entry.h"
-#include "segmentstore/log/bookkeeper/ledger_metadata.h"
-#include "segmentstore/log/bookkeeper/ledger_paths.h"
-#include "segmentstore/log/bookkeeper/messages.h"
-#include "segmentstore/log/bookkeeper/service_info.h"
-#include "segmentstore/log/bookkeeper/sha1.h"
+#include "segmentstore/log/bookie_protocol/entry.h"
+#include "segmentstore/log/bookie_protocol/ledger_metadata.h"
+#include "segmentstore/log/bookie_protocol/ledger_paths.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
+#include "segmentstore/log/bookie_protocol/service_info.h"
+#include "segmentstore/log/bookie_protocol/sha1.h"
 
 namespace millrace::bookkeeper {
 namespace {

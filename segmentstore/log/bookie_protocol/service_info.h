@@ -7,7 +7,7 @@
 
 #include "common/base/result.h"
 #include "common/runtime/network.h"
-#include "segmentstore/log/bookkeeper/ids.h"
+#include "segmentstore/log/bookie_protocol/ids.h"
 
 namespace millrace::bookkeeper {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "controller/tables/table_service.h"
+#include "controller/service/table_service.h"
 
 #include "controller/service/service.h"
 

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Field numbers of BookKeeper's BookkeeperProtocol.proto. Where a message has a body, it is written last.
-#include "segmentstore/log/bookkeeper/messages.h"
+#include "segmentstore/log/bookie_protocol/messages.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "common/base/binary.h"
-#include "segmentstore/log/bookkeeper/fields.h"
+#include "segmentstore/log/bookie_protocol/fields.h"
 
 namespace millrace::bookkeeper {
 namespace {

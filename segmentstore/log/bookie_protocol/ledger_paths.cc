@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/log/bookkeeper/ledger_paths.h"
+#include "segmentstore/log/bookie_protocol/ledger_paths.h"
 
 #include <limits>
 

@@ -1,7 +1,0 @@
-# SPDX-License-Identifier: Apache-2.0
-#
-# bookkeeper: encodes and decodes Apache BookKeeper's messages and ZooKeeper nodes; no sockets.
-millrace_library(bookkeeper
-  SOURCES entry.cc fields.cc ledger_metadata.cc ledger_paths.cc messages.cc service_info.cc sha1.cc
-  USES runtime base)
-millrace_test(bookkeeper SOURCES bookkeeper_test.cc USES bookkeeper)
