@@ -2,36 +2,34 @@
 #
 # client: the C++ client library: event writer, event reader, stream manager; public headers in include/millrace.
 millrace_library(client
-  SOURCES
-    batch/batch.cc
-    bytes/byte_reader.cc
-    bytes/byte_segment.cc
-    bytes/byte_writer.cc
-    client.cc
-    control/controller_client.cc
-    control/controller_list.cc
-    control/controllers.cc
-    streams/saved_position.cc
-    streams/segment_questions.cc
-    streams/stream_admin.cc
-    streams/stream_cut.cc
-    streams/stream_manager.cc
-    synchronizer/synchronizer.cc
-    table/calls.cc
-    table/iterator.cc
-    table/layout.cc
-    table/table_core.cc
-    table/table_manager.cc
-    table/values.cc
+  SOURCES access/connector.cc access/login.cc access/tokens.cc batch/batch.cc bytes/byte_reader.cc
+    bytes/byte_segment.cc bytes/byte_writer.cc client.cc control/controller_client.cc control/controller_list.cc
+    control/controllers.cc group/balance.cc group/calls.cc group/codec.cc group/config.cc group/duties.cc group/feed.cc
+    group/frontier.cc group/group_admin.cc group/group_manager.cc group/inbox.cc group/leases.cc group/member.cc
+    group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc group/time_windows.cc group/versioned.cc
+    reader/consumer.cc reader/event_reader.cc reader/handover.cc reader/position.cc reader/reader_core.cc
+    reader/run_cutter.cc reader/segment_fetcher.cc reader/segment_graph.cc segment/append_connection.cc
+    segment/append_pool.cc segment/locations.cc segment/request_connection.cc segment/retry.cc segment/segment_link.cc
+    segment/segment_pool.cc state/revisioned_segment.cc state/state_log.cc streams/saved_position.cc
+    streams/segment_questions.cc streams/stream_admin.cc streams/stream_cut.cc streams/stream_manager.cc
+    synchronizer/synchronizer.cc table/calls.cc table/iterator.cc table/layout.cc table/table_core.cc
+    table/table_manager.cc table/values.cc transaction/transaction_calls.cc transaction/transaction_core.cc
+    transaction/transaction_id.cc transaction/transactional_writer.cc writer/block.cc writer/event_writer.cc
+    writer/large_event.cc writer/segment_writer.cc writer/staging.cc writer/successor_finder.cc writer/time_notes.cc
+    writer/writer_core.cc writer/writer_time.cc
   USES base runtime runtime_asio model wire transport rpc rpc_grpc proto tls)
 target_include_directories(millrace_client PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 if(NOT MILLRACE_SANITIZER)
   add_subdirectory(package)
 endif()
 
-include(writer/build.cmake)
-include(group/build.cmake)
-target_sources(millrace_client PRIVATE access/connector.cc access/login.cc access/tokens.cc)
+add_subdirectory(testing)
+millrace_test(client_writer
+  SOURCES writer/block_test.cc writer/shared_connections_test.cc writer/writer_test.cc writer/writer_time_test.cc
+  USES client client_testing sim)
+millrace_test(client_reader
+  SOURCES group/codec_test.cc group/decisions_test.cc reader/reader_test.cc reader/segment_graph_test.cc
+  USES client client_testing sim)
 millrace_test(client_access
   SOURCES access/login_test.cc access/tokens_test.cc
   USES client client_testing sim)

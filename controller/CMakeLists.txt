@@ -1,23 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# controller: scopes, streams and their segments: the rules, the workflows that survive crashes, and the gRPC service.
+# controller: scopes, streams and their segments: the workflows that survive crashes, and the gRPC service.
+add_subdirectory(stream)
+add_subdirectory(store)
 millrace_library(controller
-  SOURCES stream/companions.cc stream/cut.cc stream/epoch.cc stream/retention_rules.cc stream/scale_rules.cc
-    stream/state.cc store/cuts.cc store/paths.cc store/reader_groups.cc store/records.cc store/retention_records.cc
-    store/stream_store.cc store/subscribers.cc store/writers.cc segments/requests.cc segments/wire_segments.cc
-    workflow/engine.cc workflow/for_all.cc workflow/steps.cc retention/age_clock.cc retention/keeper.cc
-    retention/retention.cc retention/tail.cc service/cut_calls.cc service/handlers.cc service/mark_calls.cc
-    service/protocol.cc service/reader_group_calls.cc service/scale_calls.cc service/scope_calls.cc
-    service/segment_calls.cc service/stream_calls.cc service/subscriber_calls.cc service/uuid.cc
-    service/writer_calls.cc scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc
-    scaling/planner.cc scaling/rate_record.cc scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc
-    time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc cluster/cluster_topology.cc cluster/leader.cc
-    cluster/node_timers.cc cluster/placement.cc cluster/store_links.cc store/transaction_store.cc transactions/book.cc
+  SOURCES cluster/changes.cc cluster/cluster_topology.cc cluster/leader.cc cluster/node_timers.cc cluster/placement.cc
+    cluster/store_links.cc retention/age_clock.cc retention/keeper.cc retention/retention.cc retention/tail.cc
+    scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc
+    scaling/rate_record.cc scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc scopes/scope_deletion.cc
+    segments/requests.cc segments/wire_segments.cc server/cluster_share.cc server/controller.cc server/overview.cc
+    service/cut_calls.cc service/handlers.cc service/mark_calls.cc service/protocol.cc service/reader_group_calls.cc
+    service/scale_calls.cc service/scope_calls.cc service/segment_calls.cc service/stream_calls.cc
+    service/subscriber_calls.cc service/table_service.cc service/uuid.cc service/writer_calls.cc tables/lifecycle.cc
+    tables/table_store.cc time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc transactions/book.cc
     transactions/calls.cc transactions/coordinator.cc transactions/outcomes.cc transactions/roll.cc
-    transactions/router.cc transactions/segment_work.cc transactions/transactions.cc store/buckets.cc workflow/jobs.cc
-    tables/lifecycle.cc scopes/scope_deletion.cc service/table_service.cc tables/table_store.cc server/controller.cc
-    server/cluster_share.cc cluster/changes.cc server/overview.cc store/large_streams.cc
-  USES base cluster load metadata model proto rpc runtime telemetry transport wire)
+    transactions/router.cc transactions/segment_work.cc transactions/transactions.cc workflow/engine.cc
+    workflow/for_all.cc workflow/jobs.cc workflow/steps.cc
+  USES base cluster controller_rules controller_store load metadata model proto rpc runtime telemetry transport wire)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc
     time/watermark_test.cc USES controller)

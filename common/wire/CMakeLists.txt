@@ -4,7 +4,7 @@
 millrace_library(wire NO_PCH
   SOURCES append_assembler.cc decode.cc describe.cc encode.cc event.cc frame.cc utf.cc
   USES base model)
-millrace_library(wire_testing NO_PCH SOURCES testing/golden_frames.cc USES wire)
+add_subdirectory(testing)
 millrace_test(wire NO_PCH
   SOURCES append_assembler_test.cc event_test.cc messages_test.cc utf_test.cc
   USES wire wire_testing)

@@ -3,6 +3,5 @@
 # cluster_store: a segment store as a node of a cluster. It serves the containers that the map assigns to it,
 # and reports their load to the controllers.
 millrace_library(cluster_store
-  SOURCES assignments.cc cluster_store.cc load_sender.cc hand_overs.cc
-  USES base cluster container ledger ledger_records limits load metadata model rpc runtime segmentstore storage
-    telemetry)
+  SOURCES assignments.cc cluster_store.cc hand_overs.cc load_sender.cc
+  USES base cluster container ledger limits load metadata model rpc runtime segmentstore storage telemetry)

@@ -14,7 +14,7 @@
 #include "common/runtime/runtime.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/log/journal/journal_view.h"
-#include "segmentstore/storage/open_storage.h"
+#include "segmentstore/storage/open/open_storage.h"
 
 namespace millrace::inspect {
 

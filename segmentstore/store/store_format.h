@@ -14,7 +14,7 @@
 #include "common/runtime/runtime.h"
 #include "common/runtime/task.h"
 #include "segmentstore/log/journal/format.h"
-#include "segmentstore/storage/open_storage.h"
+#include "segmentstore/storage/open/open_storage.h"
 
 namespace millrace::segmentstore {
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/telemetry/log.h"
-#include "segmentstore/storage/open_storage.h"
+#include "segmentstore/storage/open/open_storage.h"
 #include "server/migrate/metadata_copies.h"
 
 namespace millrace::migrate {

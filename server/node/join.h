@@ -16,7 +16,7 @@
 #include "common/model/container_count.h"
 #include "common/runtime/runtime.h"
 #include "proto/records/cluster.pb.h"
-#include "segmentstore/storage/open_storage.h"
+#include "segmentstore/storage/open/open_storage.h"
 #include "server/node/identity.h"
 
 namespace millrace::cli {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
-#include "segmentstore/storage/open_storage.h"
+#include "segmentstore/storage/open/open_storage.h"
 
 namespace millrace::cli {
 

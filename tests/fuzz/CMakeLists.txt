@@ -5,13 +5,13 @@
 # runs them. Without it, tests replay the corpus and mutations of it.
 option(MILLRACE_FUZZ "build the libFuzzer programs" OFF)
 
-millrace_library(wire_seeds NO_PCH SOURCES wire_seeds.cc USES wire_testing wire bookie_protocol ledger)
-millrace_library(disk_seeds SOURCES disk_seeds.cc USES backup controller proto segmentstore container tiering storage log metadata_embedded)
-millrace_test(wire_fuzz NO_PCH SOURCES bookkeeper_entries.cc corpus_test.cc wire_entries.cc USES wire_seeds wire_testing wire bookie bookie_protocol ledger)
+millrace_library(seeds SOURCES disk_seeds.cc wire_seeds.cc
+  USES backup controller proto segmentstore container tiering storage log metadata_embedded wire_testing wire bookie_protocol ledger)
+millrace_test(wire_fuzz NO_PCH SOURCES bookkeeper_entries.cc corpus_test.cc wire_entries.cc USES seeds wire_testing wire bookie bookie_protocol ledger)
 millrace_test(disk_fuzz
   SOURCES disk_corpus_test.cc allocation_bound.cc container_entries.cc controller_entries.cc described_journal.cc journal_directory_entry.cc
     journal_record_entries.cc marks_entries.cc metadata_entries.cc object_entries.cc snapshot_entries.cc metadata_copy_entry.cc
-  USES disk_seeds backup controller inspect segmentstore container tiering storage log metadata_embedded metadata_testing keyvalue_testing wire_testing sim
+  USES seeds backup controller inspect segmentstore container tiering storage log metadata_embedded metadata_testing keyvalue_testing wire_testing sim
   LABELS sim)
 # Each entry speaks the language of its own room.
 set_target_properties(millrace_disk_fuzz_test PROPERTIES UNITY_BUILD OFF)
@@ -21,7 +21,7 @@ foreach(test auth_fuzz wire_fuzz disk_fuzz)
 endforeach()
 
 add_executable(millrace_make_corpus make_corpus.cc)
-target_link_libraries(millrace_make_corpus PRIVATE millrace_flags millrace_wire_seeds millrace_disk_seeds)
+target_link_libraries(millrace_make_corpus PRIVATE millrace_flags millrace_seeds)
 millrace_made_in(asan millrace_make_corpus)
 
 if(MILLRACE_FUZZ)

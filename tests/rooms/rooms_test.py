@@ -27,6 +27,11 @@ FORBIDDEN = [
         ("common/runtime", "common/wire", "common/transport", "common/rpc", "proto/", "boost/", "grpcpp/", "google/"),
     ),
 ]
+# Most folders of the controller are one library, so the linker cannot check their order. Each may include earlier ones.
+CONTROLLER_ORDER = (
+    *("stream", "store", "segments", "workflow", "retention", "time", "tables", "scopes", "service"),
+    *("scaling", "cluster", "transactions", "server", "access", "backup"),
+)
 # Controllers, segment stores and commands all read the records of a cluster.
 EXCEPTIONS = {
     ("common/cluster/records.h", "proto/records/cluster.pb.h"),
@@ -42,7 +47,18 @@ OUTSIDE = [
     (r"<CLI/", ("cli/",)),
     (r"<(curl/|pugixml)", ("segmentstore/storage/s3/",)),
     (r"<openssl/", ("common/auth/", "common/tls/", "segmentstore/storage/s3/")),
-    (r"<nlohmann/", ("cli/", "server/frontend/", "server/rest/", "common/auth/", "common/http/", "common/telemetry/", "segmentstore/storage/s3/")),
+    (
+        r"<nlohmann/",
+        (
+            "cli/",
+            "server/frontend/",
+            "server/rest/",
+            "common/auth/",
+            "common/http/",
+            "common/telemetry/",
+            "segmentstore/storage/s3/",
+        ),
+    ),
     (r"<boost/beast/", ("common/http/",)),
     # Buffers and addresses are values; everything else of Asio is a seam's business.
     (
@@ -73,7 +89,17 @@ OUTSIDE = [
             "common/runtime/transfer_buffer.cc",
         ),
     ),
-    (r"<(fstream|filesystem|random)>", ("common/runtime/asio/", "common/keyvalue/rocksdb/", "cli/", "server/os/", "server/security/first_secrets.cc", "tests/sim/")),
+    (
+        r"<(fstream|filesystem|random)>",
+        (
+            "common/runtime/asio/",
+            "common/keyvalue/rocksdb/",
+            "cli/",
+            "server/os/",
+            "server/security/first_secrets.cc",
+            "tests/sim/",
+        ),
+    ),
 ]
 # Calls for time, threads and randomness: (pattern, paths that may use it).
 CALLS = [
@@ -135,18 +161,14 @@ class Cmake:
         self.uses = {}  # target -> rooms it names
         self.home = {}  # file -> targets that list it
         self.folders = {}  # folder -> libraries made there
+        self.lists = {}  # library -> its folder and its sources as listed
         self.made = {}  # folder -> all targets made there
         for path in root.rglob("CMakeLists.txt"):
             folder = path.parent.relative_to(root).as_posix()
             if folder.startswith("build"):
                 continue
             text = path.read_text(encoding="utf-8")
-            for part in re.findall(r"\binclude\((\w+/build\.cmake)\)", text):
-                text += (path.parent / part).read_text(encoding="utf-8")
             text = re.sub(r"#.*", "", text)
-            for name, body in re.findall(r"\btarget_sources\(millrace_(\w+) PRIVATE([^)$]*)\)", text):
-                for source in body.split():
-                    self.home.setdefault(f"{folder}/{source}", []).append(name)
             for name in re.findall(r"\badd_library\(millrace_(\w+)", text):
                 self.folders.setdefault(folder, []).append(name)
             for kind, body in re.findall(r"\bmillrace_(library|test|bench)\(([^)]*)\)", text):
@@ -161,6 +183,7 @@ class Cmake:
                 self.uses[name] = lists.get("USES", [])
                 self.made.setdefault(folder, []).append(name)
                 if kind == "library":
+                    self.lists[name] = (folder, lists.get("SOURCES", []))
                     self.folders.setdefault(folder, []).append(name)
                 for source in lists.get("SOURCES", []):
                     self.home.setdefault(f"{folder}/{source}", []).append(name)
@@ -196,8 +219,24 @@ class Cmake:
         return sorted(near | beside)
 
 
+def library_problems(cmake):
+    for library, (folder, listed) in cmake.lists.items():
+        where = f"{folder}/CMakeLists.txt"
+        if cmake.folders[folder] != [library]:
+            yield f"{where}: {library} shares its folder with another library"
+        if listed != sorted(listed):
+            yield f"{where}: the sources of {library} are not sorted"
+
+
+def is_against_order(name, target):
+    """Whether a folder of the controller includes one that stands after it."""
+    ours, theirs = (CONTROLLER_ORDER.index(path.split("/")[1]) for path in (name, target))
+    return theirs > ours
+
+
 def problems(root):
     cmake = Cmake(root)
+    yield from library_problems(cmake)
     names = {name for name, _ in sources(root)}
     includers = {}
     for name, text in sources(root):
@@ -227,6 +266,10 @@ def problems(root):
                     for prefix, banned in FORBIDDEN:
                         if name.startswith(prefix) and target.startswith(banned) and (name, target) not in EXCEPTIONS:
                             yield f"{where}: {prefix} may not include {target}"
+                    if all(path.startswith("controller/") for path in (name, target)) and is_against_order(
+                        name, target
+                    ):
+                        yield f"{where}: {target} stands later in CONTROLLER_ORDER"
                     if re.match(r"tests/", target) and not name.startswith("tests/") and "workload" not in name:
                         yield f"{where}: only tests may include {target}"
                     for pattern, allowed in OUTSIDE:
@@ -281,6 +324,16 @@ class Rules(unittest.TestCase):
     def test_the_server_does_not_know_the_command_line(self):
         found = self.found('#include "cli/command.h"\n', name="server/s/s.h")
         self.assertIn("server/s/s.h:2: server/ may not include cli/command.h", found)
+
+    def test_a_folder_of_the_controller_that_looks_upwards(self):
+        found = self.found('#pragma once\n#include "controller/service/service.h"\n', name="controller/tables/t.h")
+        self.assertIn("stands later", found[0])
+
+    def test_sources_out_of_order(self):
+        self.assertIn("not sorted", self.found("", uses="a.cc")[0])
+
+    def test_two_libraries_in_one_folder(self):
+        self.assertIn("shares its folder", self.found("", uses=")\nmillrace_library(d SOURCES d.cc")[0])
 
     def test_a_library_outside_of_its_room(self):
         self.assertIn("may name rocksdb/db.h", self.found("#include <rocksdb/db.h>\n")[0])

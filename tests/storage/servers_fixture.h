@@ -12,7 +12,7 @@
 
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/testing/block_on.h"
-#include "segmentstore/storage/open_storage.h"
+#include "segmentstore/storage/open/open_storage.h"
 #include "segmentstore/storage/s3/s3_storage.h"
 
 namespace millrace::storage::s3 {

@@ -99,7 +99,7 @@ target_compile_definitions(millrace_controller_kills_test PRIVATE MR_MILLRACE="$
 add_dependencies(millrace_controller_kills_test millrace)
 # Apache's bookies. The program runs the suite, and bookies_test.py kills them when it asks for that.
 add_executable(millrace_real_bookies real_bookies.cc)
-target_link_libraries(millrace_real_bookies PRIVATE millrace_flags GTest::gtest GTest::gtest_main millrace_ledger_bookies
+target_link_libraries(millrace_real_bookies PRIVATE millrace_flags GTest::gtest GTest::gtest_main millrace_ledger
   millrace_metadata_zookeeper millrace_runtime_asio)
 millrace_made_in(release millrace_real_bookies)
 millrace_system_test(bookies bookies_test.py)

@@ -2,8 +2,8 @@
 #
 # rpc/grpc: the only place that includes gRPC; one generic server and one generic stub carry every call.
 millrace_library(rpc_grpc NO_PCH
-  SOURCES connect_failure.cc grpc_channel.cc grpc_rpc.cc grpc_server.cc library.cc poller.cc route.cc relay.cc
-    socket_stream.cc tls_routes.cc callers.cc
+  SOURCES callers.cc connect_failure.cc grpc_channel.cc grpc_rpc.cc grpc_server.cc library.cc poller.cc relay.cc
+    route.cc socket_stream.cc tls_routes.cc
   USES rpc tls runtime telemetry base)
 # Private, because gRPC's flags conflict with the precompiled headers of dependent targets.
 target_link_libraries(millrace_rpc_grpc PRIVATE gRPC::grpc++)

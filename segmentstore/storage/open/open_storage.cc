@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/storage/open_storage.h"
+#include "segmentstore/storage/open/open_storage.h"
 
 #include "segmentstore/storage/file/file_storage.h"
 #include "segmentstore/storage/s3/s3_storage.h"

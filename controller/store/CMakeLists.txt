@@ -1,0 +1,7 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# controller_store: the controller's records in the metadata store.
+millrace_library(controller_store
+  SOURCES buckets.cc cuts.cc large_streams.cc paths.cc reader_groups.cc records.cc retention_records.cc stream_store.cc
+    subscribers.cc transaction_store.cc writers.cc
+  USES base controller_rules metadata model proto runtime telemetry)
