@@ -18,7 +18,7 @@
 #include "common/base/result.h"
 #include "common/model/segment_name.h"
 #include "millrace/client.h"
-#include "server/process/exit_codes.h"
+#include "server/os/exit_codes.h"
 
 namespace CLI {
 class App;

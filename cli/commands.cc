@@ -16,7 +16,7 @@ void add_commands(CLI::App& root, CommandLine& line) {
     root.description("Millrace: a durable, elastic stream store.");
     root.name("millrace");
     root.set_help_flag("-h,--help", "Print this help and exit");
-    root.set_version_flag("--version", std::string{"millrace "} + kVersion);
+    root.set_version_flag("--version", std::string{"millrace "} + server::kVersion);
     root.footer(
         "Begin with 'millrace standalone --data-dir DIR'; every command has a --help with examples, and\n"
         "'millrace help --markdown' prints all of it as one page.\n"

@@ -40,12 +40,12 @@ config::Sources sources_for(const CommandLine& line, const config::SettingsSet& 
     std::erase_if(sources.environment, [](const auto& entry) { return is_service_link(entry.first, entry.second); });
     sources.read_file = read_small_file;
     const ClientSettings client;
-    const ServerSettings server;
-    const NodeSettings node;
+    const server::ServerSettings server;
+    const server::NodeSettings node;
     std::vector<const config::SettingsSet*> others{&client, &server};
     // A standalone server rejects cluster settings; ignoring them would let it be mistaken for a node.
-    const bool is_server = dynamic_cast<const ServerSettings*>(&settings) != nullptr;
-    const bool is_node = dynamic_cast<const NodeSettings*>(&settings) != nullptr;
+    const bool is_server = dynamic_cast<const server::ServerSettings*>(&settings) != nullptr;
+    const bool is_node = dynamic_cast<const server::NodeSettings*>(&settings) != nullptr;
     if (!is_server || is_node || allow_missing) others.push_back(&node);
     for (const config::SettingsSet* set : others) {
         for (const std::string& name : set->names()) sources.other_names.push_back(name);
@@ -67,7 +67,7 @@ std::string format_settings(const config::SettingsSet& settings, bool json) {
         for (const config::SettingBase* setting : settings.all()) {
             all.push_back({{"name", setting->name()}, {"value", setting->text()}, {"source", setting->origin_text()}});
         }
-        return json_text(all, 2);
+        return server::json_text(all, 2);
     }
     std::vector<std::vector<std::string>> rows{{"NAME", "VALUE", "SOURCE"}};
     for (const config::SettingBase* setting : settings.all()) {

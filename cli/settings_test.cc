@@ -116,7 +116,7 @@ TEST_F(SettingsOfTheProgram, BecomeTheOptionsOfTheStore) {
                   {"write-stall-timeout-seconds", "90"},
                   {"journal-batch-bytes-max", "1MiB"},
                   {"keyvalue-cache-bytes", "3MiB"}};
-    ServerSettings settings;
+    server::ServerSettings settings;
     ASSERT_TRUE(load_settings(line, settings).ok());
     const segmentstore::SegmentStoreOptions options = settings.segment_store();
     EXPECT_EQ(options.data_directory, "/d");
@@ -129,7 +129,7 @@ TEST_F(SettingsOfTheProgram, BecomeTheOptionsOfTheStore) {
 }
 
 TEST_F(SettingsOfTheProgram, HaveNamesThatStateTheirUnit) {
-    const ServerSettings settings;
+    const server::ServerSettings settings;
     for (const config::SettingBase* setting : settings.all()) {
         if (setting->type() == "bytes") EXPECT_NE(setting->name().find("-bytes"), std::string::npos) << setting->name();
         if (setting->type().starts_with("time")) EXPECT_TRUE(setting->name().ends_with("-seconds")) << setting->name();
@@ -171,7 +171,7 @@ protected:
         std::ofstream{root_ + path} << contents << "\n";
     }
     std::string found() const {
-        const auto limit = memory_limit(root_);
+        const auto limit = server::memory_limit(root_);
         return limit ? std::to_string(limit->bytes >> 20) + " " + limit->set_by : "none";
     }
 
@@ -231,13 +231,13 @@ TEST_F(CoreQuotas, AreRoundedUpAndTheLeastCounts) {
 TEST_F(MemoryLimits, AreComparedWithTheSettings) {
     std::string logged;
     log_line::set_log_observer([&logged](log_line::Level, std::string_view line) { logged += line; });
-    const ServerSettings settings;
+    const server::ServerSettings settings;
     std::uint64_t sum = 0;
     for (const auto* bound : settings.memory_bounds()) sum += (*bound)->bytes;
-    check_memory_settings(settings, std::nullopt);
-    check_memory_settings(settings, MemoryLimit{sum, "/proc/meminfo"});
+    server::check_memory_settings(settings, std::nullopt);
+    server::check_memory_settings(settings, server::MemoryLimit{sum, "/proc/meminfo"});
     EXPECT_EQ(logged, "");
-    check_memory_settings(settings, MemoryLimit{sum - 1, "/the/limit"});
+    server::check_memory_settings(settings, server::MemoryLimit{sum - 1, "/the/limit"});
     log_line::set_log_observer({});
     for (const char* part :
          {"/the/limit", "cache-bytes = 256MiB", "receive-memory-bytes = 512MiB", "unsent-memory-bytes"}) {

@@ -28,7 +28,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [container]=segmentstore/container/millrace_container_sim_test
     [owners]=segmentstore/container/millrace_container_owners_test
     [ledgers]=segmentstore/log/ledger/millrace_ledgers_sim_test
-    [bookies]=segmentstore/log/ledger/millrace_ledger_bookies_test [echo]=tests/sim/echo/millrace_sim_echo_test
+    [bookies]=segmentstore/log/ledger/millrace_ledger_test [echo]=tests/sim/echo/millrace_sim_echo_test
     [own-bookie]=segmentstore/log/bookie/millrace_bookie_sim_test
     [groups]=tests/endtoend/groups/millrace_sim_groups_test
     [merges]=segmentstore/container/millrace_container_merges_test

@@ -332,7 +332,7 @@ Task<int> verify(Runtime runtime, const CommandLine& line, const AdminArguments&
                                           {"log_entries", report.log_entries},   {"objects", report.objects},
                                           {"object_bytes", report.object_bytes}, {"damage", report.damage},
                                           {"unchecked", report.unchecked},       {"remarks", report.remarks}};
-        printed = print_line(line, json_text(json));
+        printed = print_line(line, server::json_text(json));
     } else {
         for (const std::string& damage : report.damage) printed = printed && print_line(line, "damage: " + damage);
         for (const std::string& part : report.unchecked) printed = printed && print_line(line, "not checked: " + part);

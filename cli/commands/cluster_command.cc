@@ -30,7 +30,7 @@ struct ClusterArguments {
     bool no_wait = false;
 };
 using SharedArguments = std::shared_ptr<ClusterArguments>;
-using ClusterWork = std::function<Task<Result<cluster::Status>>(ClusterOperator&, Deadline)>;
+using ClusterWork = std::function<Task<Result<cluster::Status>>(server::ClusterOperator&, Deadline)>;
 
 // Runs `work`, then prints `done`, or the status as JSON.
 int operate_cluster(const CommandLine& line, const ClusterArguments& arguments, const std::string& done,
@@ -38,24 +38,24 @@ int operate_cluster(const CommandLine& line, const ClusterArguments& arguments, 
     Result<cluster::Status> status = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
     const auto begun =
         with_controllers(line, [&](Runtime runtime, client::ControllerClient& controllers) -> Task<void> {
-            ClusterOperator remote{runtime.clock,
-                                   [&](std::string method, std::string request) {
-                                       return controllers.call(std::move(method), std::move(request));
-                                   },
-                                   [&](const std::string& reasons) { remark(line, "waiting: " + reasons); }};
+            server::ClusterOperator remote{runtime.clock,
+                                           [&](std::string method, std::string request) {
+                                               return controllers.call(std::move(method), std::move(request));
+                                           },
+                                           [&](const std::string& reasons) { remark(line, "waiting: " + reasons); }};
             status =
                 co_await work(remote, Deadline::after(runtime.clock, std::chrono::seconds{arguments.timeout_seconds}));
         });
     if (!begun) return fail(line, begun.error());
     if (!status) return fail(line, status.error());
     if (!line.json()) return report_done(line, done);
-    return print_line(line, status_as_json(*status)) ? kDone : kFailed;
+    return print_line(line, server::status_as_json(*status)) ? kDone : kFailed;
 }
 
 // Makes the change, and waits for `effect` if there is one.
 int make_cluster_change(const CommandLine& line, const ClusterArguments& arguments, const cluster::Change& change,
-                        const ClusterOperator::Condition& effect = nullptr) {
-    const ClusterWork work = [&](ClusterOperator& remote, Deadline deadline) -> Task<Result<cluster::Status>> {
+                        const server::ClusterOperator::Condition& effect = nullptr) {
+    const ClusterWork work = [&](server::ClusterOperator& remote, Deadline deadline) -> Task<Result<cluster::Status>> {
         Result<cluster::Status> status = co_await remote.change(change);
         if (!status || !effect || arguments.no_wait) co_return status;
         status = co_await remote.wait_until(effect, deadline);
@@ -70,7 +70,7 @@ int show_cluster_status(const CommandLine& line) {
     if (!reply) return fail(line, reply.error());
     const Result<cluster::Status> status = cluster::decode_status(*reply);
     if (!status) return fail(line, status.error());
-    return print_line(line, line.json() ? status_as_json(*status) : status_as_text(*status)) ? kDone : kFailed;
+    return print_line(line, line.json() ? server::status_as_json(*status) : status_as_text(*status)) ? kDone : kFailed;
 }
 
 int move_container(const CommandLine& line, const ClusterArguments& arguments) {
@@ -171,7 +171,7 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
         [&line, arguments] {
             return operate_cluster(
                 line, *arguments, "the cluster is healthy",
-                [](ClusterOperator& remote, Deadline deadline) { return remote.wait_healthy(deadline); });
+                [](server::ClusterOperator& remote, Deadline deadline) { return remote.wait_healthy(deadline); });
         });
     add_wait_limit(wait, *arguments);
 

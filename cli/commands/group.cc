@@ -63,8 +63,9 @@ struct GroupCommand {
     int describe() const {
         const auto group = client.groups().describe(name);
         if (!group) return fail(line, group.error());
-        return print_line(line, line.json() ? group_as_json(name, *group) : group_as_tables(name, *group)) ? kDone
-                                                                                                           : kFailed;
+        return print_line(line, line.json() ? server::group_as_json(name, *group) : group_as_tables(name, *group))
+                   ? kDone
+                   : kFailed;
     }
 
     int checkpoint() const {
@@ -148,7 +149,7 @@ private:
         if (!result) return fail(line, result.error());
         nlohmann::ordered_json json{{"scope", name.scope}, {"group", name.group}};
         json.update(fields);
-        return report_done(line, line.json() ? json_text(json) : "group " + name.to_string() + " " + outcome);
+        return report_done(line, line.json() ? server::json_text(json) : "group " + name.to_string() + " " + outcome);
     }
 };
 
@@ -158,7 +159,8 @@ int list_groups(const CommandLine& line, const std::string& scope, GroupManager&
     if (const auto legal = check_user_name("scope", scope); !legal) return fail_usage(line, legal.error());
     const auto names = groups.list(scope);
     if (!names) return fail(line, names.error());
-    const std::string text = line.json() ? json_text({{"scope", scope}, {"groups", *names}}) : join(*names, "\n");
+    const std::string text =
+        line.json() ? server::json_text({{"scope", scope}, {"groups", *names}}) : join(*names, "\n");
     return text.empty() || print_line(line, text) ? kDone : kFailed;
 }
 

@@ -27,7 +27,7 @@ namespace {
 constexpr std::chrono::seconds kZooKeeperConnectTimeout{20};
 
 // Some of a node's settings, so that these commands can use the nodes' config file and environment.
-struct ToolSettings : NodeSettings {
+struct ToolSettings : server::NodeSettings {
     explicit ToolSettings(bool makes_cluster) {
         std::vector<const config::SettingBase*> offered{&config_file, &zookeeper, &zookeeper_password_file,
                                                         &storage_place, &ledgers};
@@ -37,8 +37,8 @@ struct ToolSettings : NodeSettings {
         }
     }
 
-    ClusterRequest cluster_request() const {
-        ClusterRequest request;
+    server::ClusterRequest cluster_request() const {
+        server::ClusterRequest request;
         request.place = *zookeeper;
         request.storage_root = storage_root();
         request.copies = static_cast<std::uint32_t>(*copies);
@@ -116,8 +116,8 @@ Task<Result<void>> import_action(Runtime runtime, metadata::MetadataStore* sessi
     report_done(line, "'" + tool.data_directory + (imported ? "' is" : "' was already") +
                           " imported into the cluster at " + *tool.settings.zookeeper +
                           ". Start the nodes, each with a new data directory");
-    const std::string its_secrets = secrets::directory_of("", tool.data_directory);
-    if (co_await run_blocking(runtime.blocking, [&its_secrets] { return secrets::exists(its_secrets); })) {
+    const std::string its_secrets = server::secrets::directory_of("", tool.data_directory);
+    if (co_await run_blocking(runtime.blocking, [&its_secrets] { return server::secrets::exists(its_secrets); })) {
         remark(
             line,
             "the import does not copy users and keys. To keep them, give each node 'security = on', and a copy of '" +

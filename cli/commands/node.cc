@@ -23,9 +23,9 @@ namespace {
 
 constexpr std::chrono::seconds kStartTimeout{5};
 
-Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSettings& settings) {
+Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const server::NodeSettings& settings) {
     const Runtime runtime = asio.bundle();
-    NodeServer server{runtime, settings};
+    server::NodeServer server{runtime, settings};
     OneShot<bool> started;
     Gate gate;
     std::optional<TerminationSignals> signals{asio};
@@ -39,7 +39,7 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
         if (co_await started.wait_until(runtime.clock, runtime.clock.now() + kStartTimeout)) co_return;
         // Startup hangs, perhaps on the storage. A node survives a crash at any point, so it can exit here.
         MR_LOG_INFO("stopped while starting");
-        (void)log_line::flush(kLogFlushTimeout);
+        (void)log_line::flush(server::kLogFlushTimeout);
         exit_at_once(kDone);
     });
     Result<void> result = co_await server.start();
@@ -55,7 +55,7 @@ Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const NodeSetti
     }
     if (!result && server.disk_failed()) {
         // The containers have moved. An orderly stop could hang on the same disk.
-        (void)log_line::flush(kLogFlushTimeout);
+        (void)log_line::flush(server::kLogFlushTimeout);
         fail(line, {ErrorCode::kIo, result.error().detail() + "; fix the disk, then restart the node"});
         exit_at_once(kDiskFailed);
     }
@@ -86,14 +86,15 @@ void choose_server(const CLI::App& command, CommandLine& line, config::SettingsS
     };
 }
 
-void choose_node(const CLI::App& command, CommandLine& line, NodeSettings& settings) {
+void choose_node(const CLI::App& command, CommandLine& line, server::NodeSettings& settings) {
     choose_server(command, line, settings, [&line, &settings] {
-        return run_server_process(settings, [&](AsioRuntime& runtime) { return serve_node(runtime, line, settings); });
+        return server::run_server_process(settings,
+                                          [&](AsioRuntime& runtime) { return serve_node(runtime, line, settings); });
     });
 }
 
 void add_node_command(CLI::App& root, CommandLine& line) {
-    const auto settings = std::make_shared<NodeSettings>(NodeRoles::kBoth);
+    const auto settings = std::make_shared<server::NodeSettings>(server::NodeRoles::kBoth);
     CLI::App* command = root.add_subcommand("node", "Run a node of a cluster: controller and segment store");
     add_server_flags(*command, line, *settings);
     command->footer(
@@ -110,7 +111,7 @@ void add_node_command(CLI::App& root, CommandLine& line) {
 }
 
 void add_controller_command(CLI::App& root, CommandLine& line) {
-    const auto settings = std::make_shared<NodeSettings>(NodeRoles::kController);
+    const auto settings = std::make_shared<server::NodeSettings>(server::NodeRoles::kController);
     CLI::App* command = root.add_subcommand("controller", "Run a controller of a cluster, without a segment store");
     add_server_flags(*command, line, *settings);
     for (const config::SettingBase* unused :
@@ -129,8 +130,8 @@ void add_controller_command(CLI::App& root, CommandLine& line) {
 }
 
 void add_segmentstore_command(CLI::App& root, CommandLine& line) {
-    const auto in_cluster = std::make_shared<NodeSettings>(NodeRoles::kSegmentStore);
-    const auto alone = std::make_shared<ServerSettings>();
+    const auto in_cluster = std::make_shared<server::NodeSettings>(server::NodeRoles::kSegmentStore);
+    const auto alone = std::make_shared<server::ServerSettings>();
     CLI::App* command = root.add_subcommand("segmentstore", "Run a segment store of a cluster, or one on its own");
     add_server_flags(*command, line, *in_cluster);
     for (const config::SettingBase* setting : alone->all()) {

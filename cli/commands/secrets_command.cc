@@ -19,13 +19,13 @@
 namespace millrace::cli {
 namespace {
 
-using secrets::path_in;
-using secrets::Readers;
+using server::secrets::path_in;
+using server::secrets::Readers;
 
-struct IssueSettings : UsersFileSettings {
+struct IssueSettings : server::UsersFileSettings {
     config::Setting<std::string> node_names{*this,
                                             "tls-node-names",
-                                            std::string{secrets::kNodeName},
+                                            std::string{server::secrets::kNodeName},
                                             "The servers' setting; a node gets the first name, and no user gets any",
                                             {.placeholder = "NAMES", .allow_empty = false}};
 };
@@ -48,15 +48,15 @@ WallTime secrets_now() { return WallTime{std::chrono::milliseconds{unix_now_ms()
 
 int init_secrets(const CommandLine& line, const std::string& directory) {
     if (directory.empty()) return fail_usage(line, {ErrorCode::kInvalidArgument, "DIR is empty"});
-    const auto made = secrets::make_missing(directory, {.restores_admin = true}, secrets_now());
+    const auto made = server::secrets::make_missing(directory, {.restores_admin = true}, secrets_now());
     if (!made) return fail(line, made.error());
     if (made->empty()) return report_done(line, "'" + directory + "' has its secrets already; nothing has changed");
     std::string names;
     for (const std::string& name : *made) names += (names.empty() ? "" : ", ") + name;
     std::string text = "made " + names + " in '" + directory + "'";
-    if (std::ranges::count(*made, secrets::kUsers) > 0) {
+    if (std::ranges::count(*made, server::secrets::kUsers) > 0) {
         text += "\nThe user admin has the password in admin.password. Act as admin with --profile " +
-                path_in(directory, secrets::kAdminProfile);
+                path_in(directory, server::secrets::kAdminProfile);
     }
     return report_done(line, text);
 }
@@ -65,16 +65,16 @@ Result<tls::CertificateRequest> certificate_request(const IssueRequest& request)
     const auto wrong = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
     if (request.hosts.has_value() == request.user.has_value()) return wrong("give either --node HOSTS or --user NAME");
     if (request.out.empty()) return wrong("--out is empty");
-    const std::vector<std::string> nodes = split_names(*request.settings.node_names);
+    const std::vector<std::string> nodes = server::split_names(*request.settings.node_names);
     if (nodes.empty()) return wrong(request.settings.node_names.culprit() + " names no node");
     const std::chrono::hours life{24 * request.days};
     if (request.hosts) {
-        const std::vector<std::string> hosts = split_names(*request.hosts);
+        const std::vector<std::string> hosts = server::split_names(*request.hosts);
         if (hosts.empty()) return wrong("--node needs the names or addresses of the machine");
-        return tls::CertificateRequest{tls::Role::kServer, nodes.front(), with_loopback(hosts), life};
+        return tls::CertificateRequest{tls::Role::kServer, nodes.front(), server::with_loopback(hosts), life};
     }
     MR_TRY_VOID(auth::check_login_name(*request.user));
-    if (*request.user == secrets::kNodeName || std::ranges::count(nodes, *request.user) > 0) {
+    if (*request.user == server::secrets::kNodeName || std::ranges::count(nodes, *request.user) > 0) {
         return wrong("the name '" + *request.user + "' marks the certificates of nodes. Choose another user name");
     }
     return tls::CertificateRequest{tls::Role::kClient, *request.user, {}, life};
@@ -83,11 +83,11 @@ Result<tls::CertificateRequest> certificate_request(const IssueRequest& request)
 // Returns what the output directory gets, with the certificate last.
 Result<std::vector<IssuedFile>> issue_files(const IssueRequest& request, const std::string& directory,
                                             const tls::CertificateRequest& wanted) {
-    MR_TRY(const std::string authority, read_small_file(path_in(directory, secrets::kCa)));
-    Result<std::string> key = read_small_file(path_in(directory, secrets::kCaKey));
+    MR_TRY(const std::string authority, read_small_file(path_in(directory, server::secrets::kCa)));
+    Result<std::string> key = read_small_file(path_in(directory, server::secrets::kCaKey));
     if (!key) return std::move(key).error().while_doing("only the directory with ca.key can issue certificates");
     MR_TRY(const tls::KeyPair issued, tls::issue({authority, *key}, wanted, secrets_now()));
-    std::vector<IssuedFile> files{{secrets::kCa, authority, Readers::kEverybody}};
+    std::vector<IssuedFile> files{{server::secrets::kCa, authority, Readers::kEverybody}};
     if (request.user) {
         files.push_back({"profile", "tls-ca = ca.pem\ntls-cert = client.pem\ntls-key = client.key\n"});
         files.push_back({"client.key", issued.key});
@@ -96,27 +96,28 @@ Result<std::vector<IssuedFile>> issue_files(const IssueRequest& request, const s
     }
     MR_TRY(const std::string users, request.settings.users_path());
     for (const auto& [name, path] :
-         {std::pair{secrets::kUsers, users}, std::pair{secrets::kTokenKey, path_in(directory, secrets::kTokenKey)}}) {
+         {std::pair{server::secrets::kUsers, users},
+          std::pair{server::secrets::kTokenKey, path_in(directory, server::secrets::kTokenKey)}}) {
         // Servers that use only TLS have neither file.
-        if (!secrets::exists(path)) continue;
+        if (!server::secrets::exists(path)) continue;
         MR_TRY(std::string contents, read_small_file(path));
         files.push_back({name, std::move(contents)});
     }
-    files.push_back({secrets::kNodeKey, issued.key});
-    files.push_back({secrets::kNode, issued.certificate, Readers::kEverybody});
+    files.push_back({server::secrets::kNodeKey, issued.key});
+    files.push_back({server::secrets::kNode, issued.certificate, Readers::kEverybody});
     return files;
 }
 
 Result<void> write_issued(const std::string& directory, const std::vector<IssuedFile>& files) {
-    MR_TRY_VOID(secrets::make_private_directory(directory));
-    MR_TRY(const Descriptor locked, secrets::lock(directory));
+    MR_TRY_VOID(server::secrets::make_private_directory(directory));
+    MR_TRY(const Descriptor locked, server::secrets::lock(directory));
     for (const IssuedFile& file : files) {
         const std::string path = path_in(directory, file.name);
-        if (!secrets::exists(path)) continue;
+        if (!server::secrets::exists(path)) continue;
         return Error{ErrorCode::kAlreadyExists, "'" + path + "' exists already. Name a new directory with --out"};
     }
     for (const IssuedFile& file : files)
-        MR_TRY_VOID(secrets::create(directory, file.name, file.contents, file.readers));
+        MR_TRY_VOID(server::secrets::create(directory, file.name, file.contents, file.readers));
     return ok();
 }
 

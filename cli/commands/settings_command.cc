@@ -37,8 +37,8 @@ std::string settings_page() {
         "and where each "
         "comes from; `millrace standalone --print-settings ...` does so for a command line.\n\n"
         "## Server\n\n";
-    page += config::to_markdown(ServerSettings{});
-    const std::string node = config::to_markdown(NodeSettings{});
+    page += config::to_markdown(server::ServerSettings{});
+    const std::string node = config::to_markdown(server::NodeSettings{});
     page +=
         "\n## Node\n\n`millrace node` takes the settings of a server, except `journal-batch-bytes-max`, `storage-dir` "
         "and "
@@ -57,7 +57,7 @@ int show_settings(const CommandLine& line, bool markdown) {
         page.pop_back();  // print_line() adds the newline
         return print_line(line, page) ? kDone : kFailed;
     }
-    ServerSettings server;
+    server::ServerSettings server;
     if (auto loaded = load_settings(line, server, true); !loaded) return fail_usage(line, loaded.error());
     if (line.json()) {
         nlohmann::ordered_json both{{"server", nlohmann::ordered_json::parse(format_settings(server, true))},

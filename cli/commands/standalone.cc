@@ -23,7 +23,8 @@
 namespace millrace::cli {
 namespace {
 
-Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings& settings, ServerParts parts) {
+Task<int> serve(AsioRuntime& asio, const CommandLine& line, const server::ServerSettings& settings,
+                server::ServerParts parts) {
     const Runtime runtime = asio.bundle();
     // Set with a signal's exit code; a failed journal never gets that far.
     OneShot<int> stop;
@@ -36,13 +37,13 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
             // Startup may be slow or hang on the storage. Nothing has been acknowledged yet, so exiting immediately is
             // safe.
             MR_LOG_INFO("stopped while starting");
-            (void)log_line::flush(kLogFlushTimeout);
+            (void)log_line::flush(server::kLogFlushTimeout);
             exit_at_once(kDone);
         }
         stop.set(kDone);
     });
 
-    StandaloneServer server{runtime, settings, parts};
+    server::StandaloneServer server{runtime, settings, parts};
     int code = kDone;
     auto started = co_await server.start();
     starting = false;
@@ -55,14 +56,14 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
         }
         // Exit without an orderly stop, because nothing still in memory may be acknowledged.
         const auto die = [&line](std::string_view what, const Error& error) {
-            (void)log_line::flush(kLogFlushTimeout);
+            (void)log_line::flush(server::kLogFlushTimeout);
             fail(line, {error.code(),
                         std::string{what} + " failed: " + error.detail() + "; fix the disk, then restart the server"});
             exit_at_once(kDiskFailed);
         };
         spawn(runtime.executor,
               [&server, die]() -> Task<void> { die("the journal", co_await server.journal_failed()); });
-        if (parts == ServerParts::kAll) {
+        if (parts == server::ServerParts::kAll) {
             spawn(runtime.executor,
                   [&server, die]() -> Task<void> { die("the metadata store", co_await server.metadata_failed()); });
         }
@@ -78,14 +79,15 @@ Task<int> serve(AsioRuntime& asio, const CommandLine& line, const ServerSettings
     co_return code;
 }
 
-int run_server(const CommandLine& line, const ServerSettings& settings, ServerParts parts) {
-    return run_server_process(settings, [&](AsioRuntime& runtime) { return serve(runtime, line, settings, parts); });
+int run_server(const CommandLine& line, const server::ServerSettings& settings, server::ServerParts parts) {
+    return server::run_server_process(settings,
+                                      [&](AsioRuntime& runtime) { return serve(runtime, line, settings, parts); });
 }
 
 }  // namespace
 
 void add_standalone_command(CLI::App& root, CommandLine& line) {
-    const auto settings = std::make_shared<ServerSettings>();
+    const auto settings = std::make_shared<server::ServerSettings>();
     CLI::App* command = root.add_subcommand("standalone", "Run a whole server in one process");
     for (const config::SettingBase* setting : settings->all()) add_setting_flag(*command, line, *setting);
     const auto print = std::make_shared<bool>(false);
@@ -106,13 +108,13 @@ void add_standalone_command(CLI::App& root, CommandLine& line) {
         line.settings_may_be_missing = *print;
         line.action = [&line, settings, print] {
             if (*print) return print_line(line, format_settings(*settings, false)) ? kDone : kFailed;
-            return run_server(line, *settings, ServerParts::kAll);
+            return run_server(line, *settings, server::ServerParts::kAll);
         };
     });
 }
 
-int run_standalone_store(const CommandLine& line, const ServerSettings& settings) {
-    return run_server(line, settings, ServerParts::kSegmentStore);
+int run_standalone_store(const CommandLine& line, const server::ServerSettings& settings) {
+    return run_server(line, settings, server::ServerParts::kSegmentStore);
 }
 
 }  // namespace millrace::cli

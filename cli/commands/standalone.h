@@ -9,6 +9,6 @@
 namespace millrace::cli {
 
 // `millrace segmentstore --standalone`. Returns the exit code.
-int run_standalone_store(const CommandLine& line, const ServerSettings& settings);
+int run_standalone_store(const CommandLine& line, const server::ServerSettings& settings);
 
 }  // namespace millrace::cli

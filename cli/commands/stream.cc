@@ -74,7 +74,7 @@ int list_streams(const CommandLine& line, const StreamArguments& arguments) {
 }
 
 int print_description(const CommandLine& line, const StreamName& name, const StreamDescription& stream) {
-    if (line.json()) return print_line(line, description_json(name, stream)) ? kDone : kFailed;
+    if (line.json()) return print_line(line, server::description_json(name, stream)) ? kDone : kFailed;
     const std::string state = stream.sealed ? "sealed" : "active";
     const std::int64_t writer_timeout_ms = stream.config.writer_timeout ? stream.config.writer_timeout->count() : 0;
     std::string text = name.to_string() + ": " + state + ", epoch " + std::to_string(stream.epoch.number()) + ", " +

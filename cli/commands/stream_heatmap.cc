@@ -64,7 +64,7 @@ int print_heatmap(const CommandLine& line, const HeatmapArguments& arguments, co
             return fail(line, Error{saved.error()}.while_doing("--svg"));
         if (!line.json()) return kDone;
     }
-    if (line.json()) return print_line(line, heatmap_json(name, view.policy, view.columns)) ? kDone : kFailed;
+    if (line.json()) return print_line(line, server::heatmap_json(name, view.policy, view.columns)) ? kDone : kFailed;
     const TerminalSize size = terminal_size(kStandardOutput);
     const HeatmapFrame frame{
         .columns = size.columns, .lines = size.lines, .unicode = locale_is_utf8(), .colour = output_takes_colour()};

@@ -81,7 +81,7 @@ public:
     Result<int> list() {
         if (!name_.table.empty()) return list_entries();
         MR_TRY(const auto names, client_->tables().list(name_.scope));
-        if (line_.json()) return print(json_text({{"scope", name_.scope}, {"tables", names}}) + "\n");
+        if (line_.json()) return print(server::json_text({{"scope", name_.scope}, {"tables", names}}) + "\n");
         return print(names.empty() ? "" : join(names, "\n") + "\n");
     }
 
@@ -105,7 +105,7 @@ public:
                                                {"key bytes", std::to_string(primary)},
                                                {"secondary key bytes", std::to_string(secondary)},
                                                {"entries", with_commas(entries)}});
-        return print((line_.json() ? json_text(json) : text) + "\n");
+        return print((line_.json() ? server::json_text(json) : text) + "\n");
     }
 
     Result<int> delete_table() {
@@ -178,7 +178,7 @@ private:
         if (format_.with_secondary) add("secondary", entry.key.secondary, trimmed.secondary);
         if (!arguments_.scan.keys_only) add("value", entry.value, entry.value);
         json["version"] = entry.version.to_string();
-        return json_text(json);
+        return server::json_text(json);
     }
 
     Result<int> print(const std::string& text) {
@@ -189,7 +189,8 @@ private:
     }
 
     int confirm(const char* field, const nlohmann::ordered_json& value, const std::string& sentence) const {
-        return report_done(line_, line_.json() ? json_text({{"table", name_.to_string()}, {field, value}}) : sentence);
+        return report_done(line_,
+                           line_.json() ? server::json_text({{"table", name_.to_string()}, {field, value}}) : sentence);
     }
 
     std::string subject() const { return "table " + name_.to_string(); }

@@ -51,7 +51,8 @@ int list_transactions(const CommandLine& line, const TransactionArguments& argum
         listed.push_back(transaction_json(id, status));
         rows.push_back({id.to_string(), transaction_word(status)});
     }
-    return print_line(line, line.json() ? json_text({{"transactions", listed}}) : format_table(rows)) ? kDone : kFailed;
+    return print_line(line, line.json() ? server::json_text({{"transactions", listed}}) : format_table(rows)) ? kDone
+                                                                                                              : kFailed;
 }
 
 int with_transaction(const CommandLine& line, const TransactionArguments& arguments,
@@ -71,7 +72,8 @@ int show_transaction(const CommandLine& line, const TransactionArguments& argume
     return with_transaction(line, arguments, [&](TransactionalWriter& writer, TransactionId id) {
         const auto status = writer.status(id);
         if (!status) return fail(line, status.error());
-        return print_line(line, line.json() ? json_text(transaction_json(id, *status)) : transaction_word(*status))
+        return print_line(line,
+                          line.json() ? server::json_text(transaction_json(id, *status)) : transaction_word(*status))
                    ? kDone
                    : kFailed;
     });
@@ -82,7 +84,7 @@ int abort_transaction(const CommandLine& line, const TransactionArguments& argum
         const auto transaction = writer.resume(id);
         if (!transaction) return fail(line, transaction.error());
         if (const auto aborted = (*transaction)->abort(); !aborted) return fail(line, aborted.error());
-        return report_done(line, line.json() ? json_text(transaction_json(id, TransactionStatus::kAborted))
+        return report_done(line, line.json() ? server::json_text(transaction_json(id, TransactionStatus::kAborted))
                                              : "transaction " + id.to_string() + " aborted");
     });
 }

@@ -17,7 +17,7 @@ namespace millrace::cli {
 namespace {
 
 struct UserArguments {
-    UsersFileSettings place;
+    server::UsersFileSettings place;
     std::string path;  // the users file that `place` names
     std::optional<std::string> name;
 
@@ -98,10 +98,10 @@ nlohmann::ordered_json user_as_json(const auth::User& user) {
 int report_user(const CommandLine& line, const auth::User& user, const std::string& sentence,
                 const std::string& generated = {}) {
     nlohmann::ordered_json json = user_as_json(user);
-    if (generated.empty()) return report_done(line, line.json() ? json_text(json) : sentence);
+    if (generated.empty()) return report_done(line, line.json() ? server::json_text(json) : sentence);
     json["password"] = generated;
     if (!line.json()) remark(line, sentence + "; the password is shown only this once");
-    if (print_line(line, line.json() ? json_text(json) : generated)) return kDone;
+    if (print_line(line, line.json() ? server::json_text(json) : generated)) return kDone;
     remark(line, "the new password is in force but was not shown; set another with 'millrace user passwd'");
     return kFailed;
 }
@@ -174,7 +174,7 @@ int remove_user(const CommandLine& line, const UserArguments& arguments) {
     });
     if (!after) return fail(line, after.error());
     remark_if_no_administrator(line, *after);
-    return report_done(line, line.json() ? json_text({{"user", *arguments.name}, {"removed", true}})
+    return report_done(line, line.json() ? server::json_text({{"user", *arguments.name}, {"removed", true}})
                                          : "user " + *arguments.name + " removed");
 }
 
@@ -197,7 +197,7 @@ int list_users(const CommandLine& line, const UserArguments& arguments) {
             rows.back()[2] = user->rules[i].to_string();
         }
     }
-    return print_line(line, line.json() ? json_text(json) : format_table(rows)) ? kDone : kFailed;
+    return print_line(line, line.json() ? server::json_text(json) : format_table(rows)) ? kDone : kFailed;
 }
 
 int change_user_rules(const CommandLine& line, const UserArguments& arguments, bool granting) {

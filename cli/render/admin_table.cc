@@ -24,7 +24,7 @@ bool AdminTable::print(const CommandLine& line) const {
             }
             all.push_back(std::move(object));
         }
-        return print_line(line, json_text(all));
+        return print_line(line, server::json_text(all));
     }
     std::vector<std::vector<std::string>> text;
     std::vector<std::string>& head = text.emplace_back(names_);

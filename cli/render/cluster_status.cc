@@ -30,11 +30,11 @@ std::string served_by(const cluster::Status& status, cluster::NodeId node) {
 
 std::string table_of_nodes(const cluster::Status& status) {
     std::vector<std::vector<std::string>> rows{{"NODE", "STATE", "CONTAINERS", "ADDRESS"}};
-    if (has_details(status)) rows[0].insert(rows[0].end(), {"VERSION", "BOOKIE", "LEDGERS", "SERVES"});
+    if (server::has_details(status)) rows[0].insert(rows[0].end(), {"VERSION", "BOOKIE", "LEDGERS", "SERVES"});
     for (const StatusNode& node : status.nodes) {
         rows.push_back({std::to_string(node.id), std::string{to_string(node.state)} + (node.drained ? ",drained" : ""),
                         std::to_string(node.containers), node.address.to_string()});
-        if (!has_details(status)) continue;
+        if (!server::has_details(status)) continue;
         const std::optional<cluster::BookieReport>& bookie = node.report.bookie;
         const std::string unknown_version = node.state == cluster::NodeState::kGone ? "-" : "older";
         rows.back().insert(rows.back().end(),
@@ -89,7 +89,7 @@ std::string status_as_text(const cluster::Status& status) {
            std::to_string(status.unserved()) + " without a node, " + std::to_string(status.under_replicated) +
            " under-replicated)\nleader: " +
            (status.leader == cluster::kNoNode ? "none" : "node " + std::to_string(status.leader)) +
-           (has_details(status) ? lines_about_log_and_level(status) : "") + lines_about_exceptions(status);
+           (server::has_details(status) ? lines_about_log_and_level(status) : "") + lines_about_exceptions(status);
 }
 
 }  // namespace millrace::cli

@@ -73,11 +73,11 @@ std::string report_as_json(const migrate::RecoveryReport& report) {
     for (const controller::backup::Finding& one : report.findings) {
         findings.push_back({{"subject", one.subject}, {"text", one.text}});
     }
-    return json_text({{"metadata", report.copy},
-                      {"metadata_saved", complete_text(report.copy_ms)},
-                      {"containers", containers},
-                      {"streams", streams},
-                      {"findings", findings}});
+    return server::json_text({{"metadata", report.copy},
+                              {"metadata_saved", complete_text(report.copy_ms)},
+                              {"containers", containers},
+                              {"streams", streams},
+                              {"findings", findings}});
 }
 
 }  // namespace millrace::cli

@@ -28,7 +28,7 @@ bool is_setting(const CLI::App& command, const CLI::Option& option) {
     if (ClientSettings{}.find(name) != nullptr && (!is_login_setting(name) || takes_profile(command))) return true;
     // A client command may have an option with the name of a server's setting, such as --scaling.
     if (command.get_option_no_throw("--controller") != nullptr) return false;
-    return ServerSettings{}.find(name) != nullptr || NodeSettings{}.find(name) != nullptr;
+    return server::ServerSettings{}.find(name) != nullptr || server::NodeSettings{}.find(name) != nullptr;
 }
 
 std::string usage(const std::vector<std::string>& words, const CLI::App& command) {

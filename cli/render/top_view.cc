@@ -149,7 +149,7 @@ std::string top_as_json(const TopView& view, std::size_t rows) {
               {"groups", Json::array()},
               {"complete", view.rates && view.rates->complete && view.groups_complete && !view.groups_error},
               {"errors", Json::object()}};
-    if (view.status) json["cluster"] = Json::parse(status_as_json(*view.status));
+    if (view.status) json["cluster"] = Json::parse(server::status_as_json(*view.status));
     if (!view.status) json["errors"]["cluster"] = view.status.error().detail();
     if (!view.rates) json["errors"]["streams"] = view.rates.error().detail();
     if (view.groups_error) json["errors"]["groups"] = view.groups_error->detail();
@@ -167,7 +167,7 @@ std::string top_as_json(const TopView& view, std::size_t rows) {
                                   {"unread_bytes", lag.unread_bytes},
                                   {"readers", lag.readers}});
     }
-    return json_text(json);
+    return server::json_text(json);
 }
 
 }  // namespace millrace::cli

@@ -2,7 +2,7 @@
 #
 # Writes the header OUTPUT with the names and contents of FILES, which may be an empty list.
 list(LENGTH FILES count)
-set(text "#pragma once\n#include <array>\n#include <string_view>\nnamespace millrace::cli {\n")
+set(text "#pragma once\n#include <array>\n#include <string_view>\nnamespace millrace::server {\n")
 string(APPEND text "struct EmbeddedFile { std::string_view name, bytes; };\n")
 string(APPEND text "inline constexpr std::array<EmbeddedFile, ${count}> kEmbeddedFiles{{\n")
 foreach(file IN LISTS FILES)

@@ -5,7 +5,7 @@
 
 #include "server/console/embedded_files.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr std::string_view kFolder = "/console/";
@@ -50,4 +50,4 @@ std::optional<telemetry::HttpResponse> console_page(std::string_view path) {
     return telemetry::HttpResponse{.status = 404, .body = "The console has no such file. It starts at /console/\n"};
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

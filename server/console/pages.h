@@ -8,10 +8,10 @@
 
 #include "common/http/http_server.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 // Answers a GET of "/", "/console" or a path below "/console/", and returns nothing for other paths.
 // The files hold no data of the server, so they need no login.
 std::optional<telemetry::HttpResponse> console_page(std::string_view path);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

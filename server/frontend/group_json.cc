@@ -5,7 +5,7 @@
 
 #include "server/frontend/json_text.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 using OwnedSegments = std::vector<GroupDescription::Segment>;
@@ -53,4 +53,4 @@ std::string group_as_json(const GroupName& name, const GroupDescription& group) 
                      2);
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -7,8 +7,8 @@
 
 #include "millrace/reader_group.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 std::string group_as_json(const GroupName& name, const GroupDescription& group);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

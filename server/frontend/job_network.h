@@ -13,7 +13,7 @@
 
 #include "common/runtime/network.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 
 class JobNetwork final : public Network {
 public:
@@ -64,4 +64,4 @@ private:
     std::size_t received_ = 0;
 };
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

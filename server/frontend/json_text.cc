@@ -3,10 +3,10 @@
 
 #include <nlohmann/json.hpp>
 
-namespace millrace::cli {
+namespace millrace::server {
 
 std::string json_text(const nlohmann::ordered_json& json, int indent) {
     return json.dump(indent, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -7,9 +7,9 @@
 
 #include <nlohmann/json_fwd.hpp>
 
-namespace millrace::cli {
+namespace millrace::server {
 
 // Returns valid UTF-8 even if a string in `json`, such as a file name, is invalid.
 std::string json_text(const nlohmann::ordered_json& json, int indent = -1);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -3,7 +3,7 @@
 
 #include <utility>
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 
 class LocalCalls::AttachedServer final : public rpc::Server {
 public:
@@ -61,4 +61,4 @@ Task<Result<std::string>> LocalCalls::call(rpc::Request request) {
     co_return co_await handler->second(std::move(request));
 }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

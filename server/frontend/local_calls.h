@@ -12,7 +12,7 @@
 #include "common/rpc/rpc.h"
 #include "common/runtime/gate.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 
 class LocalCalls {
 public:
@@ -34,4 +34,4 @@ private:
     std::weak_ptr<Served> served_;
 };
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

@@ -5,7 +5,7 @@
 
 #include "server/frontend/json_text.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 using StatusJson = nlohmann::ordered_json;
@@ -58,4 +58,4 @@ std::string status_as_json(const cluster::Status& status) {
     return json_text(json);
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -7,11 +7,11 @@
 
 #include "common/cluster/status.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 // A standalone server and a controller of feature level 1 send only the counts.
 inline bool has_details(const cluster::Status& status) { return !status.places.empty(); }
 
 std::string status_as_json(const cluster::Status& status);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -7,7 +7,7 @@
 
 #include "server/frontend/json_text.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 nlohmann::ordered_json to_json(const ScalingPolicy& policy) {
     if (policy.by == ScalingPolicy::By::kHand) return {{"type", "fixed"}};
@@ -69,4 +69,4 @@ std::string heatmap_json(const StreamName& name, const ScalingPolicy& policy,
                       {"columns", std::move(columns)}});
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -11,7 +11,7 @@
 #include "common/load/heatmap.h"
 #include "millrace/stream_manager.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 // {"type": "fixed"}, {"type": "events", "target_rate": 1000, "scale_factor": 2}
 nlohmann::ordered_json to_json(const ScalingPolicy& policy);
@@ -23,4 +23,4 @@ std::string description_json(const StreamName& name, const StreamDescription& st
 std::string heatmap_json(const StreamName& name, const ScalingPolicy& policy,
                          const std::vector<cluster::Heatmap::Column>& heatmap);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

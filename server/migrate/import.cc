@@ -151,10 +151,10 @@ private:
             if (const auto& trouble = source.trouble(ContainerId{number})) co_return *trouble;
         }
         MR_CO_TRY(const storage::StorageId id, co_await open_target());
-        cli::ClusterRequest wanted = request_.cluster;
+        server::ClusterRequest wanted = request_.cluster;
         wanted.containers = containers;
         MR_CO_TRY_VOID(co_await cluster_.begin(
-            {kImportCommand, to_hex(format_.storage), 0, cli::new_cluster_settings(runtime_, wanted, id)}));
+            {kImportCommand, to_hex(format_.storage), 0, server::new_cluster_settings(runtime_, wanted, id)}));
 
         MR_CO_TRY(const Listing present, co_await list_objects(*target_, containers));
         const Generation generation = newest_generation(present) + 1;

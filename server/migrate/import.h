@@ -16,7 +16,7 @@ namespace millrace::migrate {
 struct ImportRequest {
     std::string data_directory;
     std::string source_storage;  // empty: in the data directory, or the same as the cluster's
-    cli::ClusterRequest cluster;
+    server::ClusterRequest cluster;
     std::shared_ptr<keyvalue::Engine> engine;
     // Called before the import touches the storage in a directory. It may refuse one that a running server uses.
     std::function<Task<Result<void>>(std::string directory)> claim_storage;

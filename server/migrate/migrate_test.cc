@@ -163,7 +163,7 @@ TEST_F(StorageTest, OnlyChangedMetadataIsCopiedAndTheNewestCopiesStay) {
     };
     const auto save = [&] { return world_.run([&] { return save_metadata(node_.runtime(), session, *storage_); }); };
     EXPECT_THAT(save().error().detail(), HasSubstr("no cluster"));
-    create("/cluster", cli::new_cluster_settings(node_.runtime(), {}, storage_->id()).SerializeAsString());
+    create("/cluster", server::new_cluster_settings(node_.runtime(), {}, storage_->id()).SerializeAsString());
     for (const char* path : {"/controller", "/controller/scopes", "/controller/transactions"}) create(path, "");
     for (std::uint64_t number = 1; number <= 30; ++number) {
         create("/controller/scopes/" + std::to_string(number), "value");

@@ -20,12 +20,12 @@ namespace {
 constexpr std::chrono::seconds kZooKeeperRetryMax{60};
 
 std::string encode_attempt(const Attempt& attempt) {
-    return std::string{cli::kUnfinishedMark} + attempt.command + "\n" + attempt.source + "\n" +
+    return std::string{server::kUnfinishedMark} + attempt.command + "\n" + attempt.source + "\n" +
            std::to_string(attempt.generation) + "\n" + attempt.settings.SerializeAsString();
 }
 
 std::optional<Attempt> decode_attempt(std::string_view note) {
-    note.remove_prefix(cli::kUnfinishedMark.size());
+    note.remove_prefix(server::kUnfinishedMark.size());
     const auto take_line = [&note] {
         const std::string line{note.substr(0, note.find('\n'))};
         note.remove_prefix(std::min(note.size(), line.size() + 1));
@@ -62,7 +62,7 @@ Task<Result<void>> NewCluster::look() {
                                                             names.front() + "'. Choose a new path with --zookeeper"};
     }
     guard_.expected = node->stat.version;
-    if (node->value.starts_with(cli::kUnfinishedMark)) {
+    if (node->value.starts_with(server::kUnfinishedMark)) {
         unfinished_ = decode_attempt(node->value);
     } else if (records::ClusterSettings settings; settings.ParseFromString(node->value)) {
         finished_ = std::move(settings);

@@ -101,7 +101,7 @@ private:
     }
 
     Task<Result<void>> take_storage() {
-        cli::ClusterRequest wanted = request_.cluster;
+        server::ClusterRequest wanted = request_.cluster;
         wanted.containers = old_.containers();
         if (!wanted.copies_given) wanted.copies = old_.copies();
         if (!wanted.acks_given) wanted.acks = old_.acks();
@@ -116,7 +116,7 @@ private:
         if (!earlier || earlier->settings.storage() != as_text(id)) runtime_.random.fill(id);
         records::ClusterSettings settings;
         // Bookies may still have the old cluster's ledgers.
-        do settings = cli::new_cluster_settings(runtime_, wanted, id);
+        do settings = server::new_cluster_settings(runtime_, wanted, id);
         while (settings.first_ledger() == old_.first_ledger());
         if (!request_.log_given) settings.set_log(old_.log());
         MR_CO_TRY_VOID(co_await cluster_->begin({kRecoverCommand, source_, base_, settings}));

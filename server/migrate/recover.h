@@ -31,7 +31,7 @@ struct RecoveryReport {
 
 struct RecoverRequest {
     // The lost cluster's settings apply where the user gave none.
-    cli::ClusterRequest cluster;
+    server::ClusterRequest cluster;
     bool log_given = false;
     bool verify = false;
     // Gets the report before the cluster opens, and returns the text to keep in the storage. An error ends the call.

@@ -7,7 +7,7 @@
 
 #include "segmentstore/log/ledger/bookies.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 using cluster::BookieState;
@@ -123,4 +123,4 @@ Task<Result<std::shared_ptr<ledger::BookieConnection>>> ClusterBookies::connect(
     co_return local;
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -17,7 +17,7 @@
 #include "common/cluster/view.h"
 #include "segmentstore/log/ledger/bookie_client.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 // "mr-<node>"
 ledger::BookieId built_in_bookie(cluster::NodeId node);
@@ -71,4 +71,4 @@ private:
     bool lack_room_ = false;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -10,7 +10,7 @@
 #include "common/telemetry/log.h"
 #include "server/node/disk_guard.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 using cluster::NodeState;
 
@@ -262,4 +262,4 @@ void ClusterNode::report(telemetry::Health& health) const {
     }
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -21,7 +21,7 @@
 #include "server/node/node_bookie.h"
 #include "server/node/node_metrics.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 class DiskGuard;
 
@@ -112,4 +112,4 @@ private:
     Gate gate_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

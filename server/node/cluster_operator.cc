@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-namespace millrace::cli {
+namespace millrace::server {
 
 using cluster::Obstacles;
 using cluster::Status;
@@ -57,4 +57,4 @@ Task<Result<Status>> ClusterOperator::wait_healthy(Deadline deadline) {
     }
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -14,7 +14,7 @@
 #include "common/runtime/clock.h"
 #include "common/runtime/task.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 class ClusterOperator {
 public:
@@ -44,4 +44,4 @@ private:
     std::string reported_reasons_;  // the last reasons given to `waiting_`
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

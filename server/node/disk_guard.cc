@@ -8,7 +8,7 @@
 #include "common/telemetry/log.h"
 #include "server/node/retry.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr std::chrono::milliseconds kPredecessorPoll{200};
@@ -315,4 +315,4 @@ Task<void> DiskGuard::close() {
     (void)co_await file_.save(state_);
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -20,7 +20,7 @@
 #include "server/node/disk_records.h"
 #include "server/node/disk_state.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct DiskGuardOptions {
     std::string directory;  // the data directory
@@ -116,4 +116,4 @@ private:
     Gate gate_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -10,7 +10,7 @@
 #include "segmentstore/log/ledger/ledger_header.h"
 #include "tests/sim/world.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 using namespace std::chrono_literals;
@@ -407,4 +407,4 @@ TEST(DiskStateTest, IsReadAsItWasWrittenAndNotWhenDamaged) {
 }
 
 }  // namespace
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -8,7 +8,7 @@
 
 #include "common/cluster/records.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr const char* kDisksPath = "/cluster/disks";
@@ -84,4 +84,4 @@ Task<Result<std::uint32_t>> node_at_address(metadata::SettledStore& store, std::
     co_return highest;
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -10,7 +10,7 @@
 #include "common/metadata/settled_store.h"
 #include "proto/records/disk.pb.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct StoredDisk {
     records::DiskRecord record;  // all zeros if ZooKeeper has none
@@ -32,4 +32,4 @@ Task<Result<void>> confirm_disk_record(metadata::SettledStore& store, std::uint3
 // The node with the highest id whose bookie has had this address; 0: none.
 Task<Result<std::uint32_t>> node_at_address(metadata::SettledStore& store, std::string address);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -7,7 +7,7 @@
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr std::string_view kDiskMagic{"mr-disk", 8};  // with the zero byte
@@ -76,4 +76,4 @@ Task<Result<void>> DiskStateFile::save(DiskState state) {
     co_return ok();
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

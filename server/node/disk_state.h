@@ -14,7 +14,7 @@
 #include "common/base/result.h"
 #include "common/runtime/disk.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct DiskState {
     std::uint64_t saves = 0;        // tells which slot is the newer one
@@ -43,4 +43,4 @@ private:
     std::uint64_t saves_ = 0;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

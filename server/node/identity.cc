@@ -8,7 +8,7 @@
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr std::string_view kIdentityMagic{"mr-node", 8};  // with the zero byte
@@ -98,4 +98,4 @@ Task<Result<void>> refuse_nodes_directory(Disk& disk, std::string directory) {
         "the data directory '" + directory + "' belongs to a node of a cluster; start it with 'millrace node'"};
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

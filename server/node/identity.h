@@ -13,7 +13,7 @@
 #include "common/base/result.h"
 #include "common/runtime/disk.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 using ClusterId = std::array<std::byte, 16>;
 
@@ -35,4 +35,4 @@ Task<Result<void>> write_identity(Disk& disk, std::string directory, NodeIdentit
 // For standalone servers: fails with kFailedPrecondition if the directory belongs to a cluster node.
 Task<Result<void>> refuse_nodes_directory(Disk& disk, std::string directory);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -13,7 +13,7 @@
 #include "server/node/retry.h"
 #include "server/node/unfinished_cluster.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 using cluster::kSettingsPath;
@@ -274,4 +274,4 @@ Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions&
         });
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -19,7 +19,7 @@
 #include "segmentstore/storage/open/open_storage.h"
 #include "server/node/identity.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct ClusterRequest {
     static constexpr TunableNumber kCopies{.initial = 3, .min = 2, .max = 7};
@@ -63,4 +63,4 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_cluster_storage(Run
 // Reserves a node number: `wanted`, or a new one if that is 0. Errors: kClosed, kCorrupt.
 Task<Result<std::uint32_t>> new_node_number(Runtime runtime, metadata::Sessions& sessions, std::uint32_t wanted);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -8,7 +8,7 @@
 #include "common/metadata/testing/simulated_ensemble.h"
 #include "tests/sim/world.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 using std::chrono::seconds;
@@ -190,4 +190,4 @@ TEST(NodeIdentityTest, IsReadAsItWasWrittenAndNotWhenDamaged) {
 }
 
 }  // namespace
-}  // namespace millrace::cli
+}  // namespace millrace::server

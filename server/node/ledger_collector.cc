@@ -9,7 +9,7 @@
 #include "common/telemetry/log.h"
 #include "segmentstore/log/ledger/log_records.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 using ledger::LedgerId;
@@ -157,4 +157,4 @@ std::string LedgerCollector::trouble() const {
     return "";
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -18,7 +18,7 @@
 #include "segmentstore/log/bookie/bookie.h"
 #include "segmentstore/log/ledger/log_record.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct CollectorOptions {
     std::string cluster;  // as in the headers of ledgers
@@ -70,4 +70,4 @@ private:
     Gate gate_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

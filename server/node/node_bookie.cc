@@ -9,7 +9,7 @@
 #include "segmentstore/log/bookie_protocol/ledger_paths.h"
 #include "segmentstore/log/bookie_protocol/service_info.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 // Each change of the report costs a write to ZooKeeper.
@@ -213,4 +213,4 @@ Task<void> NodeBookie::close() {
     if (store_) co_await store_->close();
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -14,7 +14,7 @@
 #include "server/node/cluster_bookies.h"
 #include "server/node/ledger_collector.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct NodeBookieOptions {
     bookie::BookieOptions store;  // without `id` and `on_failure`
@@ -93,4 +93,4 @@ private:
     Gate gate_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -5,7 +5,7 @@
 
 #include "common/telemetry/metrics.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct NodeMetrics {
     telemetry::Gauge& nodes =
@@ -25,4 +25,4 @@ struct NodeMetrics {
                          "Containers of this node whose logs have ledgers on Apache bookies");
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

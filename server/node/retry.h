@@ -10,7 +10,7 @@
 #include "common/metadata/sessions.h"
 #include "common/runtime/runtime.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 // Runs `attempt` in the current session. Retries if the session ends or ZooKeeper does not answer.
 // kClosed: the sessions were closed, or `*stop` became true.
@@ -37,4 +37,4 @@ Task<Result<T>> retry_until_answered(Runtime runtime, metadata::Sessions& sessio
     co_return Error{ErrorCode::kClosed, "the node stops"};
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

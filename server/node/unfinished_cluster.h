@@ -6,9 +6,9 @@
 
 #include <string_view>
 
-namespace millrace::cli {
+namespace millrace::server {
 
 // The note begins like this, followed by the command's name and a newline. No protobuf message begins with 'n'.
 inline constexpr std::string_view kUnfinishedMark = "not finished 1: ";
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -10,7 +10,7 @@
 
 #include "server/os/machine.h"
 
-namespace millrace::cli::cgroups {
+namespace millrace::cgroups {
 namespace {
 
 bool lists(std::string_view words, std::string_view word) {
@@ -122,4 +122,4 @@ std::optional<std::uint64_t> number_in(std::string_view text) {
     return number;
 }
 
-}  // namespace millrace::cli::cgroups
+}  // namespace millrace::cgroups

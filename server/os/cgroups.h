@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-namespace millrace::cli::cgroups {
+namespace millrace::cgroups {
 
 struct Group {
     std::string directory;  // without the root
@@ -28,4 +28,4 @@ std::string contents_of(const std::string& path);
 // Parses the leading number. Returns nothing for "max" and for -1.
 std::optional<std::uint64_t> number_in(std::string_view text);
 
-}  // namespace millrace::cli::cgroups
+}  // namespace millrace::cgroups

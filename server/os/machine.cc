@@ -23,7 +23,7 @@
 #include <sstream>
 #include <utility>
 
-namespace millrace::cli {
+namespace millrace {
 namespace {
 
 constexpr std::int64_t kNanosPerSecond = 1'000'000'000;
@@ -243,4 +243,4 @@ void notify_service_manager(std::string_view state) {
 
 void exit_at_once(int code) { ::_exit(code); }
 
-}  // namespace millrace::cli
+}  // namespace millrace

@@ -14,7 +14,7 @@
 #include "common/base/result.h"
 #include "common/telemetry/process_metrics.h"
 
-namespace millrace::cli {
+namespace millrace {
 
 inline constexpr int kStandardInput = 0;
 inline constexpr int kStandardOutput = 1;
@@ -87,4 +87,4 @@ void notify_service_manager(std::string_view state);
 // Ends the process without running destructors or handlers.
 [[noreturn]] void exit_at_once(int code);
 
-}  // namespace millrace::cli
+}  // namespace millrace

@@ -13,7 +13,7 @@
 #include "common/base/crc32c.h"
 #include "server/os/machine.h"
 
-namespace millrace::cli {
+namespace millrace {
 namespace {
 
 constexpr std::string_view kTitle = "millrace storage owner 1 ";
@@ -93,4 +93,4 @@ Result<void> claim_storage(const std::string& storage, const std::string& data_d
     return ok();
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace

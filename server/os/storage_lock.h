@@ -8,11 +8,11 @@
 
 #include "common/base/result.h"
 
-namespace millrace::cli {
+namespace millrace {
 
 // Records `data_directory` as the storage's user in the file OWNER (docs/formats/storage-directory.md). Fails with
 // kInUse if a server is running on another directory that used the storage last. Keeps no file open, so that a broken
 // file system can be unmounted. Ignores a missing or inaccessible storage, but blocks while the file system hangs.
 Result<void> claim_storage(const std::string& storage, const std::string& data_directory);
 
-}  // namespace millrace::cli
+}  // namespace millrace

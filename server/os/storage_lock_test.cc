@@ -11,7 +11,7 @@
 
 #include "server/os/machine.h"
 
-namespace millrace::cli {
+namespace millrace {
 namespace {
 
 // Locks the directory as a server does.
@@ -54,4 +54,4 @@ TEST(StorageLock, KeepsOtherServersAwayAndNotTheSameOneUnderAnotherPath) {
 }
 
 }  // namespace
-}  // namespace millrace::cli
+}  // namespace millrace

@@ -17,7 +17,7 @@
 #include "server/os/cgroups.h"
 #include "server/settings/server_settings.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 std::size_t usable_cores() {
@@ -60,4 +60,4 @@ Result<const loops::OtherLoops*> EventLoops::start(const Executor& main, const S
     return &loops_;
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

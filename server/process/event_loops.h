@@ -13,7 +13,7 @@ namespace millrace {
 class LoopGroup;
 }
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct ServerSettings;
 
@@ -30,4 +30,4 @@ private:
     loops::OtherLoops loops_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

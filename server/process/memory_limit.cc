@@ -6,7 +6,7 @@
 #include "common/telemetry/log.h"
 #include "server/os/cgroups.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 std::optional<MemoryLimit> memory_limit(const std::string& root) {
     std::optional<MemoryLimit> least;
@@ -39,4 +39,4 @@ void check_memory_settings(const ServerSettings& settings, const std::optional<M
                 {"settings", names});
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

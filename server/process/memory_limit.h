@@ -9,7 +9,7 @@
 
 #include "server/settings/server_settings.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct MemoryLimit {
     std::uint64_t bytes = 0;
@@ -21,4 +21,4 @@ std::optional<MemoryLimit> memory_limit(const std::string& root = "");
 // Warns if the settings allow more memory than the limit, because the kernel would kill the process without a message.
 void check_memory_settings(const ServerSettings& settings, const std::optional<MemoryLimit>& limit);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -11,13 +11,13 @@
 #include "common/runtime/asio/thread_pool.h"
 #include "common/telemetry/log_writer.h"
 #include "common/telemetry/metrics.h"
+#include "server/os/exit_codes.h"
 #include "server/os/machine.h"
-#include "server/process/exit_codes.h"
 #include "server/process/memory_limit.h"
 #include "server/rest/api.h"
 #include "server/security/http_guard.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 std::map<std::string, telemetry::HttpServer::Handler> health_pages(
@@ -97,4 +97,4 @@ Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Security& secur
     co_return std::move(http).value();
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -14,7 +14,7 @@
 #include "server/security/security.h"
 #include "server/settings/server_settings.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 // How long an exiting process waits for a slow stderr.
 inline constexpr std::chrono::milliseconds kLogFlushTimeout{1000};
@@ -33,4 +33,4 @@ Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Security& secur
 Error port_error(std::string_view what, const config::SettingBase& setting, Error error);
 std::uint16_t port_of(const ServerSettings::Number& setting);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

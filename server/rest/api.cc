@@ -12,7 +12,7 @@
 #include "server/rest/routes.h"
 #include "server/security/http_guard.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 namespace {
 
 // How long a request retries a busy controller or an unreachable segment store.
@@ -234,4 +234,4 @@ std::shared_ptr<telemetry::HttpService> make_api(Runtime runtime, LocalCalls& ca
     return std::make_shared<Api>(runtime, calls, std::move(options));
 }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

@@ -17,7 +17,7 @@ namespace millrace::auth {
 class Authenticator;
 }
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 
 struct ApiOptions {
     auth::Authenticator* authenticator = nullptr;  // null with security off
@@ -32,4 +32,4 @@ struct ApiOptions {
 // The runtime's network reaches the data ports.
 std::shared_ptr<telemetry::HttpService> make_api(Runtime runtime, LocalCalls& calls, ApiOptions options);
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

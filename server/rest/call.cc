@@ -6,7 +6,7 @@
 
 #include "server/frontend/json_text.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 namespace {
 
 constexpr int kBodyDepthMax = 16;
@@ -167,4 +167,4 @@ HttpResponse error_reply(int status, const std::string& message) {
 
 HttpResponse error_reply(const Error& error) { return error_reply(status_for(error), error.detail()); }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

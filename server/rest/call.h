@@ -17,7 +17,7 @@
 #include "common/auth/authenticator.h"
 #include "common/http/http_server.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 
 using telemetry::HttpResponse;
 using Json = nlohmann::ordered_json;
@@ -71,4 +71,4 @@ HttpResponse error_reply(int status, const std::string& message);
 HttpResponse error_reply(const Error& error);
 inline HttpResponse no_content() { return {.status = 204, .body = {}}; }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

@@ -11,7 +11,7 @@
 #include "common/base/binary.h"
 #include "server/rest/routes.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 namespace {
 
 constexpr std::size_t kEventHeaderBytes = 8;  // a type of 0 and a length
@@ -183,4 +183,4 @@ Answer get_newest_events(Call& call) {
     co_return reply;
 }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

@@ -6,7 +6,7 @@
 
 #include "server/rest/call.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 namespace {
 
 // A browser always sends Accept-Language, and a page cannot remove it. The others are further signs.
@@ -48,4 +48,4 @@ Result<void> check_host(const Headers& headers, const std::string& advertised) {
                      "' for this server. Use its address, give it this name with --advertise, or set security = on"};
 }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

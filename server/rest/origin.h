@@ -8,7 +8,7 @@
 
 #include "common/base/result.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 
 using Headers = std::map<std::string, std::string>;  // names in lower case
 
@@ -19,4 +19,4 @@ Result<void> check_origin(const Headers& headers);
 // returns kPermissionDenied if a browser uses a public name other than `advertised`.
 Result<void> check_host(const Headers& headers, const std::string& advertised);
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

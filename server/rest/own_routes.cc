@@ -13,7 +13,7 @@
 #include "server/rest/routes.h"
 #include "server/security/http_guard.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 namespace {
 
 HttpResponse history_reply(const records::History& history, std::int64_t now_ms) {
@@ -155,4 +155,4 @@ Answer truncate_stream(Call& call) {
     co_return json_reply({{"head", head->to_string()}});
 }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

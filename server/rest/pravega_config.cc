@@ -3,7 +3,7 @@
 
 #include "controller/stream/epoch.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 namespace {
 
 constexpr std::int64_t kMebibyte = 1024 * 1024;
@@ -129,4 +129,4 @@ Json stream_property(const StreamName& stream, const pb::StreamConfig& config) {
             {"rolloverSizeBytes", config.rolloversizebytes()}};
 }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

@@ -6,7 +6,7 @@
 #include "proto/controller/controller.pb.h"
 #include "server/rest/call.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 
 namespace pb = io::pravega::controller::stream::api::grpc::v1;
 
@@ -15,4 +15,4 @@ pb::StreamInfo stream_info(const StreamName& stream);
 Result<pb::StreamConfig> read_stream_request(const StreamName& stream, const Body& body);
 Json stream_property(const StreamName& stream, const pb::StreamConfig& config);
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

@@ -12,7 +12,7 @@
 #include "server/rest/pravega_config.h"
 #include "server/rest/routes.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 namespace {
 
 Error missing(const std::string& what) { return {ErrorCode::kNotFound, what + " does not exist"}; }
@@ -219,4 +219,4 @@ Answer delete_reader_group(Call& call) {
     co_return no_content();
 }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

@@ -3,7 +3,7 @@
 
 #include <optional>
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 namespace {
 
 struct Route {
@@ -84,4 +84,4 @@ Match match_route(std::string_view method, std::string_view path) {
     return match;
 }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

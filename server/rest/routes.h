@@ -11,7 +11,7 @@
 #include "proto/records/overview.pb.h"
 #include "server/rest/call.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 
 struct Match {
     Answer (*handle)(Call&) = nullptr;         // null if no route has this method and path
@@ -60,4 +60,4 @@ Answer search_groups(Call& call);
 // newest_events.cc
 Answer get_newest_events(Call& call);
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

@@ -13,7 +13,7 @@
 #include "server/frontend/json_text.h"
 #include "server/rest/routes.h"
 
-namespace millrace::cli::rest {
+namespace millrace::server::rest {
 namespace {
 
 // A list omits what was deleted meanwhile, and what the caller may not see.
@@ -162,4 +162,4 @@ Answer search_groups(Call& call) {
                               "],\"failed\":" + json_text(failed) + "}");
 }
 
-}  // namespace millrace::cli::rest
+}  // namespace millrace::server::rest

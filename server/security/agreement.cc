@@ -12,7 +12,7 @@
 #include "server/security/security.h"
 #include "server/security/server_certificate.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr std::string_view kRecordsPath = "/cluster/security";
@@ -151,4 +151,4 @@ Task<void> Agreement::close() {
     co_await gate_.close();
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

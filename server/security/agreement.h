@@ -14,7 +14,7 @@
 
 #include "common/metadata/sessions.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 class Security;
 
@@ -53,4 +53,4 @@ private:
     Gate gate_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -11,7 +11,7 @@
 #include "server/security/secret_files.h"
 #include "server/settings/secret_names.h"
 
-namespace millrace::cli::secrets {
+namespace millrace::server::secrets {
 namespace {
 
 class Maker {
@@ -114,4 +114,4 @@ Result<std::vector<std::string>> make_missing(const std::string& directory, cons
     return maker.make(now);
 }
 
-}  // namespace millrace::cli::secrets
+}  // namespace millrace::server::secrets

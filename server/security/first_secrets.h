@@ -10,7 +10,7 @@
 #include "common/base/result.h"
 #include "common/runtime/clock.h"
 
-namespace millrace::cli::secrets {
+namespace millrace::server::secrets {
 
 struct Wanted {
     bool authority = true;  // ca.pem and ca.key, unless the directory has node.pem
@@ -28,4 +28,4 @@ struct Wanted {
 // Returns the names of the new files. A complete directory may be read-only.
 Result<std::vector<std::string>> make_missing(const std::string& directory, const Wanted& wanted, WallTime now);
 
-}  // namespace millrace::cli::secrets
+}  // namespace millrace::server::secrets

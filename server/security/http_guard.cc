@@ -7,7 +7,7 @@
 #include "common/auth/authenticator.h"
 #include "common/tls/network.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 using telemetry::HttpResponse;
@@ -75,4 +75,4 @@ telemetry::HttpHook guard_pages(auth::Authenticator& authenticator,
     return [guard](telemetry::HttpRequest request) { return guard_page(guard, std::move(request)); };
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -15,7 +15,7 @@ struct Credentials;
 struct Identity;
 }  // namespace millrace::auth
 
-namespace millrace::cli {
+namespace millrace::server {
 
 auth::Credentials credentials_of(const telemetry::HttpRequest& request);
 // kPermissionDenied unless the caller has READ on the root.
@@ -29,4 +29,4 @@ void add_challenges(telemetry::HttpResponse& response, bool offers_basic);
 telemetry::HttpHook guard_pages(auth::Authenticator& authenticator,
                                 std::map<std::string, telemetry::HttpServer::Handler> detailed, std::size_t checks_max);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

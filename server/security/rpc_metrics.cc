@@ -4,7 +4,7 @@
 #include <chrono>
 #include <utility>
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 telemetry::Labels of_method(const std::string& method) { return {{"method", method}}; }
@@ -65,4 +65,4 @@ std::unique_ptr<rpc::Rpc> count_calls(std::unique_ptr<rpc::Rpc> inner, Clock& cl
     return std::make_unique<CountingRpc>(std::move(inner), clock);
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -9,7 +9,7 @@
 #include "common/runtime/clock.h"
 #include "common/telemetry/metrics.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct RpcMetrics {
     // `method`: the last component of a served method's name, or "other".
@@ -23,4 +23,4 @@ struct RpcMetrics {
 // Wraps `inner` to count the calls that it serves. Outgoing channels are unchanged. `clock` outlives every call.
 std::unique_ptr<rpc::Rpc> count_calls(std::unique_ptr<rpc::Rpc> inner, Clock& clock);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

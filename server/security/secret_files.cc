@@ -11,7 +11,7 @@
 
 #include "server/settings/secret_names.h"
 
-namespace millrace::cli::secrets {
+namespace millrace::server::secrets {
 namespace {
 
 std::string staged_path(const std::string& directory, std::string_view name) {
@@ -121,4 +121,4 @@ Result<std::string> read_password(const std::string& path) {
     return text;
 }
 
-}  // namespace millrace::cli::secrets
+}  // namespace millrace::server::secrets

@@ -11,7 +11,7 @@
 #include "common/base/result.h"
 #include "server/os/machine.h"
 
-namespace millrace::cli::secrets {
+namespace millrace::server::secrets {
 
 enum class Readers : std::uint8_t { kOwner, kEverybody };
 
@@ -37,4 +37,4 @@ Result<bool> is_exposed(const std::string& path);
 // Returns the file's first line, without a byte-order mark. kInvalidArgument: the line is empty.
 Result<std::string> read_password(const std::string& path);
 
-}  // namespace millrace::cli::secrets
+}  // namespace millrace::server::secrets

@@ -27,7 +27,7 @@
 #include "server/security/server_certificate.h"
 #include "server/settings/secret_names.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr std::chrono::seconds kRefreshEvery{1};
@@ -352,4 +352,4 @@ Task<void> Security::close() {
     if (auth_) co_await auth_->close();
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

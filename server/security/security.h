@@ -28,7 +28,7 @@ namespace millrace::tls {
 struct Options;
 }
 
-namespace millrace::cli {
+namespace millrace::server {
 
 class ServerCertificate;
 
@@ -106,4 +106,4 @@ private:
     Gate gate_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

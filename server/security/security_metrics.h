@@ -5,7 +5,7 @@
 
 #include "common/telemetry/metrics.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct SecurityMetrics {
     telemetry::Gauge& certificate_expiry = expiry("server");
@@ -19,4 +19,4 @@ private:
     }
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -6,7 +6,7 @@
 
 #include "common/telemetry/log.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr std::uint64_t kPemFileBytesMax = 1024 * 1024;
@@ -145,4 +145,4 @@ std::string ServerCertificate::trouble() const {
     return failure_ + (failure_.empty() || expiry.empty() ? "" : "; ") + expiry;
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

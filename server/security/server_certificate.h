@@ -12,7 +12,7 @@
 #include "common/tls/certificates.h"
 #include "common/tls/credentials.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct CertificateSource {
     // The paths of the server's certificate and key; if `issues`, those of the authority that signs it.
@@ -65,4 +65,4 @@ private:
     std::string failure_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

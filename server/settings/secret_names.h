@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-namespace millrace::cli::secrets {
+namespace millrace::server::secrets {
 
 // The default secrets directory, inside the data directory.
 inline constexpr std::string_view kDirectory = "secrets";
@@ -32,4 +32,4 @@ inline std::string directory_of(const std::string& secrets_dir, const std::strin
     return !secrets_dir.empty() || data_dir.empty() ? secrets_dir : path_in(data_dir, kDirectory);
 }
 
-}  // namespace millrace::cli::secrets
+}  // namespace millrace::server::secrets

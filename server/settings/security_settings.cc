@@ -4,7 +4,7 @@
 #include <initializer_list>
 #include <sstream>
 
-namespace millrace::cli {
+namespace millrace::server {
 
 std::vector<std::string> split_names(const std::string& list) {
     std::vector<std::string> names;
@@ -42,4 +42,4 @@ Result<void> SecuritySettings::validate() const {
     return ok();
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

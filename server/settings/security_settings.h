@@ -9,7 +9,7 @@
 #include "common/auth/tokens.h"
 #include "common/config/settings_set.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct SecuritySettings {
     using File = config::Setting<config::Path>;
@@ -102,4 +102,4 @@ struct SecuritySettings {
 // Splits at commas, and drops blanks and empty parts.
 std::vector<std::string> split_names(const std::string& list);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -8,7 +8,7 @@
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "segmentstore/storage/open/open_storage.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 ServerSettings::Number ServerSettings::number_setting(std::string name, const TunableNumber& tunable,
                                                       std::string about) {
@@ -137,4 +137,4 @@ telemetry::HttpServerOptions ServerSettings::http() const {
     return options;
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

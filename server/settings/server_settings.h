@@ -13,7 +13,7 @@
 #include "segmentstore/store/segment_store.h"
 #include "server/settings/security_settings.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct ServerSettings : config::SettingsSet {
     ServerSettings() : ServerSettings{false} {}
@@ -243,4 +243,4 @@ protected:
     Time time_setting(std::string name, const TunableTime& tunable, std::string about);
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -9,7 +9,7 @@
 #include "common/config/settings_set.h"
 #include "server/settings/secret_names.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct UsersFileSettings : config::SettingsSet {
     using File = config::Setting<config::Path>;
@@ -36,4 +36,4 @@ struct UsersFileSettings : config::SettingsSet {
     }
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

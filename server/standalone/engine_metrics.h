@@ -6,7 +6,7 @@
 #include "common/keyvalue/keyvalue.h"
 #include "common/telemetry/metrics.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 struct EngineMetrics {
     telemetry::Gauge& cache_bytes =
@@ -21,4 +21,4 @@ struct EngineMetrics {
     }
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

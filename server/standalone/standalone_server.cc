@@ -11,7 +11,7 @@
 #include "server/os/storage_lock.h"
 #include "server/process/server_process.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr std::chrono::seconds kProcessSampleEvery{5};
@@ -72,7 +72,7 @@ Task<Result<void>> StandaloneServer::claim_storage() {
     // The segment store claims a storage in S3 when it opens it.
     if (directory.empty()) co_return ok();
     co_return co_await run_blocking(runtime_.blocking,
-                                    [data, storage = directory] { return cli::claim_storage(storage, data); });
+                                    [data, storage = directory] { return millrace::claim_storage(storage, data); });
 }
 
 Task<Result<void>> StandaloneServer::start_controller() {
@@ -177,4 +177,4 @@ std::string StandaloneServer::ready_line() const {
     return "ready" + controller + " segmentstore=" + at(store_->local()) + " http=" + at(http_->local());
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

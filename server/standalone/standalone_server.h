@@ -26,7 +26,7 @@
 #include "server/settings/server_settings.h"
 #include "server/standalone/engine_metrics.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 enum class ServerParts : std::uint8_t { kAll, kSegmentStore };
 
@@ -80,4 +80,4 @@ private:
     Gate gate_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -6,7 +6,7 @@
 
 #include "server/process/server_process.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 // Unlike the other times of a file, no tool can copy this one. 0: the file system does not keep it.
@@ -34,4 +34,4 @@ Error damaged_journal(const Error& error, std::uint32_t node) {
                               "; the other nodes have copies of its events"};
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

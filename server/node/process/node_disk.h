@@ -6,7 +6,7 @@
 #include "server/node/disk_guard.h"
 #include "server/node/process/node_settings.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 // Leaves `node`, `place` and `on_lost` to the caller.
 DiskGuardOptions disk_options(const NodeSettings& settings);
@@ -14,4 +14,4 @@ DiskGuardOptions disk_options(const NodeSettings& settings);
 // Adds what to do to the error of a journal that cannot be opened.
 Error damaged_journal(const Error& error, std::uint32_t node);
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

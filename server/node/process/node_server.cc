@@ -11,7 +11,7 @@
 #include "server/os/machine.h"
 #include "server/process/server_process.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 constexpr std::chrono::seconds kSampleEvery{5};
@@ -287,4 +287,4 @@ std::string NodeServer::ready_line() const {
     return bookie != nullptr && bookie->address() ? line + " bookie=" + bookie->address()->to_string() : line;
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

@@ -20,7 +20,7 @@
 #include "server/security/agreement.h"
 #include "server/security/security.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 class NodeServer {
 public:
@@ -79,4 +79,4 @@ private:
     Gate gate_;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

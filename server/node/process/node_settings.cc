@@ -3,7 +3,7 @@
 
 #include "server/security/secret_files.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 namespace {
 
 // A file must hold four of the largest entries of a ledger.
@@ -74,4 +74,4 @@ Result<metadata::ZooKeeperOptions> NodeSettings::zookeeper_options() const {
         .password = std::move(password)};
 }
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

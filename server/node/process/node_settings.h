@@ -11,7 +11,7 @@
 #include "server/node/join.h"
 #include "server/settings/server_settings.h"
 
-namespace millrace::cli {
+namespace millrace::server {
 
 enum class NodeRoles : std::uint8_t { kBoth, kController, kSegmentStore };
 
@@ -102,4 +102,4 @@ protected:
     Result<void> validate() const override;
 };
 
-}  // namespace millrace::cli
+}  // namespace millrace::server

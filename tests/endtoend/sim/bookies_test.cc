@@ -123,7 +123,7 @@ TEST_F(BuiltInBookies, LetLogsMoveAwayBeforeTheirNodesEnd) {
     for (const std::uint32_t node : {1, 2, 3, 1}) {
         nodes_->terminate(node);
         ASSERT_TRUE(writes_until(2s, 20s, [&] { return !nodes_->runs(node); }));
-        EXPECT_THAT(members(), Not(Contains(cli::built_in_bookie(node))));
+        EXPECT_THAT(members(), Not(Contains(server::built_in_bookie(node))));
         ASSERT_TRUE(writes_within(500ms));
         nodes_->start(node);
         ASSERT_TRUE(writes_until(2s, 20s, [this] { return nodes_->serving(); }));

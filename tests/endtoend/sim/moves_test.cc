@@ -109,11 +109,11 @@ protected:
     }
 
     std::string waited_for_;
-    cli::ClusterOperator operator_{runtime_.clock,
-                                   [this](std::string method, std::string request) {
-                                       return client_->controller.call(std::move(method), std::move(request));
-                                   },
-                                   [this](const std::string& reasons) { waited_for_ += reasons + "\n"; }};
+    server::ClusterOperator operator_{runtime_.clock,
+                                      [this](std::string method, std::string request) {
+                                          return client_->controller.call(std::move(method), std::move(request));
+                                      },
+                                      [this](const std::string& reasons) { waited_for_ += reasons + "\n"; }};
     bool stop_writing_ = false;
     int outstanding_ = 0;
     std::int64_t written_bytes_ = 0;

@@ -50,15 +50,15 @@ struct SimNodes::Process {
     Sessions sessions;
     sim::SimRpc rpc;
     std::optional<sim::SimLoops> loops;
-    std::optional<cli::DiskGuard> disk;
-    std::optional<cli::ClusterNode> node;
+    std::optional<server::DiskGuard> disk;
+    std::optional<server::ClusterNode> node;
     storage::SharedStorage::Client* storage = nullptr;  // the node owns it
     bool ready = false;
     bool ending = false;
 };
 
-cli::NodeBookieOptions SimNodes::small_bookie() {
-    cli::NodeBookieOptions options;
+server::NodeBookieOptions SimNodes::small_bookie() {
+    server::NodeBookieOptions options;
     options.store.directory = "/data/journal";
     options.store.file_bytes = 8 * 1024 * 1024;
     options.store.keep_free_bytes = 0;
@@ -107,13 +107,13 @@ sim::Node& SimNodes::machine(std::uint32_t node) { return *machines_.at(node - 1
 bool SimNodes::runs(std::uint32_t node) const { return machines_.at(node - 1).process != nullptr; }
 void SimNodes::set_mount(std::uint32_t node, Mount mount) { machines_.at(node - 1).mount = mount; }
 
-const cli::ClusterNode* SimNodes::node(std::uint32_t node) const {
+const server::ClusterNode* SimNodes::node(std::uint32_t node) const {
     const auto& process = machines_.at(node - 1).process;
     return process && process->node ? &*process->node : nullptr;
 }
 
 bookie::Bookie* SimNodes::built_in(std::uint32_t number) const {
-    const cli::ClusterNode* const running = node(number);
+    const server::ClusterNode* const running = node(number);
     return running != nullptr && running->bookie() != nullptr ? running->bookie()->store() : nullptr;
 }
 
@@ -315,7 +315,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
     if (process.ending) co_return ok();
     if (machine.roles.store && (options_.log != cluster::LogKind::kBookKeeper || options_.changes_log)) {
         process.disk.emplace(process.runtime, process.sessions.kept,
-                             cli::DiskGuardOptions{
+                             server::DiskGuardOptions{
                                  .directory = "/data",
                                  .node = machine.roles.id,
                                  .place = node,
@@ -323,13 +323,13 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
                                  .on_lost = [this](const Error& error) { broken_promises_ += error.detail() + "; "; }});
     }
     process.node.emplace(process.runtime, process.sessions.kept, process.rpc,
-                         cli::ClusterNodeOptions{.id = machine.roles.id,
-                                                 .place = node,
-                                                 .containers = options_.containers,
-                                                 .advertise = host,
-                                                 .advertise_inside = host,
-                                                 .times = {kSessionTimeout, options_.rebalance_after},
-                                                 .disk = process.disk ? &*process.disk : nullptr});
+                         server::ClusterNodeOptions{.id = machine.roles.id,
+                                                    .place = node,
+                                                    .containers = options_.containers,
+                                                    .advertise = host,
+                                                    .advertise_inside = host,
+                                                    .times = {kSessionTimeout, options_.rebalance_after},
+                                                    .disk = process.disk ? &*process.disk : nullptr});
     if (process.disk) MR_CO_TRY_VOID(co_await process.disk->admit());
     if (machine.roles.store) {
         segmentstore::ClusterStoreOptions options;
@@ -349,7 +349,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
             if (machine.mount == Mount::kWorks) co_return ok();
             co_return Error{ErrorCode::kFailedPrecondition, "the storage is not mounted"};
         };
-        cli::NodeBookieOptions bookie = options_.bookie;
+        server::NodeBookieOptions bookie = options_.bookie;
         bookie.listen = {host, 3181};
         bookie.log = state().settings.log;
         bookie.before_serving = [this, node, &process](bookie::Bookie& opened) -> Task<Result<void>> {
@@ -461,7 +461,7 @@ std::string SimNodes::audit() const {
     std::string text = broken_promises_;
     // No seed rolls a disk back, so a doubt is a false alarm.
     for (const Machine& machine : machines_) {
-        const metadata::Node* const node = ensemble_.peek(cli::disk_path(machine.roles.id));
+        const metadata::Node* const node = ensemble_.peek(server::disk_path(machine.roles.id));
         records::DiskRecord disk;
         if (node != nullptr && disk.ParseFromString(node->value) && disk.doubt() != 0) {
             text += machine.host->name() + " has doubted its disk; ";
@@ -475,7 +475,7 @@ std::string SimNodes::audit() const {
             named.insert(run.id);
             for (const ledger::BookieId& member : run.members) {
                 const auto wrong =
-                    cli::is_built_in(member) ? cluster::LogKind::kBookKeeper : cluster::LogKind::kBuiltIn;
+                    server::is_built_in(member) ? cluster::LogKind::kBookKeeper : cluster::LogKind::kBuiltIn;
                 if (log == wrong) text += "ledger " + to_string(run.id) + " is still on bookie " + member + "; ";
             }
         }

@@ -42,9 +42,9 @@ public:
         bool changes_log = false;      // an operator changes `log` now and then, until the faults end
         bool checks_promises = false;  // audit() reports fences and entries that a built-in bookie has lost
         std::uint64_t ledger_bytes_max = 64 * 1024 * 1024;
-        cli::NodeBookieOptions bookie = small_bookie();  // without `listen` and `log`
+        server::NodeBookieOptions bookie = small_bookie();  // without `listen` and `log`
     };
-    static cli::NodeBookieOptions small_bookie();
+    static server::NodeBookieOptions small_bookie();
 
     SimNodes(sim::World& world, Options options);
     ~SimNodes() override;
@@ -78,7 +78,7 @@ public:
     void set_log(cluster::LogKind log);
     sim::Node& machine(std::uint32_t node);
     // Null while it does not run.
-    const cli::ClusterNode* node(std::uint32_t node) const;
+    const server::ClusterNode* node(std::uint32_t node) const;
     // The node's built-in bookie; null while its journal is not open.
     bookie::Bookie* built_in(std::uint32_t node) const;
     // A fake Apache bookie.

@@ -3,7 +3,7 @@
 // The exit codes of the executable: 0 done, 1 refused or failed, 2 wrong usage; a server also has 74.
 #pragma once
 
-namespace millrace::cli {
+namespace millrace {
 
 inline constexpr int kDone = 0;
 inline constexpr int kFailed = 1;
@@ -11,4 +11,4 @@ inline constexpr int kUsage = 2;
 // A disk that acknowledgements depend on failed: restart the process (EX_IOERR of sysexits.h).
 inline constexpr int kDiskFailed = 74;
 
-}  // namespace millrace::cli
+}  // namespace millrace
