@@ -16,7 +16,7 @@ constexpr std::uint64_t kApartMax = 4 * 1024 * 1024;
 constexpr std::uint64_t kBytesPerCheck = 1024 * 1024;
 constexpr std::uint64_t kEventsPerCheck = 4096;
 // A waiting run checks for stop signals and updates the progress line at this interval.
-constexpr std::chrono::milliseconds kPauseBetweenChecks{50};
+constexpr std::chrono::milliseconds kStopCheckEvery{50};
 // The run continues once this fraction of the outstanding events is acknowledged.
 constexpr std::uint64_t kRoomPart = 16;
 
@@ -96,7 +96,7 @@ Result<void> WriteRun::wait_for_room() {
         MR_TRY_VOID(check_stall());
         const std::uint64_t ended = acknowledged().ended;
         acknowledgements_.wait_until_ended(ended + std::max<std::uint64_t>((totals_.events - ended) / kRoomPart, 1),
-                                           kPauseBetweenChecks);
+                                           kStopCheckEvery);
     }
     return ok();
 }
@@ -116,7 +116,7 @@ Result<void> WriteRun::settle() {
             progress_.wipe();
             return waited;
         }
-        acknowledgements_.wait_until_ended(totals_.events, kPauseBetweenChecks);
+        acknowledgements_.wait_until_ended(totals_.events, kStopCheckEvery);
     }
     progress_.wipe();
     // Nothing is outstanding now, so close() only reports the reason for a failure.
