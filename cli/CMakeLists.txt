@@ -19,7 +19,7 @@ millrace_library(cli
     render/recovery_report.cc render/reference_page.cc render/saved_file.cc render/text_table.cc render/top_view.cc
     render/write_progress.cc run.cc settings_options.cc terminal.cc wall_time.cc
   USES access auth base bookie client cluster config controller frontend http inspect keyvalue_rocksdb limits load log
-    migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio security segmentstore settings
+    migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio security settings store
     standalone state storage_s3 tables telemetry tls transport wire
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
 target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)

@@ -4,4 +4,4 @@
 # and reports their load to the controllers.
 millrace_library(cluster_store
   SOURCES assignments.cc cluster_store.cc hand_overs.cc load_sender.cc
-  USES base cluster container ledger limits load metadata model rpc runtime segmentstore storage telemetry)
+  USES base cluster container ledger limits load metadata model port rpc runtime storage store telemetry)

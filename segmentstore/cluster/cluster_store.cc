@@ -5,6 +5,7 @@
 
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/port/data_port.h"
 
 namespace millrace::segmentstore {
 
@@ -20,7 +21,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     logs_ = logs.get();
     options.store.knows_its_containers = [this] { return knows_its_containers_; };
     options.store.container_changed = [this] { view_.wake(); };
-    MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), std::move(logs),
+    MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), data_port, std::move(logs),
                                                    std::move(options.storage)));
     assignments_.emplace(runtime_.clock, *store_, view_, node_);
     hand_overs_.emplace(runtime_, *store_, view_, node_);

@@ -3,5 +3,5 @@
 # inspect: inspects and verifies a data directory without changing it.
 millrace_library(inspect
   SOURCES object_check.cc store_view.cc verify.cc
-  USES segmentstore container tiering storage log runtime model base)
+  USES store container tiering storage log runtime model base)
 millrace_test(inspect SOURCES verify_test.cc USES inspect sim)

@@ -36,7 +36,7 @@ bool SharedAccess::evict_one(MonotonicTime now) {
 
 ConnectionAccess::ConnectionAccess(SessionShared& shared, transport::Connection& connection, AccessOwner& owner)
     : shared_{shared}, connection_{connection}, owner_{owner} {
-    if (shared_.tokens == nullptr) return;
+    if (shared_.options.tokens == nullptr) return;
     place_ = shared_.access.connections.emplace(MonotonicTime::min(), &connection_);
     distrust(Standing::kStranger, shared_.runtime.clock.now() + kStrangerLife);
     look_later();
@@ -114,16 +114,16 @@ Result<std::shared_ptr<const Principal>> ConnectionAccess::authenticate(std::str
         return refuse(reason, {ErrorCode::kUnauthenticated, std::move(why)});
     };
     if (token.empty()) return bad(Refusal::kNoToken, "the request has no delegation token, and security is on");
-    auto principal = shared_.tokens->verify(token);
+    auto principal = shared_.options.tokens->verify(token);
     if (!principal) return bad(Refusal::kInvalid, principal.error().detail());
-    if (principal.value()->is_node() && shared_.is_node && !peer_is_node())
+    if (principal.value()->is_node() && shared_.options.is_node && !peer_is_node())
         return bad(Refusal::kNotANode, "a node's token needs a connection with a node's certificate");
     bad_tokens_ = 0;
     return principal;
 }
 
 bool ConnectionAccess::peer_is_node() {
-    if (!peer_is_node_) peer_is_node_ = shared_.is_node(connection_.stream());
+    if (!peer_is_node_) peer_is_node_ = shared_.options.is_node(connection_.stream());
     return *peer_is_node_;
 }
 
@@ -142,7 +142,7 @@ void ConnectionAccess::welcome(MonotonicTime until) {
 // A writer on a dormant connection may send a large append too. It connects again, and sends the append once more.
 bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
     using enum wire::FrameType;
-    if (shared_.is_node && peer_is_node()) return true;
+    if (shared_.options.is_node && peer_is_node()) return true;
     if (head.type == kUpdateTableEntries || head.type == kRemoveTableKeys || head.type == kReadTable ||
         head.type == kReadTableKeys || head.type == kReadTableEntries) {
         BigEndianReader in{head.payload};
@@ -154,7 +154,7 @@ bool ConnectionAccess::may_receive_large(const transport::FrameView& head) {
         return false;
     }
     // The token is this frame's last field. Without nodes' certificates, nothing else shows that a controller sends it.
-    if (head.type == kMergeSegmentsBatch && !shared_.is_node && begin_large_merge()) {
+    if (head.type == kMergeSegmentsBatch && !shared_.options.is_node && begin_large_merge()) {
         ends_at_ = std::min(ends_at_, shared_.runtime.clock.now() + kStrangerLife);
         return true;
     }

@@ -15,7 +15,7 @@
 
 #include "common/transport/connection.h"
 #include "common/wire/messages.h"
-#include "segmentstore/port/principal.h"
+#include "segmentstore/store/principal.h"
 #include "segmentstore/store/rate_limit.h"
 #include "segmentstore/store/server_metrics.h"
 

@@ -26,9 +26,9 @@ Result<std::shared_ptr<limits::Tenant>> ConnectionLimits::join(std::string_view 
         found->second.until = std::max(found->second.until, until);
         return found->second.tenant;
     }
-    std::shared_ptr<limits::Tenant> tenant = shared_.tenants->of(scope);
+    std::shared_ptr<limits::Tenant> tenant = shared_.options.tenants->of(scope);
     if (!tenant->try_connect())
-        return Error{ErrorCode::kNoSpace, shared_.tenants->note_refusal(*tenant, limits::Limit::kConnections)};
+        return Error{ErrorCode::kNoSpace, shared_.options.tenants->note_refusal(*tenant, limits::Limit::kConnections)};
     if (joined_.size() == kScopesMax) joined_.extract(joined_.begin()).mapped().tenant->disconnect();
     joined_.emplace(tenant->scope, Joined{tenant, until});
     return tenant;
@@ -85,14 +85,14 @@ Task<void> ConnectionLimits::take_turn(const Permit& permit, limits::Cost cost, 
         const MonotonicTime now = clock.now();
         if (now >= until || budget.try_take(cost, now)) co_return;
         const auto [ready, limit] = budget.ready_at(cost);
-        if (first) shared_.tenants->note_delay(*permit.tenant, limit);
-        if (first && cost.written > 0 && shared_.delayed_bytes > kAllBytesMax / shared_.loops) {
+        if (first) shared_.options.tenants->note_delay(*permit.tenant, limit);
+        if (first && cost.written > 0 && shared_.delayed_bytes > kAllBytesMax / shared_.options.loops) {
             budget.take(cost, now);
             debtor_.emplace(permit, cost);
             co_return;
         }
         // A read is charged in full, and its handler refunds the rest. On another loop that takes a moment.
-        const bool awaits_refund = first && cost.read > 0 && shared_.loops > 1;
+        const bool awaits_refund = first && cost.read > 0 && shared_.options.loops > 1;
         const MonotonicTime check = now + (awaits_refund ? kRefundTime : kCheckInterval);
         co_await stop_.wait_until(clock, std::min(ready + head_start_of_others(now - since), check));
     }

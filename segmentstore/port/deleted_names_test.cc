@@ -33,7 +33,7 @@ TEST_F(SessionTest, AUsersDeletionBlocksNoCreation) {
     auth::TokenAuthority authority{node_.runtime().clock};
     ASSERT_TRUE(authority.load_keys(std::string(64, 'k')).ok());
     const auto verifier = signed_tokens(authority, node_.runtime().clock);
-    shared_->tokens = verifier.get();
+    options_.tokens = verifier.get();
     shared_->deleted.emplace();
     Connected& c = connect();
     const std::string users = authority.issue("ann", {{"s", "t", Permission::kReadUpdate}}).value();

@@ -180,7 +180,7 @@ public:
     void tell(UniqueFunction<void(SessionCalls&)> call) { owner_.outlet_.tell(std::move(call)); }
     void confirm_when_drained(std::size_t bytes) {
         owner_.gate_.spawn(owner_.shared_.runtime.executor, [this, bytes]() -> Task<void> {
-            const std::size_t few = std::min(SegmentReads::kReadBelowQueued, owner_.shared_.send_queue_bytes);
+            const std::size_t few = std::min(SegmentReads::kReadBelowQueued, owner_.shared_.options.send_queue_bytes);
             if (!co_await owner_.outlet_.drained(few)) co_return;
             update_clogged();
             send([bytes](Remote& remote) { remote.confirm_replies(bytes); });
@@ -216,7 +216,7 @@ private:
         SessionShared& shared = owner_.shared_;
         shared.travelling_bytes = shared.travelling_bytes - counted(untaken_) + counted(bytes);
         untaken_ = bytes;
-        const bool is_crowded = shared.travelling_bytes > kAllBytesMax / shared.loops;
+        const bool is_crowded = shared.travelling_bytes > kAllBytesMax / shared.options.loops;
         const bool is_full = untaken_ > (is_crowded ? kSmallWindowBytes : kWindowBytes);
         if (std::exchange(is_full_, is_full) == is_full) return;
         if (is_full)

@@ -54,7 +54,9 @@ public:
     ~FarHandlers();
 
     // Whether the container runs on another loop.
-    bool serve(ContainerId place) const { return shared_.loops > 1 && shared_.routes[loop_of(place)] != nullptr; }
+    bool serve(ContainerId place) const {
+        return shared_.options.loops > 1 && shared_.routes[loop_of(place)] != nullptr;
+    }
     // REQUIRES: serve(call.place).
     void pass_on(HandlerCall call);
     bool have_room() const { return full_links_ == 0; }

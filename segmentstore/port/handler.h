@@ -74,8 +74,9 @@ public:
     // Waits until has_room() may hold. Returns false if the handler has stopped, or the connection must end.
     Task<bool> wait_for_room(wire::FrameType type);
     bool replies_have_room() const override {
-        return waiting_replies_ <= kMaxWaitingReplies && waiting_reply_bytes_ <= shared_.send_queue_bytes &&
-               queued_table_weight_ <= kMaxQueuedTableWeight && outlet_.queued_bytes() <= shared_.send_queue_bytes;
+        return waiting_replies_ <= kMaxWaitingReplies && waiting_reply_bytes_ <= shared_.options.send_queue_bytes &&
+               queued_table_weight_ <= kMaxQueuedTableWeight &&
+               outlet_.queued_bytes() <= shared_.options.send_queue_bytes;
     }
     Task<Result<void>> room_for_replies() override;
     bool holds_too_many() const { return held_.are_too_many(); }

@@ -224,14 +224,14 @@ void Handler::turn_away(SessionWriter& writer, wire::RequestId request, const ch
     writer.failed = true;
     const Asked asked{request, writer.set_up->segment};
     // Only WrongHost makes the Java client forget an address. After a closed connection it would return here for 20 s.
-    if (shared_.is_elsewhere(writer.place)) return send_message(wrong_host(asked, why));
+    if (shared_.options.is_elsewhere(writer.place)) return send_message(wrong_host(asked, why));
     tell(&SessionCalls::turn_away, asked, why);
 }
 
 void Handler::refuse_set_up(SessionWriter& writer, wire::RequestId request, const char* why) {
     writer.failed = true;
     const Asked asked{request, writer.set_up->segment};
-    if (shared_.is_elsewhere(writer.place)) return send_message(wrong_host(asked, why));
+    if (shared_.options.is_elsewhere(writer.place)) return send_message(wrong_host(asked, why));
     tell(&SessionCalls::refuse_set_up, asked, why);
 }
 

@@ -52,7 +52,7 @@ bool Handler::answer_read(const ContainerHandle& container, const Asked& asked, 
                                        kIllegalArgument));
             break;
         case kFailed:
-            shared_.report_bad_read(outcome.error.value());
+            shared_.options.report_bad_read(outcome.error.value());
             send_message(
                 error_message(asked.request, asked.segment, outcome.error.value().to_string(), kUnspecifiedError));
             break;

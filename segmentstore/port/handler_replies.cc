@@ -9,8 +9,8 @@ namespace millrace::segmentstore {
 
 Task<Result<void>> Handler::room_for_replies() {
     while (!replies_have_room() && !stopped_ && !outlet_.over()) {
-        if (outlet_.queued_bytes() > shared_.send_queue_bytes) {
-            MR_CO_TRY_VOID(co_await outlet_.drained(shared_.send_queue_bytes));
+        if (outlet_.queued_bytes() > shared_.options.send_queue_bytes) {
+            MR_CO_TRY_VOID(co_await outlet_.drained(shared_.options.send_queue_bytes));
         } else {
             co_await fewer_replies_.wait();
         }

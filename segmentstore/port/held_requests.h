@@ -70,7 +70,9 @@ private:
         Answer answer;
     };
 
-    std::size_t bytes_max() const { return shared_.held_bytes > kAllBytesMax / shared_.loops ? kLittle : kBytesMax; }
+    std::size_t bytes_max() const {
+        return shared_.held_bytes > kAllBytesMax / shared_.options.loops ? kLittle : kBytesMax;
+    }
     void forget(const Request& request) {
         bytes_ -= request.bytes;
         shared_.held_bytes -= request.bytes;

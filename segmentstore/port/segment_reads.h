@@ -57,7 +57,7 @@ public:
     // Any thread.
     bool empty() const { return count_.load(std::memory_order_relaxed) == 0; }
     bool have_room() const {
-        return waiting_.size() < kWaitingAlways || shared_.waiting_reads < shared_.waiting_reads_max;
+        return waiting_.size() < kWaitingAlways || shared_.waiting_reads < shared_.options.waiting_reads_max;
     }
     // Closes the connection and returns false after kRoomLimit without room.
     Task<bool> wait_for_room();

@@ -17,11 +17,11 @@ namespace {
 transport::ConnectionOptions connection_options(const SessionShared& shared) {
     transport::ConnectionOptions options;
     // Each handler on another loop may fill a queue of its own, and then add one more frame.
-    const std::size_t far = shared.loops > 1 ? shared.routes.size() : 0;
-    options.send_queue_bytes = (far + 1) * shared.send_queue_bytes + far * transport::kMaxQueuedFrameBytes;
-    options.first_frame_limit = shared.first_frame_limit;
-    options.frame_limit = shared.incomplete_limit;
-    options.write_limit = shared.stall_limit;
+    const std::size_t far = shared.options.loops > 1 ? shared.routes.size() : 0;
+    options.send_queue_bytes = (far + 1) * shared.options.send_queue_bytes + far * transport::kMaxQueuedFrameBytes;
+    options.first_frame_limit = shared.options.first_frame_limit;
+    options.frame_limit = shared.options.incomplete_limit;
+    options.write_limit = shared.options.stall_limit;
     options.resources = shared.connections;
     return options;
 }
@@ -55,7 +55,7 @@ Task<void> Session::serve_frames() {
         if (!run) {
             if (run.error().is(ErrorCode::kBadRequest) || run.error().is(ErrorCode::kTooLarge) ||
                 run.error().is(ErrorCode::kTimedOut)) {
-                shared_.report_bad_peer(connection_.peer(), run.error());
+                shared_.options.report_bad_peer(connection_.peer(), run.error());
             }
             co_return;
         }
@@ -69,7 +69,7 @@ Task<void> Session::serve_frames() {
                 // The requests that wait arrived before the bad frame.
                 co_await handler_.wait_until_none_held();
                 co_await far_.wait_until_none_held();
-                shared_.report_bad_peer(connection_.peer(), handled.error());
+                shared_.options.report_bad_peer(connection_.peer(), handled.error());
                 co_return;
             }
         }
@@ -109,7 +109,7 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
     pass_on_run();
     // Refuse unsupported requests regardless of their other fields.
     if (const auto request = unsupported_request(frame)) {
-        if (shared_.tokens != nullptr) {
+        if (shared_.options.tokens != nullptr) {
             MR_TRY(const auto message, wire::decode_as<wire::LocateOffset>(frame.payload, memory));
             if (auto permit = permit_for(frame.type, message.segment, message.delegation_token); !permit) {
                 refuse_request({message.request_id, message.segment}, permit.error());
@@ -218,7 +218,7 @@ Session::Next Session::on(Other) {
 Session::Next Session::on(wire::Hello message) {
     const auto compatible = transport::answer_hello(connection_, message);
     if (compatible) return ok();
-    shared_.report_bad_peer(connection_.peer(), compatible.error());
+    shared_.options.report_bad_peer(connection_.peer(), compatible.error());
     end_after_drain();
     return ok();
 }

@@ -25,20 +25,19 @@
 #include "segmentstore/port/handler.h"
 #include "segmentstore/port/late_answers.h"
 #include "segmentstore/port/session_shared.h"
+#include "segmentstore/store/session_factory.h"
 
 namespace millrace::segmentstore {
 
-class Session final : SessionCalls, ReplyRoom, AccessOwner {
+class Session final : public ShardSession, SessionCalls, ReplyRoom, AccessOwner {
 public:
     static constexpr std::chrono::seconds kDrainLimit{5};
 
     Session(SessionShared& shared, std::unique_ptr<ByteStream> stream);
-    ~Session();
+    ~Session() override;
 
-    // Serves requests until the connection ends.
-    Task<void> run();
-    // Stops reading frames. Admitted requests still get their replies.
-    void stop_intake();
+    Task<void> run() override;
+    void stop_intake() override;
     // Sends the queued replies for at most kDrainLimit, then closes the connection.
     void end_after_drain() override;
 
@@ -125,7 +124,7 @@ private:
     bool draining_ = false;  // the session discards incoming frames
     bool ending_ = false;    // end_after_drain() is in progress
     Gate gate_;
-    DirectOutlet outlet_{connection_, *this, shared_.loops > 1};
+    DirectOutlet outlet_{connection_, *this, shared_.options.loops > 1};
     Handler handler_{shared_, outlet_};  // for the containers on this loop
     FarHandlers far_{shared_, outlet_};  // for all others
     LateAnswers late_{shared_, gate_};

@@ -41,8 +41,8 @@ bool only_clients_send(wire::FrameType type, std::string_view segment) {
 Result<Permit> Session::permit_for(wire::FrameType type, const std::string& segment, const std::string& token,
                                    std::span<const std::string> sources) {
     Permit permit;
-    bool is_limited = shared_.tenants != nullptr;
-    if (shared_.tokens != nullptr) {
+    bool is_limited = shared_.options.tenants != nullptr;
+    if (shared_.options.tokens != nullptr) {
         MR_TRY(const ConnectionAccess::Granted granted, access_.check(type, segment, token));
         permit.until = granted.until;
         permit.is_users = !granted.is_node;
@@ -54,7 +54,7 @@ Result<Permit> Session::permit_for(wire::FrameType type, const std::string& segm
         MR_TRY(permit.tenant, limits_.join(segment, permit.until));
         permit.is_state = limits::holds_state(segment);
     }
-    if (shared_.tokens == nullptr) return permit;
+    if (shared_.options.tokens == nullptr) return permit;
     access_.welcome(permit.until);
     for (const std::string& source : sources) {
         if (auto checked = access_.check(type, source, token); !checked) return std::move(checked).error();

@@ -199,7 +199,7 @@ TEST_F(SessionTest, AClientMayWaitAtTensOfThousandsOfEnds) {
 
 TEST_F(SessionTest, WaitingReadsOfAllTogetherAreBounded) {
     create_segment();
-    shared_->waiting_reads_max = 1000;
+    options_.waiting_reads_max = 1000;
     Connected& greedy = connect();
     const auto ask = [&](Connected& by, std::size_t reads) {
         ByteBuffer many;

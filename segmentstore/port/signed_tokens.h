@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "common/auth/tokens.h"
-#include "segmentstore/port/principal.h"
+#include "segmentstore/store/principal.h"
 
 namespace millrace::segmentstore {
 

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "common/runtime/asio/asio_runtime.h"
+#include "segmentstore/port/data_port.h"
 #include "segmentstore/port/testing/store_fixture.h"
 #include "segmentstore/store/segment_store.h"
 #include "segmentstore/store/store_format.h"
@@ -106,7 +107,7 @@ protected:
     }
     Result<void> start(SegmentStoreOptions options = test_options("/data")) {
         options.loops = &loops_.emplace(world_, node_.runtime(), GetParam() - 1, 1).loops();
-        auto started = world_.run([this, options] { return SegmentStore::start(node_.runtime(), options); });
+        auto started = world_.run([this, options] { return SegmentStore::start(node_.runtime(), options, data_port); });
         if (!started) return std::move(started).error();
         store_ = std::move(started).value();
         return ok();
@@ -346,7 +347,7 @@ void on_real_machine(Body body) {
     {
         AsioRuntime runtime;
         runtime.run_main([&runtime, &body, &directory]() -> Task<int> {
-            auto store = co_await SegmentStore::start(runtime.bundle(), test_options(directory));
+            auto store = co_await SegmentStore::start(runtime.bundle(), test_options(directory), data_port);
             EXPECT_TRUE(store.ok()) << (store ? "" : store.error().to_string());
             if (store) {
                 co_await body(runtime.bundle(), *store.value());

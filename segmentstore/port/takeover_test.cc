@@ -8,6 +8,7 @@
 
 #include "common/model/segment_name.h"
 #include "segmentstore/log/testing/shared_log.h"
+#include "segmentstore/port/data_port.h"
 #include "segmentstore/port/testing/store_fixture.h"
 #include "segmentstore/storage/testing/shared_storage.h"
 #include "segmentstore/store/segment_store.h"
@@ -100,7 +101,8 @@ protected:
         options.cache_bytes = 16 * 1024 * 1024;
         auto started = world_.run([&] {
             const Runtime runtime = at.node.runtime();
-            return SegmentStore::start(runtime, options, std::make_unique<SharedLogs>(runtime.clock, servers_),
+            return SegmentStore::start(runtime, options, data_port,
+                                       std::make_unique<SharedLogs>(runtime.clock, servers_),
                                        storage_.open(runtime.clock));
         });
         ASSERT_TRUE(started.ok()) << started.error().to_string();

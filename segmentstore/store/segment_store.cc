@@ -52,14 +52,15 @@ Task<Result<std::unique_ptr<SegmentStore>>> started(std::unique_ptr<SegmentStore
 
 }  // namespace
 
-Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options) {
+Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options,
+                                                                Port port) {
     if (options.data_directory.empty()) co_return refuse("the segment store needs a data directory");
-    auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), true);
+    auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), port, true);
     Result<void> opened = co_await store->open();
     co_return co_await started(std::move(store), std::move(opened));
 }
 
-Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options,
+Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options, Port port,
                                                                 std::unique_ptr<log::Logs> logs,
                                                                 std::unique_ptr<storage::ObjectStorage> storage) {
     // A node reads this number from ZooKeeper, so no setting has checked it.
@@ -68,12 +69,12 @@ Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime,
         co_return refuse(std::to_string(options.containers) + " containers: it can be 1 to " +
                          std::to_string(*kContainerCount.max));
     }
-    auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), false);
+    auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), port, false);
     Result<void> opened = co_await store->open(std::move(logs), std::move(storage));
     co_return co_await started(std::move(store), std::move(opened));
 }
 
-SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, bool with_journal)
+SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, Port port, bool with_journal)
     : runtime_{runtime},
       options_{std::move(options)},
       commons_{options_, with_journal, count_loops(options_), count_container_loops(options_, with_journal)},
@@ -83,7 +84,8 @@ SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options,
     shards_.emplace_back(runtime_, commons_, 0);
     for (std::size_t loop = 1; loop < commons_.loops; ++loop)
         shards_.emplace_back(options_.loops->runtimes[loop - 1], commons_, loop);
-    for (Shard& shard : shards_) shard.connect(shards_);
+    auto factories = port(shards_);
+    for (std::size_t loop = 0; loop < commons_.loops; ++loop) shards_[loop].set_factory(std::move(factories[loop]));
 }
 
 void SegmentStoreImpl::tell(std::size_t loop, UniqueFunction<void(Shard&)> work) {
@@ -130,14 +132,6 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
         constexpr std::uint64_t kPlenty = 1ull << 60;
         main.credits().limit_log([this] { return options_.logs_lack_room() ? 0 : kPlenty; }, 0, [] { return kPlenty; });
     }
-    main.shared().deleted.emplace();
-    main.shared().is_elsewhere = [this](ContainerId id) {
-        // A new Rust writer panics on WrongHost, so the store sends it only when it knows that the container is
-        // elsewhere.
-        if (!options_.knows_its_containers()) return false;
-        const ContainerHandle& here = directory().find(id);
-        return here ? here->stopped() : !directory().is_opening(id) && !status(id).halted;
-    };
     // Listen before the containers open, so that a client that keeps using this address gets an answer.
     MR_CO_TRY_VOID(co_await listen());
     main.host()->start();
@@ -331,7 +325,7 @@ ContainerDirectory& SegmentStoreImpl::directory() {
 void SegmentStoreImpl::redirect(ContainerId container) {
     serve(container, false);
     directory().set_moved(container);
-    for (Handler* const handler : shards_.front().shared().handlers) handler->redirect_writers(container);
+    shards_.front().factory().redirect_writers(container);
 }
 
 void SegmentStoreImpl::disconnect_clients() {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A segment store combines logs, containers and the data port. The logs live in the store's own journal, unless the
-// caller supplies them.
+// A segment store hosts containers on event loops, and lets a Port serve them to clients. The logs live in the store's
+// own journal, unless the caller supplies them.
 // Thread rule: the executor of the runtime that start() gets, which is the main loop.
 #pragma once
 
@@ -23,6 +23,7 @@
 #include "segmentstore/state/segment_load.h"
 #include "segmentstore/storage/object_storage.h"
 #include "segmentstore/store/container_status.h"
+#include "segmentstore/store/session_factory.h"
 
 namespace millrace::keyvalue {
 class Engine;
@@ -109,7 +110,7 @@ struct SegmentStoreOptions {
     // Memory for recently used rows, for all containers together.
     std::size_t table_hot_bytes = 32ull * 1024 * 1024;
 
-    // Checks the delegation token of every request; see signed_tokens.h. If null, the store serves everybody.
+    // Checks the delegation token of every request; see principal.h. If null, the store serves everybody.
     std::shared_ptr<const TokenVerifier> tokens = nullptr;
     // Whether the peer has shown a node's certificate. If this is set, only such a peer may use a node's token. The
     // store calls it after the first frame has arrived, so a TLS handshake has ended by then. Any thread.
@@ -126,11 +127,11 @@ class SegmentStore {
 public:
     // Completes when every container serves or is halted, see halted(). Errors: those of Journal::open and
     // Network::listen, and the first corruption error if no container can serve.
-    static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options);
+    static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options, Port port);
     // Starts on logs and a storage that the caller has opened, as a cluster node does. Ignores the options for the
     // storage directory and the journal. Completes as soon as the port is open; no container opens until serve() asks
     // for it. Errors: those of Network::listen.
-    static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options,
+    static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options, Port port,
                                                              std::unique_ptr<log::Logs> logs,
                                                              std::unique_ptr<storage::ObjectStorage> storage);
 

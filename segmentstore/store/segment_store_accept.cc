@@ -40,9 +40,7 @@ Task<bool> SegmentStoreImpl::make_room_for_connection() {
     for (std::size_t asked = 0; asked < commons_.loops && options_.tokens; ++asked) {
         evicted_from_ = (evicted_from_ + 1) % commons_.loops;
         Shard& shard = shards_[evicted_from_];
-        const auto evict = [&shard]() -> Task<bool> {
-            co_return shard.shared().access.evict_one(shard.runtime().clock.now());
-        };
+        const auto evict = [&shard]() -> Task<bool> { co_return shard.factory().evict_one(); };
         if (!co_await (evicted_from_ == 0 ? evict() : on(shard.runtime().executor, evict))) continue;
         commons_.metrics.refused(Refusal::kEvicted).add();
         co_return true;

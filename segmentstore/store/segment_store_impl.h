@@ -37,7 +37,7 @@ public:
     static constexpr std::chrono::seconds kShortAfter{5};
 
     // If `with_journal` is set, the store opens its own journal (see open()). Otherwise the caller supplies the logs.
-    SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, bool with_journal);
+    SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, Port port, bool with_journal);
 
     // For SegmentStore::start(). After an error, call close() to clean up.
     Task<Result<void>> open();

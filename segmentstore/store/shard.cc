@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/limits/limits.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::segmentstore {
@@ -31,7 +30,8 @@ std::size_t unsent_share(const ShardCommons& commons, std::size_t loop) {
 }  // namespace
 
 Shard::Shard(Runtime runtime, ShardCommons& commons, std::size_t loop)
-    : commons_{commons},
+    : runtime_{runtime},
+      commons_{commons},
       connections_{.received = commons.received,
                    .pool = BufferPool{pool_options(commons.loops)},
                    .counters = {},
@@ -41,32 +41,9 @@ Shard::Shard(Runtime runtime, ShardCommons& commons, std::size_t loop)
       bad_peers_{runtime.clock},
       credits_{commons.options.admitted_bytes_max},
       cache_{commons.options.cache_bytes / commons.container_loops},
-      containers_{commons.options.containers},
-      throttle_{runtime.clock, containers_, credits_, commons.with_journal},
-      shared_{runtime,
-              containers_,
-              credits_,
-              throttle_,
-              commons.metrics,
-              [this](const std::string& peer, const Error& reason) { report_bad_peer(peer, reason); },
-              [this](const Error& reason) {
-                  commons_.metrics.errors.count(reason.code());
-                  MR_LOG_ERROR("committed bytes cannot be read", {"error", reason.to_string()});
-              }} {
-    const SegmentStoreOptions& options = commons.options;
-    shared_.connections = &connections_;
-    shared_.send_queue_bytes = options.send_queue_bytes;
-    shared_.first_frame_limit = options.first_frame_limit;
-    shared_.incomplete_limit = options.incomplete_limit;
-    shared_.stall_limit = options.stall_limit;
-    shared_.tokens = options.tokens.get();
-    shared_.is_node = options.is_node;
-    shared_.tenants = options.limits != nullptr ? &options.limits->tenants() : nullptr;
-    shared_.store = commons.sessions;
-    shared_.waiting_reads_max /= commons.container_loops;
-    shared_.loops = commons.loops;
+      containers_{commons.options.containers} {
     if (commons.container_loops > 1)
-        credits_.share(commons.admitted_bytes, options.admitted_bytes_max / 4 / commons.container_loops);
+        credits_.share(commons.admitted_bytes, commons.options.admitted_bytes_max / 4 / commons.container_loops);
 }
 
 Shard::~Shard() { MR_CHECK(sessions_.empty()); }
@@ -80,11 +57,11 @@ void Shard::report_bad_peer(const std::string& peer, const Error& reason) {
     }
 }
 
-void Shard::connect(std::deque<Shard>& shards) {
-    shared_.routes.assign(commons_.container_loops, nullptr);
-    for (std::size_t loop = 0; loop < commons_.container_loops; ++loop) {
-        if (&shards[loop] != this) shared_.routes[loop] = &routes_.emplace_back(shared_, shards[loop].shared_);
-    }
+bool Shard::is_elsewhere(ContainerId id) const {
+    // A new Rust writer panics on WrongHost, so the store sends it only when it knows that the container is elsewhere.
+    if (commons_.with_journal || !host_ || !commons_.options.knows_its_containers()) return false;
+    const ContainerHandle& here = containers_.find(id);
+    return here ? here->stopped() : !containers_.is_opening(id) && !host_->status(id).halted;
 }
 
 void Shard::make_host(log::Logs& logs, storage::ObjectStorage& storage, ContainerHost::Options host_options,
@@ -104,16 +81,14 @@ void Shard::make_host(log::Logs& logs, storage::ObjectStorage& storage, Containe
             .all_hot_bytes = commons_.table_hot_bytes,
         });
     }
-    events.closed = [this](const container::Container& closed) {
-        for (Handler* const handler : shared_.handlers) handler->forget(closed);
-    };
+    events.closed = [this](const container::Container& closed) { factory_->forget(closed); };
     host_ = std::make_unique<ContainerHost>(
         ContainerHost::Parts{runtime(), logs, storage, credits_, cache_, containers_, commons_.metrics},
         std::move(host_options), std::move(events));
 }
 
 void Shard::start_session(std::unique_ptr<ByteStream> stream, UniqueFunction<void()> ended) {
-    sessions_.push_back(std::make_unique<Session>(shared_, std::move(stream)));
+    sessions_.push_back(factory_->make_session(std::move(stream)));
     session_gate_.spawn(runtime().executor,
                         [this, place = std::prev(sessions_.end()), ended = std::move(ended)]() mutable -> Task<void> {
                             co_await (*place)->run();

@@ -7,7 +7,6 @@
 #pragma once
 
 #include <atomic>
-#include <deque>
 #include <functional>
 #include <list>
 #include <memory>
@@ -15,12 +14,13 @@
 #include <string>
 
 #include "common/runtime/gate.h"
+#include "common/transport/connection_options.h"
 #include "segmentstore/container/container.h"
-#include "segmentstore/port/session.h"
 #include "segmentstore/store/container_host.h"
 #include "segmentstore/store/rate_limit.h"
 #include "segmentstore/store/segment_store.h"
-#include "segmentstore/store/throttle.h"
+#include "segmentstore/store/server_metrics.h"
+#include "segmentstore/store/session_factory.h"
 #include "segmentstore/tables/shared.h"
 
 namespace millrace::segmentstore {
@@ -33,7 +33,6 @@ struct ShardCommons {
     const std::size_t container_loops;  // the first loops run the containers
     ServerMetrics metrics{};
     const std::shared_ptr<MemoryBudget> received = std::make_shared<MemoryBudget>(options.received_bytes_max);
-    const std::shared_ptr<StoreShared> sessions = std::make_shared<StoreShared>();
     const std::shared_ptr<std::atomic<std::size_t>> table_hot_bytes = std::make_shared<std::atomic<std::size_t>>();
     std::atomic<std::size_t> admitted_bytes{0};
 };
@@ -56,20 +55,28 @@ public:
     Shard(Runtime runtime, ShardCommons& commons, std::size_t loop);
     ~Shard();
 
-    // Lets this shard's sessions reach the containers of `shards[0 .. container_loops)`.
-    void connect(std::deque<Shard>& shards);
+    // Call this first.
+    void set_factory(std::unique_ptr<SessionFactory> factory) { factory_ = std::move(factory); }
     // Lets the shard run containers. `logs` and `storage` belong to its loop, and must outlive it.
     void make_host(log::Logs& logs, storage::ObjectStorage& storage, ContainerHost::Options options,
                    ContainerHost::Events events);
 
-    const Runtime& runtime() const { return shared_.runtime; }
+    const Runtime& runtime() const { return runtime_; }
+    const ShardCommons& commons() const { return commons_; }
+    ServerMetrics& metrics() { return commons_.metrics; }
+    transport::ConnectionResources& connections() { return connections_; }
     // Null if the shard runs no containers.
     ContainerHost* host() const { return host_.get(); }
     ContainerDirectory& containers() { return containers_; }
     container::AdmissionCredits& credits() { return credits_; }
     const container::AdmissionCredits& credits() const { return credits_; }
     container::DataCache& cache() { return cache_; }
-    SessionShared& shared() { return shared_; }
+    SessionFactory& factory() { return *factory_; }
+
+    // Whether clients should look for the container at another store. Always false outside a cluster.
+    bool is_elsewhere(ContainerId id) const;
+    // Reports a connection that closed because its peer sent bad input or stopped reading.
+    void report_bad_peer(const std::string& peer, const Error& reason);
 
     // Serves a connection that already belongs to this loop, and calls `ended` afterwards.
     void start_session(std::unique_ptr<ByteStream> stream, UniqueFunction<void()> ended);
@@ -83,20 +90,17 @@ public:
     Task<void> close_sessions();
 
 private:
-    void report_bad_peer(const std::string& peer, const Error& reason);
-
+    const Runtime runtime_;
     ShardCommons& commons_;
     transport::ConnectionResources connections_;
     RateLimit bad_peers_;
     container::AdmissionCredits credits_;
     container::DataCache cache_;
     ContainerDirectory containers_;
-    Throttle throttle_;
-    SessionShared shared_;
-    std::deque<Route> routes_;
+    std::unique_ptr<SessionFactory> factory_;
     std::optional<tables::Shared> tables_;
     std::unique_ptr<ContainerHost> host_;
-    std::list<std::unique_ptr<Session>> sessions_;
+    std::list<std::unique_ptr<ShardSession>> sessions_;
     Gate session_gate_;
 };
 

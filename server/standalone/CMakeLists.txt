@@ -4,4 +4,4 @@
 millrace_library(standalone
   SOURCES standalone_server.cc
   USES base controller http keyvalue keyvalue_rocksdb metadata_embedded node os process rpc runtime security
-    segmentstore settings telemetry)
+    port settings store telemetry)

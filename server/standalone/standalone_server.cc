@@ -5,6 +5,7 @@
 
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/port/data_port.h"
 #include "segmentstore/store/store_format.h"
 #include "server/node/identity.h"
 #include "server/os/machine.h"
@@ -56,7 +57,8 @@ Task<Result<void>> StandaloneServer::start() {
     MR_CO_TRY_VOID(co_await claim_storage());
     segmentstore::SegmentStoreOptions store_options = security_.protect(settings_.segment_store());
     MR_CO_TRY(store_options.loops, loops_.start(runtime_.executor, settings_));
-    auto store = co_await segmentstore::SegmentStore::start(security_.data_runtime(), std::move(store_options));
+    auto store = co_await segmentstore::SegmentStore::start(security_.data_runtime(), std::move(store_options),
+                                                            segmentstore::data_port);
     if (!store) co_return port_error("segment store", settings_.segmentstore_port, std::move(store).error());
     store_ = std::move(store).value();
     MR_CO_TRY_VOID(co_await claim_storage());  // a new storage directory exists only now

@@ -2,7 +2,7 @@
 #
 # endtoend: client, controller and segment store in one process, on real sockets and files.
 millrace_library(local_cluster SOURCES local_cluster.cc
-  USES controller segmentstore metadata_embedded keyvalue_rocksdb rpc_grpc runtime_asio runtime base)
+  USES controller port store metadata_embedded keyvalue_rocksdb rpc_grpc runtime_asio runtime base)
 millrace_test(endtoend
   SOURCES batch_test.cc byte_stream_test.cc controller_protocol_test.cc endtoend_test.cc synchronizer_test.cc
   USES client client_testing proto local_cluster LABELS system RUNS release)

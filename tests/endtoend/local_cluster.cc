@@ -11,6 +11,7 @@
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/testing/block_on.h"
 #include "controller/server/controller.h"
+#include "segmentstore/port/data_port.h"
 #include "segmentstore/store/segment_store.h"
 
 namespace millrace::testing {
@@ -66,7 +67,9 @@ void LocalCluster::start() {
         store_options.containers = 4;
         store_options.cache_bytes = 8 * 1024 * 1024;
         store_options.journal.file_bytes = 4 * 1024 * 1024;
-        server_->store = expect(co_await segmentstore::SegmentStore::start(runtime, store_options), "segment store");
+        server_->store =
+            expect(co_await segmentstore::SegmentStore::start(runtime, store_options, segmentstore::data_port),
+                   "segment store");
         segment_store_port_ = server_->store->local().port;
         controller::ControllerOptions controller_options;
         controller_options.listen = {.host = "127.0.0.1", .port = controller_port_};

@@ -19,6 +19,7 @@ TOP = ("common", "proto", "segmentstore", "controller", "client", "server", "cli
 FORBIDDEN = [
     ("common/", ("segmentstore/", "controller/", "client/", "server/", "cli/", "tests/", "proto/")),
     ("segmentstore/", ("controller/", "client/", "server/", "cli/", "millrace/")),
+    ("segmentstore/store/", ("segmentstore/port/", "common/wire/")),
     ("controller/", ("segmentstore/", "client/", "server/", "cli/", "millrace/")),
     ("client/", ("segmentstore/", "controller/", "server/", "cli/")),
     ("server/", ("cli/",)),
@@ -324,6 +325,11 @@ class Rules(unittest.TestCase):
     def test_the_server_does_not_know_the_command_line(self):
         found = self.found('#include "cli/command.h"\n', name="server/s/s.h")
         self.assertIn("server/s/s.h:2: server/ may not include cli/command.h", found)
+
+    def test_the_store_does_not_know_the_data_port(self):
+        for header in ("segmentstore/port/session.h", "common/wire/messages.h"):
+            found = self.found(f'#include "{header}"\n', name="segmentstore/store/s.h")
+            self.assertIn(f"segmentstore/store/s.h:2: segmentstore/store/ may not include {header}", found)
 
     def test_a_folder_of_the_controller_that_looks_upwards(self):
         found = self.found('#pragma once\n#include "controller/service/service.h"\n', name="controller/tables/t.h")

@@ -53,10 +53,12 @@ protected:
         disk_.exclusive = exclusive;
         container_ = open_container(ContainerId{0}, log_);
         containers_.set_serving(ContainerId{0}, container_);
+        options_.report_bad_peer = [this](const std::string&, const Error& why) {
+            bad_peers_.push_back(why.to_string());
+        };
+        options_.report_bad_read = [this](const Error& why) { bad_reads_.push_back(why.to_string()); };
         shared_ = std::make_unique<SessionShared>(
-            SessionShared{node_.runtime(), containers_, credits_, throttle_, metrics_,
-                          [this](const std::string&, const Error& reason) { bad_peers_.push_back(reason.to_string()); },
-                          [this](const Error& reason) { bad_reads_.push_back(reason.to_string()); }});
+            SessionShared{options_, node_.runtime(), containers_, credits_, throttle_, metrics_});
     }
 
     ~SessionTest() override {
@@ -182,6 +184,7 @@ protected:
     ContainerDirectory containers_;
     Throttle throttle_;
     ContainerHandle container_;
+    SessionOptions options_;
     std::unique_ptr<SessionShared> shared_;
     std::vector<std::unique_ptr<Connected>> connections_;
     std::vector<std::string> bad_peers_;

@@ -11,6 +11,7 @@
 
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/limits/limits.h"
+#include "segmentstore/port/data_port.h"
 #include "segmentstore/port/signed_tokens.h"
 #include "segmentstore/port/testing/store_fixture.h"
 #include "segmentstore/store/container_directory.h"
@@ -71,7 +72,7 @@ protected:
         });
     }
     void start() {
-        store_ = world_.run([this] { return SegmentStore::start(node_.runtime(), options_); }).value();
+        store_ = world_.run([this] { return SegmentStore::start(node_.runtime(), options_, data_port); }).value();
     }
     void stop() {
         for (Peer& peer : peers_) hang_up(peer);

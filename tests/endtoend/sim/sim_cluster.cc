@@ -2,6 +2,7 @@
 #include "tests/endtoend/sim/sim_cluster.h"
 
 #include "controller/server/controller.h"
+#include "segmentstore/port/data_port.h"
 #include "segmentstore/store/load_reporter.h"
 #include "segmentstore/store/segment_store.h"
 #include "tests/endtoend/sim/embedded_metadata.h"
@@ -130,7 +131,8 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         if (options_.seed / 2 % 2 == 1)
             options.loops =
                 &process->loops.emplace(world_, process->runtime, random_.between(1, 4), random_.next()).loops();
-        MR_CO_TRY(process->store, co_await segmentstore::SegmentStore::start(process->runtime, options));
+        MR_CO_TRY(process->store,
+                  co_await segmentstore::SegmentStore::start(process->runtime, options, segmentstore::data_port));
         process->reporter.emplace(process->runtime, *process->store, [this](const cluster::LoadReport& report) {
             const std::shared_ptr<Process>& other = machines_.back()->process;
             if (other && other->serving) other->controller->report_load(report);

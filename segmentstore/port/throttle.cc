@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/store/throttle.h"
+#include "segmentstore/port/throttle.h"
 
 #include <algorithm>
 

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/port/data_port.h"
+
+#include <iterator>
+#include <utility>
+
+#include "common/limits/limits.h"
+#include "common/telemetry/log.h"
+#include "segmentstore/port/session.h"
+#include "segmentstore/store/shard.h"
+
+namespace millrace::segmentstore {
+
+namespace {
+
+SessionOptions session_options(Shard& shard) {
+    const ShardCommons& commons = shard.commons();
+    const SegmentStoreOptions& store = commons.options;
+    SessionOptions options;
+    options.send_queue_bytes = store.send_queue_bytes;
+    options.first_frame_limit = store.first_frame_limit;
+    options.incomplete_limit = store.incomplete_limit;
+    options.stall_limit = store.stall_limit;
+    options.tokens = store.tokens.get();
+    options.is_node = store.is_node;
+    options.tenants = store.limits != nullptr ? &store.limits->tenants() : nullptr;
+    options.waiting_reads_max /= commons.container_loops;
+    options.loops = commons.loops;
+    options.report_bad_peer = std::bind_front(&Shard::report_bad_peer, &shard);
+    options.report_bad_read = [&shard](const Error& reason) {
+        shard.metrics().errors.count(reason.code());
+        MR_LOG_ERROR("committed bytes cannot be read", {"error", reason.to_string()});
+    };
+    options.is_elsewhere = std::bind_front(&Shard::is_elsewhere, &shard);
+    return options;
+}
+
+// The part of the data port that runs on one event loop.
+class LoopPort final : public SessionFactory {
+public:
+    LoopPort(Shard& shard, std::shared_ptr<StoreShared> store)
+        : options_{session_options(shard)},
+          throttle_{shard.runtime().clock, shard.containers(), shard.credits(), shard.commons().with_journal},
+          shared_{options_,  shard.runtime(), shard.containers(),   shard.credits(),
+                  throttle_, shard.metrics(), &shard.connections(), std::move(store)} {
+        if (!shard.commons().with_journal) shared_.deleted.emplace();
+    }
+
+    // Lets this loop's sessions reach the containers of the first `container_loops` ports.
+    void connect(const std::vector<std::unique_ptr<LoopPort>>& ports, std::size_t container_loops) {
+        shared_.routes.assign(container_loops, nullptr);
+        for (std::size_t loop = 0; loop < container_loops; ++loop) {
+            if (ports[loop].get() != this) shared_.routes[loop] = &routes_.emplace_back(shared_, ports[loop]->shared_);
+        }
+    }
+
+    std::unique_ptr<ShardSession> make_session(std::unique_ptr<ByteStream> stream) override {
+        return std::make_unique<Session>(shared_, std::move(stream));
+    }
+    bool evict_one() override { return shared_.access.evict_one(shared_.runtime.clock.now()); }
+    void forget(const container::Container& closed) override {
+        for (Handler* const handler : shared_.handlers) handler->forget(closed);
+    }
+    void redirect_writers(ContainerId container) override {
+        for (Handler* const handler : shared_.handlers) handler->redirect_writers(container);
+    }
+
+private:
+    const SessionOptions options_;
+    const Throttle throttle_;
+    SessionShared shared_;
+    std::deque<Route> routes_;
+};
+
+}  // namespace
+
+std::vector<std::unique_ptr<SessionFactory>> data_port(std::deque<Shard>& shards) {
+    const auto store = std::make_shared<StoreShared>();
+    std::vector<std::unique_ptr<LoopPort>> ports;
+    for (Shard& shard : shards) ports.push_back(std::make_unique<LoopPort>(shard, store));
+    for (const auto& port : ports) port->connect(ports, shards.front().commons().container_loops);
+    return {std::move_iterator{ports.begin()}, std::move_iterator{ports.end()}};
+}
+
+}  // namespace millrace::segmentstore
