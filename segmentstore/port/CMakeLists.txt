@@ -2,10 +2,10 @@
 #
 # port: Pravega's data port. It serves the containers of a store to clients.
 millrace_library(port
-  SOURCES answers.cc connection_access.cc connection_limits.cc data_port.cc far_handlers.cc handler.cc
-    handler_appends.cc handler_merges.cc handler_reads.cc handler_replies.cc handler_segments.cc handler_tables.cc
-    held_requests.cc late_answers.cc reply_queue.cc requests.cc segment_reads.cc session.cc session_appends.cc
-    session_late.cc session_permits.cc signed_tokens.cc throttle.cc unsupported.cc
+  SOURCES answers.cc connection_access.cc connection_limits.cc data_port.cc far_handlers.cc handler.cc held_requests.cc
+    late_answers.cc replies.cc reply_queue.cc requests.cc segment_merges.cc segment_reads.cc segment_requests.cc
+    segment_writers.cc session.cc session_appends.cc session_late.cc session_permits.cc signed_tokens.cc
+    table_requests.cc throttle.cc unsupported.cc
   USES store tables container limits auth runtime transport wire telemetry model base)
 millrace_test(segmentstore
   SOURCES deleted_names_test.cc session_access_test.cc session_appends_test.cc session_containers_test.cc

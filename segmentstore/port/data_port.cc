@@ -62,7 +62,7 @@ public:
         for (Handler* const handler : shared_.handlers) handler->forget(closed);
     }
     void redirect_writers(ContainerId container) override {
-        for (Handler* const handler : shared_.handlers) handler->redirect_writers(container);
+        for (Handler* const handler : shared_.handlers) handler->writers().redirect_writers(container);
     }
 
 private:

@@ -287,7 +287,7 @@ Task<void> FarHandlers::visit_all(std::function<Task<void>(Remote&)> work) {
 Task<std::vector<std::shared_ptr<SessionWriter>>> FarHandlers::retire_finished_writers() {
     std::vector<std::shared_ptr<SessionWriter>> all;
     co_await visit_all([&all](Remote& remote) -> Task<void> {
-        for (auto& writer : remote.handler().retire_finished_writers()) all.push_back(std::move(writer));
+        for (auto& writer : remote.handler().writers().retire_finished_writers()) all.push_back(std::move(writer));
         co_return;
     });
     co_return all;

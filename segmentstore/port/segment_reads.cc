@@ -5,13 +5,32 @@
 #include <utility>
 
 #include "common/transport/send_reservation.h"
+#include "segmentstore/port/requests.h"
 
 namespace millrace::segmentstore {
+
+namespace {
+
+Bytes joined(const container::ReadOutcome& outcome) {
+    if (outcome.more.empty()) return outcome.data;
+    ByteBuffer all;
+    all.append(outcome.data);
+    for (const Bytes& piece : outcome.more) all.append(piece);
+    return Bytes{std::move(all)};
+}
+
+}  // namespace
 
 std::size_t size_of(const container::ReadOutcome& outcome) {
     std::size_t bytes = outcome.data.size();
     for (const Bytes& piece : outcome.more) bytes += piece.size();
     return bytes;
+}
+
+void SegmentReads::on(wire::ReadSegment message, const Permit& permit) {
+    if (replies_.refuse_non_stream(message.segment, message.request_id)) return;
+    read(shared_.container_for(message.segment), {message.request_id, message.segment, message.offset},
+         read_limit(message, permit), permit);
 }
 
 void SegmentReads::read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit) {
@@ -23,7 +42,7 @@ void SegmentReads::read(const ContainerHandle& container, const Asked& asked, st
         outcome = container->read_now(cursor, limit);
         container->read_on(cursor, limit, outcome);
         settle(permit, charged, outcome);
-        if (answers_.answer_read(container, asked, outcome)) return;
+        if (answer_read(container, asked, outcome)) return;
     }
     static_assert(sizeof(Read) <= 160, "a waiting read is cheap");
     Read& read = readable_.emplace_back(*this, container, std::move(cursor), limit, asked.request);
@@ -71,7 +90,63 @@ bool SegmentReads::answer(const Read& read, container::ReadOutcome& outcome) {
         outcome.status = container::ReadStatus::kData;
     }
     if (read.terms) settle(read.terms->permit, read.terms->charged, outcome);
-    return answers_.answer_read(read.container, {read.request, read.cursor.segment(), read.cursor.offset()}, outcome);
+    return answer_read(read.container, {read.request, read.cursor.segment(), read.cursor.offset()}, outcome);
+}
+
+bool SegmentReads::answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) {
+    using enum container::ReadStatus;
+    switch (outcome.status) {
+        case kNotYet:
+        case kNotCached:
+            return false;
+        case kData:
+            send_read_data(asked, outcome);
+            break;
+        case kNoSuchSegment:
+            replies_.reply_frame(container, outcome.depends_on, error_frame(container::Status::kNoSuchSegment, asked),
+                                 asked);
+            break;
+        case kTruncated:
+            outlet_.send(error_frame(container::Status::kTruncated, asked, outcome.start_offset));
+            break;
+        case kSealedWhileWaiting:
+            outlet_.send(error_frame(container::Status::kSealed, asked));
+            break;
+        case kIllegalOffset:
+            replies_.send(error_message(asked.request, asked.segment,
+                                        "offset " + std::to_string(asked.offset) +
+                                            " cannot be read: it is negative or beyond the end of a sealed segment",
+                                        kIllegalArgument));
+            break;
+        case kFailed:
+            shared_.options.report_bad_read(outcome.error.value());
+            replies_.send(
+                error_message(asked.request, asked.segment, outcome.error.value().to_string(), kUnspecifiedError));
+            break;
+        case kCancelled:
+        case kStopped:
+            replies_.refuse_stopped(asked);
+            break;
+    }
+    return true;
+}
+
+void SegmentReads::send_read_data(const Asked& asked, container::ReadOutcome& outcome) {
+    const std::size_t bytes = size_of(outcome);
+    wire::SegmentRead reply;
+    reply.segment = asked.segment;
+    reply.offset = asked.offset;
+    reply.at_tail = outcome.at_tail;
+    reply.end_of_segment = outcome.end_of_segment;
+    reply.request_id = asked.request;
+    if (bytes <= Outlet::kCopiedUpTo) {
+        reply.data = joined(outcome);
+        return replies_.send(reply);
+    }
+    ReplyParts parts{.before = {}, .data = std::move(outcome.more), .after = {}};
+    parts.data.insert(parts.data.begin(), std::move(outcome.data));
+    wire::encode_segment_read_around(reply, bytes, parts.before, parts.after);
+    outlet_.send(std::move(parts));
 }
 
 void SegmentReads::settle(const Permit& permit, std::size_t& charged, const container::ReadOutcome& outcome) {

@@ -18,21 +18,13 @@
 #include "segmentstore/port/answers.h"
 #include "segmentstore/port/outlet.h"
 #include "segmentstore/port/permit.h"
+#include "segmentstore/port/replies.h"
 #include "segmentstore/port/session_shared.h"
 
 namespace millrace::segmentstore {
 
 // The bytes that a read delivers.
 std::size_t size_of(const container::ReadOutcome& outcome);
-
-class ReadAnswers {
-public:
-    // Answers a read. Returns false, without answering, for kNotYet and kNotCached.
-    virtual bool answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) = 0;
-
-protected:
-    ~ReadAnswers() = default;
-};
 
 class SegmentReads {
 public:
@@ -45,11 +37,11 @@ public:
     static constexpr std::size_t kReadBelowQueued = 256 * 1024;
 
     // The object's coroutines run in `gate`.
-    SegmentReads(SessionShared& shared, Outlet& outlet, ReadAnswers& answers, Gate& gate)
-        : shared_{shared}, outlet_{outlet}, answers_{answers}, gate_{gate} {}
+    SegmentReads(SessionShared& shared, Outlet& outlet, Replies& replies, Gate& gate)
+        : shared_{shared}, outlet_{outlet}, replies_{replies}, gate_{gate} {}
 
-    // Answers at once if it can. REQUIRES: the permit's tenant, if any, was charged for `limit` bytes.
-    void read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit);
+    // Answers at once if it can. REQUIRES: the permit's tenant, if any, was charged for read_limit() bytes.
+    void on(wire::ReadSegment message, const Permit& permit);
 
     // Gives an empty answer to each waiting read whose token has expired.
     void answer_expired(MonotonicTime now);
@@ -91,9 +83,13 @@ private:
         std::unique_ptr<Terms> terms;  // null without security and limits
     };
 
+    void read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit);
     // Moves a read from readable_ to waiting_ or uncached_.
     void put_by(Read& read, container::ReadStatus status);
     bool answer(const Read& read, container::ReadOutcome& outcome);
+    // Returns false, without answering, for kNotYet and kNotCached.
+    bool answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome);
+    void send_read_data(const Asked& asked, container::ReadOutcome& outcome);
     // Corrects the charge to the bytes that the outcome delivers. A read that waits at the end of a segment is free.
     void settle(const Permit& permit, std::size_t& charged, const container::ReadOutcome& outcome);
     void answer_soon();
@@ -104,7 +100,7 @@ private:
 
     SessionShared& shared_;
     Outlet& outlet_;
-    ReadAnswers& answers_;
+    Replies& replies_;
     Gate& gate_;
     std::list<Read> waiting_;            // reads that wait at the end of a segment
     std::list<Read> readable_;           // ready to be answered; oldest first

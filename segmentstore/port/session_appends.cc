@@ -13,7 +13,7 @@ Session::Next Session::on(wire::Padding) { return assembler_.padding(); }
 // The protocol has no frame that closes a writer, and each transaction adds writers, so they would accumulate.
 Task<void> Session::forget_finished_writers() {
     std::vector<std::shared_ptr<SessionWriter>> finished = co_await far_.retire_finished_writers();
-    for (auto& writer : handler_.retire_finished_writers()) finished.push_back(std::move(writer));
+    for (auto& writer : handler_.writers().retire_finished_writers()) finished.push_back(std::move(writer));
     for (const auto& writer : finished) {
         const auto found = writers_.find(writer->set_up->id);
         if (found == writers_.end() || found->second != writer) continue;
@@ -32,14 +32,15 @@ Session::Next Session::on(wire::SetupAppend message) {
     // A refused set-up waits for nothing. The session drops the appends that follow it.
     const bool is_permitted = permit_writer(*writer, message);
     if (previous && (!is_permitted || previous->place != writer->place)) {
-        HandlerCall drop{message.kType, previous->place, 0, [previous](Handler& handler) { handler.drop(*previous); }};
+        HandlerCall drop{message.kType, previous->place, 0,
+                         [previous](Handler& handler) { handler.writers().drop(*previous); }};
         // After a permitted set-up, the earlier appends that wait for a rate are still stored.
         pass_on_when_paid(is_permitted ? previous->permit : Permit{}, {}, std::move(drop));
         previous = nullptr;
     }
     if (!is_permitted) return ok();
     HandlerCall call{message.kType, writer->place, bytes_of(message), nullptr};
-    call.run = [writer, previous, message](Handler& handler) { handler.set_up(writer, previous, message); };
+    call.run = [writer, previous, message](Handler& handler) { handler.writers().set_up(writer, previous, message); };
     pass_on_when_paid(writer->permit, {}, std::move(call));
     return ok();
 }
@@ -101,11 +102,11 @@ void Session::pass_on_run() {
 }
 
 void Session::pass_on(const std::shared_ptr<SessionWriter>& writer, Appends appends) {
-    if (!far_.serve(writer->place)) return handler_.append(writer, std::move(appends));
+    if (!far_.serve(writer->place)) return handler_.writers().append(writer, std::move(appends));
     appends.own_data();
     HandlerCall call{appends.type, writer->place, appends.data.size(), nullptr};
     call.run = [writer, appends = std::move(appends)](Handler& handler) mutable {
-        handler.append(writer, std::move(appends));
+        handler.writers().append(writer, std::move(appends));
     };
     far_.pass_on(std::move(call));
 }

@@ -9,6 +9,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "common/base/result.h"
@@ -37,6 +38,12 @@ struct StoreShared {
 };
 
 struct SessionShared {
+    // The container of a segment. REQUIRES: it serves here, which Handler ensures before it passes a request on.
+    const ContainerHandle& container_for(const std::string& segment) const {
+        const ContainerHandle& container = containers.find(containers.container_of(segment));
+        MR_CHECK(container != nullptr);
+        return container;
+    }
     // Counts the refusal of a request that would add to a full scope, and returns the error for the client.
     Error full_error(const Permit& permit) const {
         return {ErrorCode::kNoSpace, options.tenants->note_refusal(*permit.tenant, limits::Limit::kStored)};

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-//
+#include "segmentstore/port/segment_requests.h"
+
 // Handles requests for the lifecycle and the attributes of segments.
 #include <algorithm>
 #include <utility>
 
 #include "common/model/store_attributes.h"
 #include "common/runtime/rare.h"
-#include "segmentstore/port/answers.h"
-#include "segmentstore/port/handler.h"
 
 namespace millrace::segmentstore {
 
@@ -26,9 +25,9 @@ Answer reply_to(const Request& request) {
 
 }  // namespace
 
-void Handler::on(wire::GetStreamSegmentInfo message) {
-    if (refuse_name(message.segment, message.request_id)) return;
-    const ContainerHandle& container = container_for(message.segment);
+void SegmentRequests::on(wire::GetStreamSegmentInfo message) {
+    if (replies_.refuse_name(message.segment, message.request_id)) return;
+    const ContainerHandle& container = shared_.container_for(message.segment);
     const container::InfoOutcome outcome = container->info(message.segment);
     auto info = reply_to<wire::StreamSegmentInfo>(message);
     info.exists = true;
@@ -36,12 +35,12 @@ void Handler::on(wire::GetStreamSegmentInfo message) {
     info.last_modified_ms = outcome.last_modified_ms;
     info.write_offset = outcome.length;
     info.start_offset = outcome.start_offset;
-    return answer(container, outcome, info, {message.request_id, message.segment});
+    return replies_.answer(container, outcome, info, {message.request_id, message.segment});
 }
 
-void Handler::on(wire::CreateSegment message) {
-    if (refuse_name(message.segment, message.request_id)) return;
-    const ContainerHandle& container = container_for(message.segment);
+void SegmentRequests::on(wire::CreateSegment message) {
+    if (replies_.refuse_name(message.segment, message.request_id)) return;
+    const ContainerHandle& container = shared_.container_for(message.segment);
     const container::ScalePolicy policy{message.target_rate, message.scale_type,
                                         std::max<std::int64_t>(0, message.rollover_size_bytes)};
     container::Outcome outcome{container::Status::kFull, {}};
@@ -54,51 +53,54 @@ void Handler::on(wire::CreateSegment message) {
     } else if (shared_.throttle.may_free()) {
         outcome = container->create(message.segment, policy);
     }
-    return answer(container, outcome, reply_to<wire::SegmentCreated>(message), {message.request_id, message.segment});
+    return replies_.answer(container, outcome, reply_to<wire::SegmentCreated>(message),
+                           {message.request_id, message.segment});
 }
 
-void Handler::on(wire::SealSegment message) {
-    if (refuse_name(message.segment, message.request_id)) return;
-    const ContainerHandle& container = container_for(message.segment);
+void SegmentRequests::on(wire::SealSegment message) {
+    if (replies_.refuse_name(message.segment, message.request_id)) return;
+    const ContainerHandle& container = shared_.container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) outcome = container->seal(message.segment);
-    return answer(container, outcome, reply_to<wire::SegmentSealed>(message), {message.request_id, message.segment});
+    return replies_.answer(container, outcome, reply_to<wire::SegmentSealed>(message),
+                           {message.request_id, message.segment});
 }
 
-void Handler::on(wire::DeleteSegment message, const Permit& permit) {
-    if (refuse_non_stream(message.segment, message.request_id)) return;
-    const ContainerHandle& container = container_for(message.segment);
+void SegmentRequests::on(wire::DeleteSegment message, const Permit& permit) {
+    if (replies_.refuse_non_stream(message.segment, message.request_id)) return;
+    const ContainerHandle& container = shared_.container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) outcome = container->remove(message.segment);
     // A user could otherwise block a segment of a later stream, or of any scope through a name with the same hash.
     if (shared_.deleted && !permit.is_users) shared_.deleted->add(message.segment);
-    return answer(container, outcome, reply_to<wire::SegmentDeleted>(message), {message.request_id, message.segment});
+    return replies_.answer(container, outcome, reply_to<wire::SegmentDeleted>(message),
+                           {message.request_id, message.segment});
 }
 
-void Handler::on(wire::TruncateSegment message) {
-    if (refuse_non_stream(message.segment, message.request_id)) return;
-    const ContainerHandle& container = container_for(message.segment);
+void SegmentRequests::on(wire::TruncateSegment message) {
+    if (replies_.refuse_non_stream(message.segment, message.request_id)) return;
+    const ContainerHandle& container = shared_.container_for(message.segment);
     container::TruncateOutcome outcome;
     outcome.status = container::Status::kFull;
     if (shared_.throttle.may_free()) outcome = container->truncate(message.segment, message.truncation_offset);
-    return answer(container, outcome, reply_to<wire::SegmentTruncated>(message),
-                  {message.request_id, message.segment, message.truncation_offset});
+    return replies_.answer(container, outcome, reply_to<wire::SegmentTruncated>(message),
+                           {message.request_id, message.segment, message.truncation_offset});
 }
 
-void Handler::on(wire::UpdateSegmentPolicy message) {
-    if (refuse_non_stream(message.segment, message.request_id)) return;
-    const ContainerHandle& container = container_for(message.segment);
+void SegmentRequests::on(wire::UpdateSegmentPolicy message) {
+    if (replies_.refuse_non_stream(message.segment, message.request_id)) return;
+    const ContainerHandle& container = shared_.container_for(message.segment);
     container::AttributeOutcome outcome{container::Status::kFull, {}};
     if (shared_.throttle.may_free()) {
         outcome = container->set_policy(message.segment, {message.target_rate, message.scale_type});
     }
-    return answer(container, outcome, reply_to<wire::SegmentPolicyUpdated>(message),
-                  {message.request_id, message.segment});
+    return replies_.answer(container, outcome, reply_to<wire::SegmentPolicyUpdated>(message),
+                           {message.request_id, message.segment});
 }
 
-void Handler::on(wire::GetSegmentAttribute message) {
-    if (refuse_name(message.segment, message.request_id)) return;
-    const ContainerHandle& container = container_for(message.segment);
+void SegmentRequests::on(wire::GetSegmentAttribute message) {
+    if (replies_.refuse_name(message.segment, message.request_id)) return;
+    const ContainerHandle& container = shared_.container_for(message.segment);
     const std::optional<std::int64_t> time_ms = time_of_attribute(message.attribute_id);
     const container::AttributeOutcome outcome =
         time_ms ? container->offset_at(message.segment, *time_ms)
@@ -106,12 +108,12 @@ void Handler::on(wire::GetSegmentAttribute message) {
     wire::SegmentAttribute attribute;
     attribute.request_id = message.request_id;
     attribute.value = outcome.value;
-    return answer(container, outcome, attribute, {message.request_id, message.segment});
+    return replies_.answer(container, outcome, attribute, {message.request_id, message.segment});
 }
 
-void Handler::on(wire::UpdateSegmentAttribute message) {
-    if (refuse_name(message.segment, message.request_id)) return;
-    const ContainerHandle& container = container_for(message.segment);
+void SegmentRequests::on(wire::UpdateSegmentAttribute message) {
+    if (replies_.refuse_name(message.segment, message.request_id)) return;
+    const ContainerHandle& container = shared_.container_for(message.segment);
     container::AttributeOutcome outcome;
     outcome.status = container::Status::kFull;
     if (shared_.credits.reserve_available()) {
@@ -123,7 +125,7 @@ void Handler::on(wire::UpdateSegmentAttribute message) {
     updated.success = outcome.status == container::Status::kOk;
     // A failed comparison is a normal reply, not an error.
     if (outcome.status == container::Status::kConditionFailed) outcome.status = container::Status::kOk;
-    return answer(container, outcome, updated, {message.request_id, message.segment});
+    return replies_.answer(container, outcome, updated, {message.request_id, message.segment});
 }
 
 }  // namespace millrace::segmentstore

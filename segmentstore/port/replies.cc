@@ -1,13 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-//
+#include "segmentstore/port/replies.h"
+
 // Handles replies that wait for commits, including when a container fills up or closes.
 #include <utility>
 
-#include "segmentstore/port/handler.h"
+#include "common/model/segment_name.h"
 
 namespace millrace::segmentstore {
 
-Task<Result<void>> Handler::room_for_replies() {
+void Replies::stop() {
+    stopped_ = true;
+    fewer_replies_.notify_all();
+}
+
+void Replies::finish() {
+    finished_ = true;
+    for (auto& [id, queue] : queues_) {
+        if (queue->listening) queue->container()->remove_listener(*this);
+    }
+}
+
+Task<Result<void>> Replies::room_for_replies() {
     while (!replies_have_room() && !stopped_ && !outlet_.over()) {
         if (outlet_.queued_bytes() > shared_.options.send_queue_bytes) {
             MR_CO_TRY_VOID(co_await outlet_.drained(shared_.options.send_queue_bytes));
@@ -18,7 +31,7 @@ Task<Result<void>> Handler::room_for_replies() {
     co_return ok();
 }
 
-ReplyQueue& Handler::queue_of(const ContainerHandle& container) {
+ReplyQueue& Replies::queue_of(const ContainerHandle& container) {
     auto& queue = queues_[container->id().number()];
     if (!queue) {
         queue = std::make_unique<ReplyQueue>(container);
@@ -29,7 +42,7 @@ ReplyQueue& Handler::queue_of(const ContainerHandle& container) {
     return *queue;
 }
 
-void Handler::reply_later(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
+void Replies::reply_later(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
                           wire::RequestId request, std::string segment, std::shared_ptr<SessionWriter> writer,
                           bool close_after, std::shared_ptr<SessionWriter> set_up) {
     if (finished_) return;
@@ -45,14 +58,14 @@ void Handler::reply_later(const ContainerHandle& container, const container::Dep
     flush_or_listen(queue);
 }
 
-void Handler::reply_frame(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
+void Replies::reply_frame(const ContainerHandle& container, const container::Dependency& depends_on, ByteBuffer frame,
                           const Asked& asked, std::shared_ptr<SessionWriter> set_up) {
     if (container->settled(depends_on)) return outlet_.send(std::move(frame));
     reply_later(container, depends_on, std::move(frame), asked.request, asked.segment, nullptr, false,
                 std::move(set_up));
 }
 
-void Handler::flush_or_listen(ReplyQueue& queue) {
+void Replies::flush_or_listen(ReplyQueue& queue) {
     ++waiting_replies_;
     waiting_reply_bytes_ += queue.newest_bytes();
     flush(queue);
@@ -61,7 +74,7 @@ void Handler::flush_or_listen(ReplyQueue& queue) {
     queue.container()->add_listener(*this);
 }
 
-void Handler::flush(ReplyQueue& queue) {
+void Replies::flush(ReplyQueue& queue) {
     const std::size_t before = queue.size();
     const std::size_t bytes_before = queue.bytes();
     ByteBuffer out;
@@ -75,52 +88,33 @@ void Handler::flush(ReplyQueue& queue) {
     if (should_end) outlet_.tell([](SessionCalls& session) { session.end_unless_in_use(); });
 }
 
-void Handler::end_after_drain() {
+void Replies::end_after_drain() {
     outlet_.tell([](SessionCalls& session) { session.end_after_drain(); });
 }
 
-void Handler::refuse_stopped(const Asked& asked) {
+void Replies::refuse_stopped(const Asked& asked) {
     if (stopped_) return end_after_drain();
     if (shared_.containers.moves_away(shared_.containers.container_of(asked.segment))) {
-        return send_message(wrong_host(asked, kStoppedMessage));
+        return send(wrong_host(asked, kStoppedMessage));
     }
-    late_.add([this, refusal = wrong_host(asked, kStoppedMessage)] { send_message(refusal); });
+    late_.add([this, refusal = wrong_host(asked, kStoppedMessage)] { send(refusal); });
 }
 
-void Handler::forget(const container::Container& closed) {
-    for (const auto* const writers : {&writers_, &retired_}) {
-        for (const auto& writer : *writers) {
-            if (writer->container.get() != &closed) continue;
-            writer->handle = {};
-            writer->container.reset();
-        }
-    }
+void Replies::forget(const container::Container& closed) {
     const auto queue = queues_.find(closed.id().number());
     if (queue == queues_.end() || queue->second->container().get() != &closed) return;
     if (!queue->second->empty()) on_stopped(closed.id());
     queue->second->set_container(nullptr);
 }
 
-// An idle Java writer would otherwise keep this address, and try it for half a minute after the process has ended. The
-// writers stay set up, because other clients ignore a reply that they do not wait for. Their next append gets another
-// WrongHost.
-void Handler::redirect_writers(ContainerId place) {
-    if (stopped_) return;
-    for (const auto& writer : writers_) {
-        const bool is_set_up = writer->queue != nullptr && !writer->failed;
-        if (writer->place == place && is_set_up)
-            send_message(wrong_host({writer->request, writer->set_up->segment}, "the container has moved"));
-    }
-}
-
-bool Handler::on_committed(ContainerId container, container::Lsn) {
+bool Replies::on_committed(ContainerId container, container::Lsn) {
     ReplyQueue& queue = *queues_.at(container.number());
     flush(queue);
     queue.listening = !queue.empty();
     return queue.listening;
 }
 
-std::vector<ReplyQueue::GivenUp> Handler::give_up(ContainerId container) {
+std::vector<ReplyQueue::GivenUp> Replies::give_up(ContainerId container) {
     ReplyQueue& queue = *queues_.at(container.number());
     waiting_replies_ -= queue.size();
     waiting_reply_bytes_ -= queue.bytes();
@@ -128,7 +122,7 @@ std::vector<ReplyQueue::GivenUp> Handler::give_up(ContainerId container) {
     return queue.give_up();
 }
 
-void Handler::on_full(ContainerId container) {
+void Replies::on_full(ContainerId container) {
     const std::vector<ReplyQueue::GivenUp> requests = give_up(container);
     for (const ReplyQueue::GivenUp& one : requests) {
         if (!one.writer) outlet_.send(error_frame(container::Status::kFull, {one.request, one.segment}));
@@ -142,7 +136,7 @@ void Handler::on_full(ContainerId container) {
 }
 
 // Only the container's next owner knows whether the waiting requests took effect.
-void Handler::on_stopped(ContainerId container) {
+void Replies::on_stopped(ContainerId container) {
     queues_.at(container.number())->listening = false;
     for (const ReplyQueue::GivenUp& one : give_up(container)) {
         if (stopped_) continue;
@@ -154,6 +148,53 @@ void Handler::on_stopped(ContainerId container) {
             refuse_stopped({one.request, one.segment});
     }
     if (stopped_) end_after_drain();
+}
+
+bool Replies::refuse_name(const std::string& segment, wire::RequestId request) {
+    if (segment.size() <= kMaxSegmentNameBytes && !container::is_internal_name(segment)) return false;
+    send(error_message(request, segment, illegal_name(segment), kIllegalArgument));
+    return true;
+}
+
+bool Replies::refuse_non_stream(const std::string& segment, wire::RequestId request) {
+    if (refuse_name(segment, request)) return true;
+    const ContainerHandle& container = shared_.containers.find(shared_.containers.container_of(segment));
+    const auto found = container && !container->stopped() ? container->find(segment) : nullptr;
+    if (!found || found->admitted.deleted || !found->policy.is_table()) return false;
+    reply(container, container->fact(found->admitted.newest),
+          error_message(request, segment, "the segment is a table; use the requests for tables", kIllegalArgument),
+          segment);
+    return true;
+}
+
+void Replies::refuse_expired(wire::RequestId request) {
+    send(ConnectionAccess::refusal(request, ConnectionAccess::expired(shared_.metrics)));
+}
+
+void Replies::refuse_full(const Asked& asked, const Permit& permit) {
+    outlet_.tell([request = asked.request, segment = asked.segment, error = shared_.full_error(permit)](
+                     SessionCalls& session) { session.refuse_request({request, segment}, error); });
+}
+
+void Replies::tell(void (SessionCalls::*call)(const Asked&, const char*), const Asked& asked, const char* why) {
+    outlet_.tell([call, request = asked.request, segment = asked.segment, why](SessionCalls& session) {
+        (session.*call)({request, segment}, why);
+    });
+}
+
+void Replies::turn_away(SessionWriter& writer, wire::RequestId request, const char* why) {
+    writer.failed = true;
+    const Asked asked{request, writer.set_up->segment};
+    // Only WrongHost makes the Java client forget an address. After a closed connection it would return here for 20 s.
+    if (shared_.options.is_elsewhere(writer.place)) return send(wrong_host(asked, why));
+    tell(&SessionCalls::turn_away, asked, why);
+}
+
+void Replies::refuse_set_up(SessionWriter& writer, wire::RequestId request, const char* why) {
+    writer.failed = true;
+    const Asked asked{request, writer.set_up->segment};
+    if (shared_.options.is_elsewhere(writer.place)) return send(wrong_host(asked, why));
+    tell(&SessionCalls::refuse_set_up, asked, why);
 }
 
 }  // namespace millrace::segmentstore

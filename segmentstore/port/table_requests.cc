@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-//
+#include "segmentstore/port/table_requests.h"
+
 // Hands table requests to the tables of their container, and keeps stream requests away from tables.
 #include <algorithm>
 #include <utility>
 
-#include "segmentstore/port/handler.h"
 #include "segmentstore/tables/tables.h"
 
 namespace millrace::segmentstore {
@@ -22,10 +22,10 @@ std::size_t weight_of(const tables::Request& request) {
 
 }  // namespace
 
-void Handler::on_table(tables::Request request, const Permit& permit) {
+void TableRequests::on(tables::Request request, const Permit& permit) {
     const std::string& segment = tables::segment_of(request);
-    if (refuse_name(segment, tables::id_of(request))) return;
-    const ContainerHandle& container = container_for(segment);
+    if (replies_.refuse_name(segment, tables::id_of(request))) return;
+    const ContainerHandle& container = shared_.container_for(segment);
     // This also counts replaced values, until the store next measures the table.
     if (permit.tenant && std::holds_alternative<wire::UpdateTableEntries>(request))
         permit.tenant->add_stored(tables::data_bytes(request), permit.is_state);
@@ -34,26 +34,25 @@ void Handler::on_table(tables::Request request, const Permit& permit) {
         wire::OperationUnsupported refusal;
         refusal.request_id = tables::id_of(request);
         refusal.operation_name = "table segments";
-        send_message(refusal);
+        replies_.send(refusal);
     } else if (std::optional<tables::Answer> answer = its_tables->answer_now(request)) {
-        send_table_answer(container, request, std::move(*answer), permit);
+        send_answer(container, request, std::move(*answer), permit);
     } else {
         Gate::Pass pass = gate_.enter().value();
         const std::size_t weight = weight_of(request);
-        queued_table_weight_ += weight;
+        replies_.add_table_weight(weight);
         auto done = [this, container, weight, permit, pass = std::move(pass)](const auto& asked, tables::Answer late) {
-            queued_table_weight_ -= weight;
-            fewer_replies_.notify_all();
-            if (!finished_) send_table_answer(container, asked, std::move(late), permit);
+            replies_.remove_table_weight(weight);
+            if (!replies_.finished()) send_answer(container, asked, std::move(late), permit);
         };
         its_tables->enqueue(std::move(request), std::move(done));
     }
 }
 
-void Handler::send_table_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer,
+void TableRequests::send_answer(const ContainerHandle& container, const tables::Request& request, tables::Answer answer,
                                 const Permit& permit) {
     Asked asked{tables::id_of(request), tables::segment_of(request)};
-    if (answer.status == container::Status::kStopped) return refuse_stopped(asked);
+    if (answer.status == container::Status::kStopped) return replies_.refuse_stopped(asked);
     if (answer.status != container::Status::kOk) {
         if (const auto* put = std::get_if<wire::UpdateTableEntries>(&request)) asked.offset = put->table_segment_offset;
         if (const auto* keys = std::get_if<wire::RemoveTableKeys>(&request)) asked.offset = keys->table_segment_offset;
@@ -61,18 +60,7 @@ void Handler::send_table_answer(const ContainerHandle& container, const tables::
     }
     if (permit.tenant && !tables::changes_keys(request))
         permit.budget().settle_read(0, answer.frame.size(), shared_.runtime.clock.now());
-    reply_frame(container, answer.depends_on, std::move(answer.frame), asked);
-}
-
-bool Handler::refuse_non_stream(const std::string& segment, wire::RequestId request) {
-    if (refuse_name(segment, request)) return true;
-    const ContainerHandle& container = shared_.containers.find(shared_.containers.container_of(segment));
-    const auto found = container && !container->stopped() ? container->find(segment) : nullptr;
-    if (!found || found->admitted.deleted || !found->policy.is_table()) return false;
-    reply(container, container->fact(found->admitted.newest),
-          error_message(request, segment, "the segment is a table; use the requests for tables", kIllegalArgument),
-          segment);
-    return true;
+    replies_.reply_frame(container, answer.depends_on, std::move(answer.frame), asked);
 }
 
 }  // namespace millrace::segmentstore

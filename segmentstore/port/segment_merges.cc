@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-//
+#include "segmentstore/port/segment_merges.h"
+
 // Merges and transient segments: the store's part of transactions and large events.
 #include <utility>
 
 #include "segmentstore/container/transient.h"
-#include "segmentstore/port/handler.h"
 
 namespace millrace::segmentstore {
 
@@ -39,9 +39,9 @@ Result<std::vector<container::AttributeChange>> to_changes(std::span<const wire:
 
 }  // namespace
 
-void Handler::on(wire::CreateTransientSegment message) {
-    if (refuse_name(message.parent_segment, message.request_id)) return;
-    const ContainerHandle& container = container_for(message.parent_segment);
+void SegmentMerges::on(wire::CreateTransientSegment message) {
+    if (replies_.refuse_name(message.parent_segment, message.request_id)) return;
+    const ContainerHandle& container = shared_.container_for(message.parent_segment);
     WriterId unique;
     shared_.runtime.random.fill(unique.bytes);
     wire::SegmentCreated created;
@@ -51,7 +51,7 @@ void Handler::on(wire::CreateTransientSegment message) {
     // The Rust client retries a refused request immediately and forever, so delay the refusal.
     const auto refuse_late = [&](std::string why, std::int32_t code) {
         late_.add([this, refusal = error_message(message.request_id, message.parent_segment, std::move(why), code)] {
-            send_message(refusal);
+            replies_.send(refusal);
         });
     };
     if (shared_.containers.container_of(created.segment) != container->id() ||
@@ -73,10 +73,10 @@ void Handler::on(wire::CreateTransientSegment message) {
     if (shared_.credits.reserve_available()) outcome = container->create(created.segment, {});
     if (outcome.status == container::Status::kFull) return refuse_late(kFullMessage, kUnspecifiedError);
     if (outcome.status == container::Status::kOk) transients_.insert(created.segment);
-    return answer(container, outcome, created, {message.request_id, created.segment});
+    return replies_.answer(container, outcome, created, {message.request_id, created.segment});
 }
 
-void Handler::abandon_transient(const std::string& name) {
+void SegmentMerges::abandon_transient(const std::string& name) {
     auto owned = transients_.extract(name);
     if (!owned) return;
     // If the container has moved, its next owner deletes the segment.
@@ -84,42 +84,46 @@ void Handler::abandon_transient(const std::string& name) {
     if (container) container->abandon(std::move(owned.value()));
 }
 
-bool Handler::refuse_source(const Asked& target, const std::string& source) {
-    if (refuse_non_stream(source, target.request)) return true;
+void SegmentMerges::finish() {
+    while (!transients_.empty()) abandon_transient(*transients_.begin());
+}
+
+bool SegmentMerges::refuse_source(const Asked& target, const std::string& source) {
+    if (replies_.refuse_non_stream(source, target.request)) return true;
     if (shared_.containers.container_of(source) == shared_.containers.container_of(target.segment)) return false;
-    send_message(cannot_merge(target, "'" + source + "' belongs to another container than the target"));
+    replies_.send(cannot_merge(target, "'" + source + "' belongs to another container than the target"));
     return true;
 }
 
-void Handler::refuse_merge(const ContainerHandle& container, const container::MergeOutcome& outcome,
-                           const Asked& asked) {
+void SegmentMerges::refuse_merge(const ContainerHandle& container, const container::MergeOutcome& outcome,
+                                 const Asked& asked) {
     if (outcome.status == container::Status::kInvalidArgument) {
-        reply(container, outcome.depends_on, cannot_merge(asked, outcome.problem), asked.segment);
+        replies_.reply(container, outcome.depends_on, cannot_merge(asked, outcome.problem), asked.segment);
     } else if (outcome.status == container::Status::kConditionFailed) {
         wire::SegmentAttributeUpdated refusal;
         refusal.request_id = asked.request;
         refusal.success = false;
-        reply(container, outcome.depends_on, refusal, asked.segment);
+        replies_.reply(container, outcome.depends_on, refusal, asked.segment);
     } else if (outcome.status == container::Status::kStopped) {
-        refuse_stopped(asked);
+        replies_.refuse_stopped(asked);
     } else {
-        reply_frame(container, outcome.depends_on, error_frame(outcome.status, asked), asked);
+        replies_.reply_frame(container, outcome.depends_on, error_frame(outcome.status, asked), asked);
     }
 }
 
-void Handler::on(wire::MergeSegments message) {
+void SegmentMerges::on(wire::MergeSegments message) {
     const Asked asked{message.request_id, message.target};
-    if (refuse_non_stream(message.target, message.request_id) || refuse_source(asked, message.source)) return;
+    if (replies_.refuse_non_stream(message.target, message.request_id) || refuse_source(asked, message.source)) return;
     const auto changes = to_changes(message.attribute_updates);
-    if (!changes) return send_message(cannot_merge(asked, changes.error().detail()));
-    const ContainerHandle& container = container_for(message.target);
+    if (!changes) return replies_.send(cannot_merge(asked, changes.error().detail()));
+    const ContainerHandle& container = shared_.container_for(message.target);
     container::MergeOutcome outcome{container::Status::kFull, {}};
     if (shared_.credits.reserve_available()) outcome = container->merge(message.target, message.source, *changes);
     if (outcome.status == container::Status::kOk) {
         transients_.erase(message.source);
-        return answer(container, outcome,
-                      wire::SegmentsMerged{message.request_id, message.target, message.source, outcome.length_after},
-                      asked);
+        return replies_.answer(
+            container, outcome,
+            wire::SegmentsMerged{message.request_id, message.target, message.source, outcome.length_after}, asked);
     }
     // The writer starts over with a new transient segment, and its pooled connection may stay open for days.
     if (outcome.status != container::Status::kConditionFailed) abandon_transient(message.source);
@@ -127,8 +131,8 @@ void Handler::on(wire::MergeSegments message) {
     return refuse_merge(container, outcome, {message.request_id, message.source});
 }
 
-void Handler::on(wire::MergeSegmentsBatch message) {
-    if (refuse_non_stream(message.target, message.request_id)) return;
+void SegmentMerges::on(wire::MergeSegmentsBatch message) {
+    if (replies_.refuse_non_stream(message.target, message.request_id)) return;
     const Asked asked{message.request_id, message.target};
     std::size_t names_bytes = 0;
     for (const std::string& source : message.sources) {
@@ -136,12 +140,12 @@ void Handler::on(wire::MergeSegmentsBatch message) {
         names_bytes += source.size();
     }
     if (names_bytes > kMaxSourceNamesBytes) {
-        send_message(cannot_merge(asked, "the names of the sources exceed the limit of 4 MiB"));
+        replies_.send(cannot_merge(asked, "the names of the sources exceed the limit of 4 MiB"));
         return;
     }
-    const ContainerHandle& container = container_for(message.target);
+    const ContainerHandle& container = shared_.container_for(message.target);
     wire::SegmentsBatchMerged merged{message.request_id, message.target, {}};
-    if (message.sources.empty()) return answer(container, container->info(message.target), merged, asked);
+    if (message.sources.empty()) return replies_.answer(container, container->info(message.target), merged, asked);
 
     container::Dependency depends_on;
     for (std::string& source : message.sources) {
@@ -153,7 +157,7 @@ void Handler::on(wire::MergeSegmentsBatch message) {
         depends_on = both(depends_on, outcome.depends_on);
         merged.merged.push_back({std::move(source), outcome.length_after});
     }
-    reply(container, depends_on, merged, message.target);
+    replies_.reply(container, depends_on, merged, message.target);
 }
 
 }  // namespace millrace::segmentstore

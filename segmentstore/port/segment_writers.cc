@@ -1,29 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
-//
+#include "segmentstore/port/segment_writers.h"
+
 // Handles the writer set-ups and appends of one connection.
 #include <utility>
 
+#include "common/model/segment_name.h"
 #include "segmentstore/container/transient.h"
-#include "segmentstore/port/handler.h"
 
 namespace millrace::segmentstore {
 
-void Handler::set_up(const std::shared_ptr<SessionWriter>& writer, const std::shared_ptr<SessionWriter>& previous,
-                     const wire::SetupAppend& message) {
-    if (stopped_) return;
+void SegmentWriters::set_up(const std::shared_ptr<SessionWriter>& writer,
+                            const std::shared_ptr<SessionWriter>& previous, const wire::SetupAppend& message) {
+    if (replies_.stopped()) return;
     if (!writer->failed) writer->listed = writers_.insert(writers_.end(), writer);
     if (!held_.has_to_wait(message.kType, writer->place)) return finish_set_up(writer, previous, message, false);
     held_.hold(message.kType, writer->place, bytes_of(message),
                [this, writer, previous, message](bool refused) { finish_set_up(writer, previous, message, refused); });
 }
 
-void Handler::release(SessionWriter& writer) {
+void SegmentWriters::release(SessionWriter& writer) {
     if (writer.container) writer.container->release(writer.handle);
     writer.container.reset();
     writer.listed.reset();
 }
 
-void Handler::drop(SessionWriter& writer) {
+void SegmentWriters::drop(SessionWriter& writer) {
     writer.failed = true;
     if (writer.listed) writers_.erase(*writer.listed);
     release(writer);
@@ -31,7 +32,7 @@ void Handler::drop(SessionWriter& writer) {
 
 // A finished writer may still wait for its last reply, which needs its handle. So a later call releases the writer,
 // once nothing else refers to it.
-std::vector<std::shared_ptr<SessionWriter>> Handler::retire_finished_writers() {
+std::vector<std::shared_ptr<SessionWriter>> SegmentWriters::retire_finished_writers() {
     std::erase_if(retired_, [](const std::shared_ptr<SessionWriter>& writer) {
         if (writer.use_count() > 1) return false;
         release(*writer);
@@ -48,30 +49,31 @@ std::vector<std::shared_ptr<SessionWriter>> Handler::retire_finished_writers() {
     return finished;
 }
 
-void Handler::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
-                            const std::shared_ptr<SessionWriter>& previous, const wire::SetupAppend& message,
-                            bool refused) {
+void SegmentWriters::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
+                                   const std::shared_ptr<SessionWriter>& previous, const wire::SetupAppend& message,
+                                   bool refused) {
     const bool was_missing = previous && previous->missing;
     if (previous) drop(*previous);
     if (writer->failed) return;  // the writer was replaced or turned away while this request waited
     if (writer->permit.has_expired(shared_.runtime.clock)) {
         writer->failed = true;
-        return refuse_expired(message.request_id);
+        return replies_.refuse_expired(message.request_id);
     }
     if (!refused) writer->container = shared_.containers.find(writer->place);
-    if (!writer->container) return refuse_set_up(*writer, message.request_id, "");
-    writer->queue = &queue_of(writer->container);
+    if (!writer->container) return replies_.refuse_set_up(*writer, message.request_id, "");
+    writer->queue = &replies_.queue_of(writer->container);
     // An overlong name is reported as a missing segment.
-    if (message.segment.size() <= kMaxSegmentNameBytes && refuse_non_stream(message.segment, message.request_id)) {
+    if (message.segment.size() <= kMaxSegmentNameBytes &&
+        replies_.refuse_non_stream(message.segment, message.request_id)) {
         writer->failed = true;
         return;
     }
     container::SetupOutcome outcome = writer->container->setup_append(message.segment, message.writer_id);
     writer->handle = std::move(outcome.handle);
     if (outcome.status == container::Status::kStopped)
-        return refuse_set_up(*writer, message.request_id, kStoppedMessage);
+        return replies_.refuse_set_up(*writer, message.request_id, kStoppedMessage);
     if (writer->container->refuses() && !writer->container->committed(outcome.depends_on.lsn)) {
-        return refuse_set_up(*writer, message.request_id, kFullMessage);
+        return replies_.refuse_set_up(*writer, message.request_id, kFullMessage);
     }
     if (outcome.status == container::Status::kNoSuchSegment) {
         return refuse_missing(writer, outcome.depends_on, message.request_id, was_missing);
@@ -82,17 +84,18 @@ void Handler::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
     answer.segment = message.segment;
     answer.writer_id = message.writer_id;
     answer.last_event_number = outcome.last_event_number;
-    reply(writer->container, outcome.depends_on, answer, message.segment, nullptr, false, writer);
+    replies_.reply(writer->container, outcome.depends_on, answer, message.segment, nullptr, false, writer);
 }
 
-void Handler::refuse_missing(const std::shared_ptr<SessionWriter>& writer, const container::Dependency& depends_on,
-                             wire::RequestId request, bool again) {
+void SegmentWriters::refuse_missing(const std::shared_ptr<SessionWriter>& writer,
+                                    const container::Dependency& depends_on, wire::RequestId request, bool again) {
     writer->failed = writer->missing = true;
     const auto answer = [this, writer, container = writer->container, depends_on, request] {
         // The container may have closed meanwhile. It then cannot confirm that the segment is still missing.
-        if (container->stopped()) return refuse_set_up(*writer, request, kStoppedMessage);
+        if (container->stopped()) return replies_.refuse_set_up(*writer, request, kStoppedMessage);
         const Asked asked{request, writer->set_up->segment};
-        reply_frame(container, depends_on, error_frame(container::Status::kNoSuchSegment, asked), asked, writer);
+        replies_.reply_frame(container, depends_on, error_frame(container::Status::kNoSuchSegment, asked), asked,
+                             writer);
     };
     // Delay repeated refusals, because some clients retry in a loop.
     if (again)
@@ -101,8 +104,8 @@ void Handler::refuse_missing(const std::shared_ptr<SessionWriter>& writer, const
         answer();
 }
 
-void Handler::append(const std::shared_ptr<SessionWriter>& writer, Appends appends) {
-    if (stopped_ || writer->failed) return;
+void SegmentWriters::append(const std::shared_ptr<SessionWriter>& writer, Appends appends) {
+    if (replies_.stopped() || writer->failed) return;
     const wire::FrameType type = appends.type;
     const std::size_t bytes = appends.data.size();
     const container::AdmissionCredits::Claim claim{shared_.credits, bytes};
@@ -112,11 +115,11 @@ void Handler::append(const std::shared_ptr<SessionWriter>& writer, Appends appen
         if (!refused)
             store(writer, held);
         else if (!writer->failed)
-            turn_away(*writer, held.first_request, kStoppedMessage);
+            replies_.turn_away(*writer, held.first_request, kStoppedMessage);
     });
 }
 
-bool Handler::has_to_wait(wire::FrameType type, const SessionWriter& writer) {
+bool SegmentWriters::has_to_wait(wire::FrameType type, const SessionWriter& writer) {
     // Other loops may use up the room at any time, so an earlier check proves nothing then.
     if (type != wire::FrameType::kAppendBlockEnd || shared_.credits.is_shared())
         return held_.has_to_wait(type, writer.place);
@@ -130,10 +133,10 @@ bool Handler::has_to_wait(wire::FrameType type, const SessionWriter& writer) {
     return false;
 }
 
-void Handler::store(const std::shared_ptr<SessionWriter>& writer, Appends& appends) {
+void SegmentWriters::store(const std::shared_ptr<SessionWriter>& writer, Appends& appends) {
     // Drop appends that follow an error reply. The client must set up again.
     if (writer->failed) return;
-    if (!writer->container) return turn_away(*writer, appends.first_request, kStoppedMessage);
+    if (!writer->container) return replies_.turn_away(*writer, appends.first_request, kStoppedMessage);
     const Permit& permit = writer->permit;
     if (permit.has_expired(shared_.runtime.clock) || permit.is_full()) return refuse_unpermitted(writer, appends);
     container::AppendOutcome outcome;
@@ -147,18 +150,18 @@ void Handler::store(const std::shared_ptr<SessionWriter>& writer, Appends& appen
     if (permit.tenant) permit.tenant->add_stored(appends.data.size(), permit.is_state);
     writer->queue->add_ack(outcome.depends_on, writer, appends.events.last, outcome.length_after, appends.last_request,
                            appends.expected_offset.has_value());
-    flush_or_listen(*writer->queue);
+    replies_.flush_or_listen(*writer->queue);
 }
 
-void Handler::refuse(const std::shared_ptr<SessionWriter>& writer, const Appends& appends,
-                     const container::AppendOutcome& outcome) {
+void SegmentWriters::refuse(const std::shared_ptr<SessionWriter>& writer, const Appends& appends,
+                            const container::AppendOutcome& outcome) {
     const ContainerHandle& container = writer->container;
     const std::string& segment = writer->set_up->segment;
     if (outcome.status == container::Status::kStopped)
-        return turn_away(*writer, appends.first_request, kStoppedMessage);
+        return replies_.turn_away(*writer, appends.first_request, kStoppedMessage);
     if (outcome.status == container::Status::kFull ||
         (container->refuses() && !container->committed(outcome.depends_on.lsn))) {
-        return turn_away(*writer, appends.first_request, kFullMessage);
+        return replies_.turn_away(*writer, appends.first_request, kFullMessage);
     }
     if (outcome.status == container::Status::kConditionFailed) {
         // A failed condition does not fail the writer.
@@ -171,7 +174,7 @@ void Handler::refuse(const std::shared_ptr<SessionWriter>& writer, const Appends
             failed.event_number = outcome.last_event_number == kNoEventNumber ? 0 : outcome.last_event_number + 1;
         }
         failed.request_id = appends.first_request;
-        return reply(container, outcome.depends_on, failed, segment);
+        return replies_.reply(container, outcome.depends_on, failed, segment);
     }
     writer->failed = true;
     if (outcome.status == container::Status::kInvalidEventNumber) {
@@ -181,34 +184,34 @@ void Handler::refuse(const std::shared_ptr<SessionWriter>& writer, const Appends
         invalid.event_number = appends.events.first;
         // If the writer was set up again elsewhere, the queue would drop this reply along with its acknowledgements.
         const bool owned = container->owns(writer->handle);
-        return reply(container, outcome.depends_on, invalid, segment, owned ? writer : nullptr, true);
+        return replies_.reply(container, outcome.depends_on, invalid, segment, owned ? writer : nullptr, true);
     }
     if (outcome.status == container::Status::kInvalidArgument) {
         const std::string why = container::is_transient(segment)
                                     ? "the event is larger than the limit of 1 GiB"
                                     : "an append of " + std::to_string(appends.data.size()) + " bytes is too large";
-        return reply(container, outcome.depends_on,
-                     error_message(appends.first_request, segment, why, kIllegalArgument), segment, writer);
+        return replies_.reply(container, outcome.depends_on,
+                              error_message(appends.first_request, segment, why, kIllegalArgument), segment, writer);
     }
     Asked asked{appends.first_request, segment};
     if (outcome.status == container::Status::kSealed) asked.offset = appends.events.first;
-    reply_later(container, outcome.depends_on, error_frame(outcome.status, asked), asked.request, segment, writer,
-                false, nullptr);
+    replies_.reply_later(container, outcome.depends_on, error_frame(outcome.status, asked), asked.request, segment,
+                         writer, false, nullptr);
 }
 
 // The Rust writer ignores every refusal except WrongHost, and after an ErrorMessage the Java writer waits for ever.
 // WrongHost makes both set up again.
-void Handler::refuse_unpermitted(const std::shared_ptr<SessionWriter>& writer, const Appends& appends) {
+void SegmentWriters::refuse_unpermitted(const std::shared_ptr<SessionWriter>& writer, const Appends& appends) {
     const Asked asked{appends.first_request, writer->set_up->segment};
     const bool is_single_request = appends.expected_offset && !appends.may_be_several;
     const bool has_expired = writer->permit.has_expired(shared_.runtime.clock);
     // As after a failed condition, the writer may go on.
-    if (!has_expired && is_single_request) return refuse_full(asked, writer->permit);
+    if (!has_expired && is_single_request) return replies_.refuse_full(asked, writer->permit);
     writer->failed = true;
     if (!has_expired && container::is_transient(asked.segment)) {
-        refuse_full(asked, writer->permit);
+        replies_.refuse_full(asked, writer->permit);
         // The part of the event that has arrived must not keep the scope full.
-        return abandon_transient(asked.segment);
+        return merges_.abandon_transient(asked.segment);
     }
     const Error error = has_expired ? ConnectionAccess::expired(shared_.metrics) : shared_.full_error(writer->permit);
     ByteBuffer frames;
@@ -217,22 +220,35 @@ void Handler::refuse_unpermitted(const std::shared_ptr<SessionWriter>& writer, c
     else
         shared_.store->writers_without_room.add(as_text(writer->set_up->id.bytes));
     if (!is_single_request) wire::encode(wrong_host(asked, error.detail()), frames);
-    reply_later(writer->container, {}, std::move(frames), asked.request, asked.segment, writer, false, nullptr);
+    replies_.reply_later(writer->container, {}, std::move(frames), asked.request, asked.segment, writer, false,
+                         nullptr);
 }
 
-void Handler::turn_away(SessionWriter& writer, wire::RequestId request, const char* why) {
-    writer.failed = true;
-    const Asked asked{request, writer.set_up->segment};
-    // Only WrongHost makes the Java client forget an address. After a closed connection it would return here for 20 s.
-    if (shared_.options.is_elsewhere(writer.place)) return send_message(wrong_host(asked, why));
-    tell(&SessionCalls::turn_away, asked, why);
+void SegmentWriters::forget(const container::Container& closed) {
+    for (const auto* const writers : {&writers_, &retired_}) {
+        for (const auto& writer : *writers) {
+            if (writer->container.get() != &closed) continue;
+            writer->handle = {};
+            writer->container.reset();
+        }
+    }
 }
 
-void Handler::refuse_set_up(SessionWriter& writer, wire::RequestId request, const char* why) {
-    writer.failed = true;
-    const Asked asked{request, writer.set_up->segment};
-    if (shared_.options.is_elsewhere(writer.place)) return send_message(wrong_host(asked, why));
-    tell(&SessionCalls::refuse_set_up, asked, why);
+// An idle Java writer would otherwise keep this address, and try it for half a minute after the process has ended. The
+// writers stay set up, because other clients ignore a reply that they do not wait for. Their next append gets another
+// WrongHost.
+void SegmentWriters::redirect_writers(ContainerId place) {
+    if (replies_.stopped()) return;
+    for (const auto& writer : writers_) {
+        const bool is_set_up = writer->queue != nullptr && !writer->failed;
+        if (writer->place == place && is_set_up)
+            replies_.send(wrong_host({writer->request, writer->set_up->segment}, "the container has moved"));
+    }
+}
+
+void SegmentWriters::finish() {
+    for (const auto& writer : std::exchange(retired_, {})) release(*writer);
+    for (const auto& writer : std::exchange(writers_, {})) release(*writer);
 }
 
 }  // namespace millrace::segmentstore
