@@ -136,7 +136,7 @@ Result<TokenPtr> Tokens::keep(const Key& key, Result<std::string> answer) {
     const MonotonicTime now = runtime_.clock.now();
     if (!answer) {
         // The old token serves while the controller is away, but not after the controller has refused its user.
-        if (!may_pass(answer.error())) cached_.erase(key);
+        if (!is_worth_retry(answer.error())) cached_.erase(key);
         if (const auto found = cached_.find(key); found != cached_.end())
             found->second.fetch_at = now + kRenewAgainAfter;
         return std::move(answer).error();

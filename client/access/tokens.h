@@ -57,8 +57,8 @@ public:
 
     // Returns the current token without waiting, or null if the caller must call get().
     TokenPtr at_hand(const Need& need);
-    // Makes one brief attempt; may_pass() says whether the caller should try again. Returns kClosed once `stopping`
-    // returns true. The objects that `need` refers to outlive the call.
+    // Makes one brief attempt; is_worth_retry() says whether the caller should try again. Returns kClosed once
+    // `stopping` returns true. The objects that `need` refers to outlive the call.
     Task<Result<TokenPtr>> get(Need need, std::function<bool()> stopping);
     // Makes every waiting get() recheck its `stopping`.
     void interrupt();

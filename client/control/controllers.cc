@@ -9,6 +9,7 @@
 
 #include "client/control/controller_list.h"
 #include "client/segment/retry.h"
+#include "common/base/transient.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 
@@ -28,10 +29,9 @@ constexpr std::chrono::minutes kForgetAfter{10};
 // Room for the given controllers, the listed ones, and those that were listed recently.
 constexpr std::size_t kMembersMax = 3 * kControllersMax;
 
-// An error reply also counts as an answer.
+// An error reply also counts as an answer. A controller that stops cancels its calls, so kCancelled does not.
 bool is_answer(const Result<std::string>& reply) {
-    return reply || !(reply.error().is(ErrorCode::kUnavailable) || reply.error().is(ErrorCode::kTimedOut) ||
-                      reply.error().is(ErrorCode::kCancelled) || reply.error().is(ErrorCode::kClosed));
+    return reply || !(is_transient(reply.error()) || reply.error().is(ErrorCode::kCancelled));
 }
 
 std::vector<Endpoint> listed_in(const std::string& body) {
@@ -109,7 +109,7 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     const MonotonicTime end = runtime_.clock.now() + call_timeouts.tries;
     const Deadline reply_by{end + call_timeouts.reply};
-    Backoff backoff;
+    Backoff backoff = kRetryBackoff;
     Fate fate = Fate::kNotApplied;  // covers all attempts so far
     std::map<std::string, std::string> failures;
     std::vector<MemberPtr> tried;  // the controllers tried since the last pause
@@ -130,7 +130,7 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
         if (error.is(ErrorCode::kUnsupported)) co_return not_offered(address, method, error);
         // A discovered controller's certificate may lack the listed name, so its refusal is not final.
         if (refused) refusal = error;
-        if ((!may_pass(error) && (!refused || member->given || !several())) || gate_.closed()) co_return error;
+        if ((!is_worth_retry(error) && (!refused || member->given || !several())) || gate_.closed()) co_return error;
         // Retrying is useless until an operator intervenes, for example to free a full disk.
         if (call_timeouts.changes && error.is(ErrorCode::kFailedPrecondition)) co_return error;
         // A controller that stops cancels the calls that it has not finished.
@@ -255,7 +255,8 @@ Task<Controllers::Health> Controllers::probe(MemberPtr member) {
     // Every user may list scopes, which costs the controller more.
     if (!may_check_scopes_) exists = co_await send(member, proto::controller_method("listScopes"), "", deadline);
     if (!exists) member->probe_failure = exists.error().detail();
-    co_return exists || (is_answer(exists) && !may_pass(exists.error())) ? Health::kServing : Health::kWithoutMetadata;
+    co_return exists || (is_answer(exists) && !is_worth_retry(exists.error())) ? Health::kServing
+                                                                               : Health::kWithoutMetadata;
 }
 
 // A timer drives discovery, because a writer may make no call for days and must still know the current controllers.

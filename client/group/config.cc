@@ -134,7 +134,7 @@ Task<Result<std::set<Segment>>> finished_before_start(ClientCore& client, Config
     for (const auto& [stream, cut] : config.from) {
         if (cut.empty()) continue;
         const auto start = co_await find_frontier(client, stream, cut, config.end_of(stream));
-        if (!start && may_pass(start.error())) co_return start.error();
+        if (!start && is_worth_retry(start.error())) co_return start.error();
         if (!start) continue;  // reading reports a deleted stream
         for (const SegmentId id : start->finished) finished.insert({id, stream});
     }
@@ -149,7 +149,7 @@ Task<Result<void>> publish_checkpoint(ClientCore& client, GroupName group, Confi
     };
     for (const auto& [stream, from] : config.from) {
         auto done = co_await publish(stream);
-        if (!done && may_pass(done.error()) && !done.error().is(ErrorCode::kFailedPrecondition)) co_return done;
+        if (!done && is_worth_retry(done.error()) && !done.error().is(ErrorCode::kFailedPrecondition)) co_return done;
     }
     co_return ok();
 }

@@ -68,7 +68,7 @@ Task<void> Member::run() {
         }
         const Error& error = done.error();
         const bool permanent =
-            !may_pass(error) || error.is(ErrorCode::kCorrupt) || error.is(ErrorCode::kFailedPrecondition);
+            !is_worth_retry(error) || error.is(ErrorCode::kCorrupt) || error.is(ErrorCode::kFailedPrecondition);
         if (permanent || !heartbeat_at_) co_return end(error);
         const auto pause = retry.failed(error, "reaching reader group " + replica_.group().to_string());
         if (!pause) co_return end(pause.error());

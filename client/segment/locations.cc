@@ -42,7 +42,7 @@ Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, boo
         }
     }
     const Result<Endpoint>& answer = *question->answer;
-    if (answer || !may_pass(answer.error())) co_return answer;
+    if (answer || !is_worth_retry(answer.error())) co_return answer;
     // A controller with too many pending lookups refuses further ones.
     if (in_cluster() && controllers.heard_at() > begin) retry.failover_seen();
     if (const auto found = known_.find(name); found != known_.end()) co_return found->second.store;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Classifies transient errors, computes backoff, and builds the final error.
+// Classifies errors, and builds the final error.
 #include "client/segment/retry.h"
 
 #include <algorithm>
@@ -15,7 +15,7 @@ std::optional<Error> limit_refusal(std::string_view message) {
     return Error{ErrorCode::kNoSpace, std::string{kLimitRefusal} + std::string{message}};
 }
 
-bool may_pass(const Error& error) {
+bool is_worth_retry(const Error& error) {
     switch (error.code()) {
         case ErrorCode::kNoSpace:
             return error.detail().find(kLimitRefusal) == std::string::npos;
@@ -41,12 +41,6 @@ std::string spell_duration(std::chrono::nanoseconds duration) {
     return std::to_string(ms) + " ms";
 }
 
-std::chrono::nanoseconds Backoff::next() {
-    const std::chrono::nanoseconds pause = next_;
-    next_ = std::min<std::chrono::nanoseconds>(next_ * 10, kLongest);
-    return pause;
-}
-
 MonotonicTime Retry::give_up_at() const {
     const auto bound = limit();
     if (bound.count() == 0) return MonotonicTime::max();
@@ -65,7 +59,7 @@ void Retry::worked() {
 Result<std::chrono::nanoseconds> Retry::failed(Error error, std::string_view what) {
     trying();
     failing_ = true;
-    if (!may_pass(error)) return std::move(error).while_doing(what);
+    if (!is_worth_retry(error)) return std::move(error).while_doing(what);
     auto pause = backoff_.next();
     if (error.is(ErrorCode::kWrongHost)) {
         // Stores and controllers learn of a move within moments of each other.

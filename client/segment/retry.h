@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "common/base/result.h"
+#include "common/runtime/backoff.h"
 #include "common/runtime/clock.h"
 
 namespace millrace::client {
@@ -18,23 +19,15 @@ namespace millrace::client {
 // Returns the error for a store's message if it says that the scope has reached a limit. Such an error is permanent.
 std::optional<Error> limit_refusal(std::string_view message);
 
-// Whether an error may be transient.
-bool may_pass(const Error& error);
+// Wider than is_transient(), because a client also outlasts a server's own faults and every error that it does not
+// know. kClosed is final here, because it means that the client itself is closing.
+bool is_worth_retry(const Error& error);
 
 // Formats a duration for error details: "10 s", "1,500 ms".
 std::string spell_duration(std::chrono::nanoseconds duration);
 
-// Exponential backoff: 1 ms, 10 ms, 100 ms, 1 s, 1 s, ...
-class Backoff {
-public:
-    std::chrono::nanoseconds next();
-    void reset() { next_ = kFirst; }
-
-private:
-    static constexpr std::chrono::milliseconds kFirst{1};
-    static constexpr std::chrono::milliseconds kLongest{1000};
-    std::chrono::nanoseconds next_ = kFirst;
-};
+// 1 ms, 10 ms, 100 ms, 1 s, 1 s, ...
+inline constexpr Backoff kRetryBackoff{std::chrono::milliseconds{1}, std::chrono::seconds{1}, 0, 10};
 
 // Covers a cluster's slowest takeover: 25 s without an owner, and 30 s in which the successor opens the container.
 inline constexpr std::chrono::seconds kFailoverAllowance{60};
@@ -86,7 +79,7 @@ private:
     bool worked_before_ = false;
     bool failing_ = false;
     std::optional<MonotonicTime> since_;
-    Backoff backoff_;
+    Backoff backoff_ = kRetryBackoff;
 };
 
 }  // namespace millrace::client

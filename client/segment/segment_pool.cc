@@ -93,7 +93,7 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
         if (const auto* refusal = std::get_if<wire::AuthTokenCheckFailed>(&*reply)) {
             Error error = tokens_.refused(need, token, *refusal);
             if (runtime_.clock.now() < token->renew_at) ++surprises;
-            if (!copy || !may_pass(error) || surprises > 1) co_return error;
+            if (!copy || !is_worth_retry(error) || surprises > 1) co_return error;
         } else if (!copy || !is_empty_read(*reply) || runtime_.clock.now() < token->expires_at) {
             break;
         }

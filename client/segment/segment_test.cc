@@ -93,7 +93,7 @@ TEST_F(LinkTest, EndsWithAFrameOfAnUnknownTypeSoThatItsOwnerMayConnectAgain) {
     peer->send(from_hex("00000309 00000000"));
     const auto messages = world.run([this] { return link->receive(); });
     ASSERT_FALSE(messages.ok());
-    EXPECT_TRUE(may_pass(messages.error())) << messages.error().to_string();
+    EXPECT_TRUE(is_worth_retry(messages.error())) << messages.error().to_string();
     EXPECT_EQ(messages.error().fate(), Fate::kUnknown);
     EXPECT_NE(messages.error().detail().find("777"), std::string::npos) << messages.error().detail();
 }

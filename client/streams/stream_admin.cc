@@ -12,6 +12,7 @@
 #include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_cut.h"
+#include "common/runtime/backoff.h"
 
 namespace millrace::client {
 
@@ -250,8 +251,7 @@ Task<Result<void>> StreamAdmin::scale(StreamName stream, std::vector<SegmentId> 
     MR_CO_TRY(const StreamEpoch epoch,
               co_await client_.controller.start_scale(stream, std::move(sealed), std::move(ranges)));
     const Deadline deadline = Deadline::after(client_.runtime.clock, kScaleTime);
-    std::chrono::nanoseconds pause = kScalePollFirst;
-    while (true) {
+    for (Backoff backoff{kScalePollFirst, kScalePollLongest};;) {
         MR_CO_TRY(const bool done, co_await client_.controller.scale_done(stream, epoch));
         if (done) co_return ok();
         if (deadline.passed(client_.runtime.clock)) {
@@ -259,8 +259,7 @@ Task<Result<void>> StreamAdmin::scale(StreamName stream, std::vector<SegmentId> 
                             "scaling stream " + stream.to_string() + " has begun but was not done after 2 minutes",
                             Fate::kUnknown};
         }
-        co_await sleep_for(client_.runtime.clock, pause);
-        pause = std::min<std::chrono::nanoseconds>(pause * 2, kScalePollLongest);
+        co_await sleep_for(client_.runtime.clock, backoff.next());
     }
 }
 
@@ -351,7 +350,7 @@ Task<Result<Position>> StreamAdmin::position_at(StreamName stream, std::chrono::
 
 Task<Result<std::vector<SegmentId>>> StreamAdmin::segments_after_scale(StreamName stream, SegmentId replaced) {
     const Deadline deadline = Deadline::after(client_.runtime.clock, client_.timeouts.connect);
-    for (Backoff backoff;;) {
+    for (Backoff backoff = kRetryBackoff;;) {
         MR_CO_TRY(auto ids, co_await newest_segments(stream));
         if (std::ranges::count(ids, replaced) == 0) co_return ids;
         // The end of the old segments would omit events that the successors have acknowledged.

@@ -50,7 +50,7 @@ Task<Result<wire::Message>> TableCore::send(Call call) {
         if (reply && wire::type_of(*reply) == call.success) co_return reply;
         if (reply) co_return refusal(*reply, updates_sent > 1);
         // The store has refused this attempt, so only earlier ones may have taken effect.
-        if (reply.error().is(ErrorCode::kNoSpace) && !may_pass(reply.error())) --updates_sent;
+        if (reply.error().is(ErrorCode::kNoSpace) && !is_worth_retry(reply.error())) --updates_sent;
         const auto pause = retry.failed(std::move(reply).error(), subject());
         if (!pause) {
             const Error& last = pause.error();

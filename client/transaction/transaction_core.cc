@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/backoff.h"
+
 namespace millrace::client {
 
 namespace {
@@ -126,7 +128,7 @@ Task<void> TransactionCore::renew_lease() {
         if (co_await closing_.wait_until(clock, next)) continue;
         const auto status = co_await writer_->calls_.ping(id_, lease);
         next = clock.now() + (status ? lease / kPingsPerLease : kPingRetryPause);
-        if (closed_ || (status ? *status == TransactionStatus::kOpen : may_pass(status.error()))) continue;
+        if (closed_ || (status ? *status == TransactionStatus::kOpen : is_worth_retry(status.error()))) continue;
         if (status && ends_committed(*status)) {
             events_->staging().refuse(refusal(*status));
         } else {
@@ -171,7 +173,7 @@ Task<Result<void>> TransactionCore::resolve_commit(Error failure) {
 
 Task<Result<void>> TransactionCore::wait_until_visible(MonotonicTime deadline) {
     Clock& clock = writer_->client_.runtime.clock;
-    for (std::chrono::milliseconds pause{1};; pause = std::min(2 * pause, kVisiblePollMax)) {
+    for (Backoff backoff{std::chrono::milliseconds{1}, kVisiblePollMax};;) {
         MR_CO_TRY(const TransactionStatus now, co_await status());
         if (now == TransactionStatus::kCommitted) co_return ok();
         if (now != TransactionStatus::kCommitting) co_return refusal(now);
@@ -179,7 +181,7 @@ Task<Result<void>> TransactionCore::wait_until_visible(MonotonicTime deadline) {
             co_return Error{ErrorCode::kTimedOut,
                             refusal("is committed, but not all its events are visible yet").detail(), Fate::kUnknown};
         }
-        co_await sleep_for(clock, pause);
+        co_await sleep_for(clock, backoff.next());
     }
 }
 

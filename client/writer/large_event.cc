@@ -87,7 +87,7 @@ Task<Result<wire::Message>> LargeEvent::call(wire::Message request, Deadline dea
         const auto* const refusal = std::get_if<wire::AuthTokenCheckFailed>(&reply);
         if (refusal == nullptr) co_return reply;
         Error error = tokens_.refused(need, token, *refusal);
-        if (!may_pass(error) || refusals == kLargeEventRefusalsMax) co_return error;
+        if (!is_worth_retry(error) || refusals == kLargeEventRefusalsMax) co_return error;
     }
 }
 

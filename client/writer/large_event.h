@@ -25,7 +25,7 @@ public:
                WriterId writer, std::int64_t number);
 
     // `moved`: as for RequestConnection::call(). Errors: kSealed (the target is sealed and does not have the event),
-    // kNotFound (the target is gone; see in_doubt()), and others, which may_pass() classifies as transient or
+    // kNotFound (the target is gone; see in_doubt()), and others, which is_worth_retry() classifies as transient or
     // permanent.
     Task<Result<void>> attempt(Endpoint store, Deadline connect_by, std::function<bool()> moved);
     // Ends the attempt soon.

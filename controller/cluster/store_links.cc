@@ -38,6 +38,7 @@ Task<Result<T>> StoreLinks::route(std::string segment, Deadline deadline,
             Result<T> result = co_await call(link->calls);
             if (result) co_return result;
             const Error& error = result.error();
+            // This list differs from is_transient(): kWrongHost suggests a move, and a slow store does not.
             const bool may_have_moved =
                 error.is(ErrorCode::kWrongHost) || error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed);
             if (!may_have_moved) co_return result;

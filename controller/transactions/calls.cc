@@ -5,6 +5,8 @@
 
 #include "proto/controller/methods.h"
 
+#include "common/base/transient.h"
+
 namespace millrace::controller::transactions {
 
 namespace {
@@ -177,10 +179,7 @@ NoteTime note_time_with(service::Service& service) {
             (*note.mutable_position()->mutable_cut())[segment.value] = offset;
         const Result<pb::TimestampResponse> noted = co_await service.note_timestamp(std::move(note));
         // A refused time must not hold up the stream's commits. Only transient errors are worth a retry.
-        if (noted) co_return ok();
-        const Error& error = noted.error();
-        if (error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kTimedOut) || error.is(ErrorCode::kClosed))
-            co_return error;
+        if (!noted && is_transient(noted.error())) co_return noted.error();
         co_return ok();
     };
 }

@@ -19,9 +19,6 @@ constexpr std::chrono::seconds kSlowCreation{1};
 constexpr std::chrono::seconds kRemoveWithin{20};
 constexpr int kFailuresBeforeWarning = 10;
 
-// The backoff grows from 2 ms to 1 s.
-std::chrono::milliseconds back_off(int attempts) { return std::chrono::milliseconds{2 << std::min(attempts, 9)}; }
-
 Error shutting_down() { return {ErrorCode::kUnavailable, "the controller is shutting down"}; }
 
 }  // namespace
@@ -90,11 +87,11 @@ Task<void> Coordinator::remove_segments(store::SharedStream stream, Id id) {
     one.set_number(id.number());
     one.set_epoch(id.epoch());
     const MonotonicTime latest = clock_.now() + kRemoveWithin;
-    for (int attempts = 0;; ++attempts) {
+    for (Backoff backoff{kFirstPause, kLongestPause};;) {
         const Result<void> removed = co_await context_.work.remove(batch);
         if (removed) co_return;
         if (is_stopped() || clock_.now() >= latest) co_return note_failure(removed.error());
-        co_await stopping_.wait_until(clock_, clock_.now() + back_off(attempts));
+        co_await stopping_.wait_until(clock_, clock_.now() + backoff.next());
     }
 }
 
@@ -167,12 +164,13 @@ Task<Result<void>> Coordinator::try_round(const Requests& requests) {
 // Commits may wait for a workflow on another controller, which does not report its end.
 Task<void> Coordinator::wait_for_work() {
     const bool is_blocked = !state_ || (state_->record.admitted() == 0 && !state_->record.committing().empty());
-    if (!is_blocked) polls_ = 0;
+    if (!is_blocked) polls_.reset();
     if (woken_ || !waiting_.empty()) co_return;
+    Backoff longer = polls_;
     const bool notified =
-        co_await work_.wait_until(clock_, is_blocked ? clock_.now() + back_off(polls_) : leases_.next_tick());
+        co_await work_.wait_until(clock_, is_blocked ? clock_.now() + longer.next() : leases_.next_tick());
     if (notified || !is_blocked) co_return;
-    ++polls_;
+    polls_ = longer;
     stale_ = true;
 }
 
@@ -221,10 +219,11 @@ Task<void> Coordinator::finish(Worker& worker, Batch batch) {
         if (done) done = co_await apply([&](Book& book) { book.finish_aborts(ids, now_ms()); });
     }
     worker.failures = done ? 0 : worker.failures + 1;
+    if (done) worker.backoff.reset();
     if (!done && !is_stopped()) {
         context_.metrics.failures.add();
         if (worker.failures >= kFailuresBeforeWarning) note_failure(done.error());
-        co_await stopping_.wait_until(clock_, clock_.now() + back_off(worker.failures));
+        co_await stopping_.wait_until(clock_, clock_.now() + worker.backoff.next());
         stale_ = true;
     }
     worker.busy = false;
@@ -238,7 +237,7 @@ Task<void> Coordinator::roll() {
     context_.engine.kick(name_);
     if (begun) {
         context_.metrics.rolls.add();
-        polls_ = 0;
+        polls_.reset();
     } else if (!begun.error().is(ErrorCode::kVersionMismatch)) {
         context_.metrics.failures.add();
         note_failure(begun.error());

@@ -6,6 +6,7 @@
 // Thread rule: one executor. Lifetime: run() has completed before destruction, and callers share ownership.
 #pragma once
 
+#include "common/runtime/backoff.h"
 #include "controller/transactions/leases.h"
 #include "controller/transactions/segment_work.h"
 #include "controller/transactions/transaction_metrics.h"
@@ -59,9 +60,12 @@ private:
         OneShot<Result<void>> done;
     };
     using Requests = std::vector<std::shared_ptr<Request>>;
+    static constexpr std::chrono::milliseconds kFirstPause{2};
+    static constexpr std::chrono::milliseconds kLongestPause{1024};
     struct Worker {
         bool busy = false;
         int failures = 0;  // consecutive failures
+        Backoff backoff{2 * kFirstPause, kLongestPause};
     };
 
     Task<Result<void>> round();
@@ -88,7 +92,7 @@ private:
     Leases leases_;
     Worker merger_;
     Worker deleter_;
-    int polls_ = 0;  // the number of polls since commits began to wait for a workflow
+    Backoff polls_{kFirstPause, kLongestPause};  // grows while commits wait for a workflow
     int shown_open_ = 0;
     int shown_committing_ = 0;
     MonotonicTime quiet_until_;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/transactions/transactions.h"
 
+#include "common/runtime/backoff.h"
 #include "controller/transactions/roll.h"
 
 namespace millrace::controller::transactions {
@@ -9,7 +10,8 @@ namespace {
 
 constexpr std::chrono::seconds kAdoptTransactionsEvery{5};
 // After this pause a workflow gives its turn to other streams, and tries again later.
-constexpr std::chrono::milliseconds kLongestStepPause{512};
+// A step gives up when its next pause would be this long.
+constexpr std::chrono::milliseconds kStepPauseLimit{1024};
 
 }  // namespace
 
@@ -55,7 +57,7 @@ std::shared_ptr<Coordinator> Transactions::of(const StreamName& name) {
 Task<Result<bool>> Transactions::prepare_step(StreamName name, store::StoredStream stream) {
     MR_CO_TRY(const auto record, co_await context_.store.peek(name));
     if (!record) co_return true;
-    for (std::chrono::milliseconds time{1}; time <= kLongestStepPause && !gate_.closed(); time *= 2) {
+    for (Backoff backoff{std::chrono::milliseconds{1}, kStepPauseLimit}; !backoff.at_longest() && !gate_.closed();) {
         MR_CO_TRY(store::StoredTransactions state, co_await context_.store.load(name));
         if (state.stream->created != stream.created || state.stream->version != stream.version) co_return false;
         if (Book{state}.allows_step()) {
@@ -64,7 +66,7 @@ Task<Result<bool>> Transactions::prepare_step(StreamName name, store::StoredStre
         }
         const rpc::Request refresh{std::string{kRefreshMethod}, name.to_string(), {}, {}};
         if (!co_await router_.forward(name, refresh)) of(name)->refresh();
-        co_await pause(time);
+        co_await pause(backoff.next());
     }
     co_return Error{ErrorCode::kUnavailable, "the stream's transactions have not finished yet"};
 }

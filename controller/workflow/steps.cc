@@ -43,6 +43,7 @@ Task<Result<void>> call_with_retries(Clock& clock, Steps::SegmentCall call, std:
     Result<void> result;
     for (int attempt = 0; attempt < kSegmentCallAttempts; ++attempt) {
         result = co_await call(segment, Deadline::after(clock, kSegmentCallTimeout));
+        // Only a broken connection is worth an immediate retry. The engine pauses after other transient errors.
         if (result || !result.error().is(ErrorCode::kUnavailable)) break;
     }
     co_return result;

@@ -69,7 +69,7 @@ private:
         cluster.set_own_faults(pick(0, 1) > 0);
         repeat(1000, [this]() -> Task<Result<void>> {
             const auto group = co_await groups.describe(kGroup);
-            if (!group && !client::may_pass(group.error())) misreport_ = group.error().to_string();
+            if (!group && !client::is_worth_retry(group.error())) misreport_ = group.error().to_string();
             if (group && (group->streams[0].deleted || group->streams[1].deleted))
                 misreport_ = "a stream seemed deleted";
             co_return ok();
