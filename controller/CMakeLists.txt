@@ -15,7 +15,7 @@ millrace_library(controller
     tables/table_store.cc time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc transactions/book.cc
     transactions/calls.cc transactions/coordinator.cc transactions/outcomes.cc transactions/roll.cc
     transactions/router.cc transactions/segment_work.cc transactions/transactions.cc workflow/engine.cc
-    workflow/for_all.cc workflow/jobs.cc workflow/steps.cc
+    workflow/jobs.cc workflow/steps.cc
   USES base cluster controller_rules controller_store load metadata model proto rpc runtime telemetry transport wire)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc

@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "client/reader/event_reader.h"
-#include "client/streams/at_once.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_admin.h"
+#include "common/runtime/at_once.h"
 
 namespace millrace {
 

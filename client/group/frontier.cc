@@ -3,9 +3,9 @@
 
 #include <algorithm>
 
-#include "client/streams/at_once.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_admin.h"
+#include "common/runtime/at_once.h"
 
 namespace millrace::client::group {
 

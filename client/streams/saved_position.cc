@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "client/reader/run_cutter.h"
-#include "client/streams/at_once.h"
 #include "client/streams/segment_questions.h"
+#include "common/runtime/at_once.h"
 
 namespace millrace::client {
 

@@ -8,10 +8,10 @@
 #include <utility>
 
 #include "client/reader/check_position.h"
-#include "client/streams/at_once.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_cut.h"
+#include "common/runtime/at_once.h"
 #include "common/runtime/backoff.h"
 
 namespace millrace::client {

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "client/streams/at_once.h"
+#include "common/runtime/at_once.h"
 
 namespace millrace::client::table {
 

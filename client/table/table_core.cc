@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/table/table_core.h"
 
-#include "client/streams/at_once.h"
+#include "common/runtime/at_once.h"
 
 namespace millrace::client::table {
 

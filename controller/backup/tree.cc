@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "common/metadata/tree_rules.h"
+#include "common/runtime/at_once.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::backup {
 
@@ -100,7 +100,7 @@ Task<Result<void>> read_tree(metadata::SettledStore& store, std::string root, Tr
         for (const std::string& name : *names) level.push_back(path + "/" + name);
         co_return ok();
     };
-    while (!level.empty()) MR_CO_TRY_VOID(co_await workflow::for_all(std::exchange(level, {}), std::cref(read_node)));
+    while (!level.empty()) MR_CO_TRY_VOID(co_await for_each_at_once(std::exchange(level, {}), std::cref(read_node)));
     co_return ok();
 }
 

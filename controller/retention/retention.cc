@@ -6,8 +6,8 @@
 #include <memory>
 #include <utility>
 
+#include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::retention {
 
@@ -90,14 +90,7 @@ Task<Result<void>> Retention::keep_all(std::shared_ptr<Tally> tally) {
 }
 
 Task<void> Retention::keep_some(std::vector<StreamName> streams, std::shared_ptr<Tally> tally) {
-    auto by_text = std::make_shared<std::map<std::string, StreamName>>();
-    std::vector<std::string> texts;
-    for (StreamName& stream : streams) {
-        texts.push_back(stream.to_string());
-        by_text->emplace(texts.back(), std::move(stream));
-    }
-    (void)co_await workflow::for_all(std::move(texts), [this, by_text, tally](std::string text) -> Task<Result<void>> {
-        const StreamName& stream = by_text->at(text);
+    (void)co_await for_each_at_once(std::move(streams), [this, tally](StreamName stream) -> Task<Result<void>> {
         if (stopped_ || !share_.holds(stream)) co_return ok();
         const Result<Keeper::KeptFor> kept = co_await keeper_.keep(stream);
         ++tally->streams;
@@ -109,7 +102,7 @@ Task<void> Retention::keep_some(std::vector<StreamName> streams, std::shared_ptr
         metrics_.failures.add();
         ++tally->failed;
         if (!tally->error) {
-            tally->first_failed = text;
+            tally->first_failed = stream.to_string();
             tally->error = kept.error();
         }
         co_return ok();

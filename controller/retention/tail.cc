@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "common/runtime/at_once.h"
 #include "controller/store/records.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::retention {
 
@@ -30,7 +30,7 @@ using Measures = std::map<std::string, Measured>;
 Task<Result<void>> measure(segments::Segments& segments, Clock& clock, std::shared_ptr<Measures> measures) {
     std::vector<std::string> names;
     for (const auto& [name, measured] : *measures) names.push_back(name);
-    co_return co_await workflow::for_all(
+    co_return co_await for_each_at_once(
         std::move(names), [&segments, &clock, measures](std::string segment) -> Task<Result<void>> {
             Measured& measured = measures->at(segment);
             const Result<std::int64_t> length =

@@ -4,10 +4,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
 #include "controller/service/decisions.h"
 #include "controller/store/records.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::scaling {
 
@@ -154,7 +154,7 @@ void Scaler::update_metrics() {
 Task<void> Scaler::for_streams(std::vector<std::string> names, Step step) {
     if (names.empty()) co_return;
     const Result<void> done =
-        co_await workflow::for_all(std::move(names), [this, step](std::string text) -> Task<Result<void>> {
+        co_await for_each_at_once(std::move(names), [this, step](std::string text) -> Task<Result<void>> {
             if (gate_.closed()) co_return ok();
             MR_CO_TRY(const StreamName name, StreamName::parse(text));
             Result<void> result = co_await (this->*step)(name);

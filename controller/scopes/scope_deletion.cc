@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/scopes/scope_deletion.h"
 
+#include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
 #include "controller/store/buckets.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::tables {
 
@@ -91,7 +91,7 @@ Task<Result<void>> ScopeDeletion::empty_and_remove(std::string scope) {
 Task<Result<void>> ScopeDeletion::remove_each(std::string scope, std::string_view kind, RemoveOne remove_one) {
     MR_CO_TRY(auto names, co_await store::list_all(nodes_, store::scope_path(scope).node, kind));
     const auto each = [&](std::string name) { return (this->*remove_one)({scope, std::move(name)}); };
-    co_return co_await workflow::for_all(std::move(names), each);
+    co_return co_await for_each_at_once(std::move(names), each);
 }
 
 // Takes the same steps as a client that seals and then deletes the stream.

@@ -5,12 +5,12 @@
 #include <memory>
 
 #include "common/rpc/rpc.h"
+#include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::service {
 
@@ -38,7 +38,7 @@ Task<Result<bool>> Service::has_bytes_before(StreamName name, stream::Cut cut, D
         offsets.emplace(segments.back(), entry.offset);
     }
     auto lacking = std::make_shared<bool>(false);
-    MR_CO_TRY_VOID(co_await workflow::for_all(
+    MR_CO_TRY_VOID(co_await for_each_at_once(
         std::move(segments), [this, offsets, lacking, deadline](std::string segment) -> Task<Result<void>> {
             MR_CO_TRY(const std::int64_t length, co_await segments_.length(segment, deadline));
             if (offsets.at(segment) > length) *lacking = true;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/tables/lifecycle.h"
 
+#include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
 #include "controller/segments/requests.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::tables {
 
@@ -99,7 +99,7 @@ Task<Result<void>> Lifecycle::ask_partitions(StoredTable table, Request request)
         if (std::holds_alternative<Done>(reply) || std::holds_alternative<DoneBefore>(reply)) co_return ok();
         co_return segments::refusal("table segment " + segment, reply);
     };
-    co_return co_await workflow::for_all(std::move(names), std::cref(ask));
+    co_return co_await for_each_at_once(std::move(names), std::cref(ask));
 }
 
 Task<Result<void>> Lifecycle::delete_segments(StoredTable table) {

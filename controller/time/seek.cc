@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "common/model/store_attributes.h"
+#include "common/runtime/at_once.h"
 #include "controller/segments/requests.h"
 #include "controller/store/records.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::time {
 
@@ -74,7 +74,7 @@ struct Seek {
             older = older && offset >= *length;
             co_return ok();
         };
-        MR_CO_TRY_VOID(co_await workflow::for_all(std::move(names), check));
+        MR_CO_TRY_VOID(co_await for_each_at_once(std::move(names), check));
         co_return older;
     }
 
@@ -96,7 +96,7 @@ struct Seek {
             by_name[segment].offset = std::max(by_name[segment].offset, offset);
             co_return ok();
         };
-        MR_CO_TRY_VOID(co_await workflow::for_all(std::move(names), look_up));
+        MR_CO_TRY_VOID(co_await for_each_at_once(std::move(names), look_up));
         std::vector<stream::CutEntry> entries;
         for (const auto& [segment, entry] : by_name) entries.push_back(entry);
         co_return stream::Cut::of(std::move(entries));

@@ -4,10 +4,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
 #include "controller/store/records.h"
 #include "controller/time/mark_log.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::time {
 
@@ -58,17 +58,14 @@ Task<Result<void>> Watermarks::round() {
 
 // A stream that fails does not stop the others.
 Task<Result<void>> Watermarks::advance_all(std::vector<StreamName> streams) {
-    std::map<std::string, StreamName> by_text;
-    std::vector<std::string> texts;
-    for (const StreamName& name : streams) by_text.emplace(texts.emplace_back(name.to_string()), name);
     Result<void> result = ok();
     segments_ = connect_();
-    (void)co_await workflow::for_all(std::move(texts), [&](std::string text) -> Task<Result<void>> {
+    (void)co_await for_each_at_once(std::move(streams), [&](StreamName name) -> Task<Result<void>> {
         if (gate_.closed()) co_return ok();
-        Result<void> advanced = co_await advance(by_text.at(text));
+        Result<void> advanced = co_await advance(name);
         if (advanced) co_return ok();
         metrics_.failures.add();
-        result = std::move(advanced).error().while_doing("stream " + text);
+        result = std::move(advanced).error().while_doing("stream " + name.to_string());
         co_return ok();
     });
     if (const auto used = std::exchange(segments_, nullptr)) co_await used->close();

@@ -3,9 +3,9 @@
 
 #include <algorithm>
 
+#include "common/runtime/at_once.h"
 #include "controller/segments/requests.h"
 #include "controller/store/records.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::transactions {
 
@@ -17,7 +17,7 @@ Task<Result<std::vector<stream::Segment>>> SegmentWork::create(StreamName name, 
     const auto create_one = [&](std::string segment) {
         return segments_.create(std::move(segment), options, deadline());
     };
-    MR_CO_TRY_VOID(co_await workflow::for_all(std::move(names), create_one));
+    MR_CO_TRY_VOID(co_await for_each_at_once(std::move(names), create_one));
     co_return std::move(epoch.segments);
 }
 
@@ -48,7 +48,7 @@ Task<Result<void>> SegmentWork::merge(Batch batch) {
         for (const wire::MergedSegment& one : done->merged) end = std::max(end, one.new_target_write_offset);
         co_return ok();
     };
-    MR_CO_TRY_VOID(co_await workflow::for_all(std::move(names), merge_into));
+    MR_CO_TRY_VOID(co_await for_each_at_once(std::move(names), merge_into));
     co_return co_await note_times(std::move(batch), std::move(position));
 }
 
@@ -64,7 +64,7 @@ Task<Result<void>> SegmentWork::note_times(Batch batch, Position position) {
     const auto note = [&](const std::string& writer) {
         return note_time_(batch.name, writer, latest.at(writer), position);
     };
-    co_return co_await workflow::for_all(std::move(writers), note);
+    co_return co_await for_each_at_once(std::move(writers), note);
 }
 
 Task<Result<void>> SegmentWork::remove(Batch batch) {
@@ -76,7 +76,7 @@ Task<Result<void>> SegmentWork::remove(Batch batch) {
             names.push_back(segment_of(batch.name, parent.id, batch.id_of(one)));
     }
     const auto remove_one = [this](std::string segment) { return segments_.remove(std::move(segment), deadline()); };
-    co_return co_await workflow::for_all(std::move(names), remove_one);
+    co_return co_await for_each_at_once(std::move(names), remove_one);
 }
 
 }  // namespace millrace::controller::transactions

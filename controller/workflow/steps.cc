@@ -5,13 +5,13 @@
 #include <map>
 #include <memory>
 
+#include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
 #include "controller/segments/requests.h"
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
 #include "controller/stream/companions.h"
 #include "controller/stream/scale_rules.h"
-#include "controller/workflow/for_all.h"
 
 namespace millrace::controller::workflow {
 
@@ -294,10 +294,10 @@ Task<Result<void>> Steps::delete_segments(StreamName name, std::vector<SegmentId
 }
 
 Task<Result<void>> Steps::call_all(StreamName name, std::vector<SegmentId> ids, SegmentCall call) {
-    std::function<Task<Result<void>>(std::string)> act = [this, call](std::string segment) {
+    const auto act = [this, call](std::string segment) {
         return call_with_retries(runtime_.clock, call, std::move(segment));
     };
-    co_return co_await for_all(names_of(name, ids), std::move(act));
+    co_return co_await for_each_at_once(names_of(name, ids), act);
 }
 
 }  // namespace millrace::controller::workflow

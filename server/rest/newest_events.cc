@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <set>
 
-#include "client/streams/at_once.h"
 #include "client/streams/segment_questions.h"
 #include "common/base/base64.h"
 #include "common/base/binary.h"
+#include "common/runtime/at_once.h"
 #include "server/rest/routes.h"
 
 namespace millrace::server::rest {
@@ -109,7 +109,7 @@ private:
             if (info) extents[i] = {ids[i], info->start_offset, info->write_offset};
             co_return ok();
         };
-        MR_CO_TRY_VOID(co_await client::for_each_at_once(call_.client.runtime.executor, ids.size(), ask));
+        MR_CO_TRY_VOID(co_await for_each_at_once(call_.client.runtime.executor, ids.size(), ask));
         std::erase_if(extents, [](const Extent& extent) { return extent.start >= extent.end; });
         co_return extents;
     }

@@ -5,9 +5,9 @@
 
 #include "client/control/call_into.h"
 #include "client/group/group_admin.h"
-#include "client/streams/at_once.h"
 #include "client/streams/stream_admin.h"
 #include "common/base/text.h"
+#include "common/runtime/at_once.h"
 #include "server/frontend/json_text.h"
 #include "server/rest/pravega_config.h"
 #include "server/rest/routes.h"
@@ -94,7 +94,7 @@ Answer list_streams(Call& call) {
         }
         co_return ok();
     };
-    MR_CO_TRY_VOID(co_await client::for_each_at_once(call.client.runtime.executor, names.size(), describe));
+    MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, names.size(), describe));
     std::erase(streams, "");
     co_return json_text_reply("{\"streams\":[" + join(streams, ",") + "]}");
 }

@@ -5,10 +5,10 @@
 #include <span>
 
 #include "client/group/group_admin.h"
-#include "client/streams/at_once.h"
 #include "client/streams/stream_admin.h"
 #include "common/base/text.h"
 #include "common/load/rates.h"
+#include "common/runtime/at_once.h"
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
 #include "server/rest/routes.h"
@@ -35,7 +35,7 @@ Task<Result<std::vector<Name>>> names_in_scopes(Call& call, const List& list) {
         if (listed) lists[i] = std::move(*listed);
         co_return ok();
     };
-    MR_CO_TRY_VOID(co_await client::for_each_at_once(call.client.runtime.executor, scopes.size(), fetch));
+    MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, scopes.size(), fetch));
     std::vector<Name> names;
     for (std::size_t i = 0; i < scopes.size(); ++i) {
         for (std::string& name : lists[i]) names.push_back({scopes[i], std::move(name)});
@@ -72,7 +72,7 @@ Task<Result<std::vector<GroupName>>> groups_that_read(Call& call, std::vector<Gr
             readers.push_back(groups[i]);
         co_return ok();
     };
-    MR_CO_TRY_VOID(co_await client::for_each_at_once(call.client.runtime.executor, groups.size(), check));
+    MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, groups.size(), check));
     std::ranges::sort(readers);
     co_return readers;
 }
@@ -127,7 +127,7 @@ Answer search_streams(Call& call) {
                       {"bytes_per_second", page[i].bytes_per_second}};
         co_return ok();
     };
-    MR_CO_TRY_VOID(co_await client::for_each_at_once(call.client.runtime.executor, page.size(), describe));
+    MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, page.size(), describe));
     co_return json_reply({{"total", rows.size()},
                           {"events_per_second", events_per_second},
                           {"bytes_per_second", bytes_per_second},
@@ -156,7 +156,7 @@ Answer search_groups(Call& call) {
         }
         co_return ok();
     };
-    MR_CO_TRY_VOID(co_await client::for_each_at_once(call.client.runtime.executor, page.size(), describe));
+    MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, page.size(), describe));
     std::erase(groups, "");
     co_return json_text_reply("{\"total\":" + std::to_string(names.size()) + ",\"groups\":[" + join(groups, ",") +
                               "],\"failed\":" + json_text(failed) + "}");
