@@ -28,8 +28,10 @@ ScopeDeletion::ScopeDeletion(Runtime runtime, metadata::MetadataStore& metadata,
       engine_{engine},
       tables_{tables},
       lifecycle_{lifecycle},
-      jobs_{runtime, "the deletion of scope",
-            [this](std::string scope) { return empty_and_remove(std::move(scope)); }} {}
+      jobs_{runtime, {"the deletion of scope"}, [this](std::string scope) -> Task<Result<workflow::Jobs::Next>> {
+                MR_CO_TRY_VOID(co_await empty_and_remove(std::move(scope)));
+                co_return workflow::Jobs::Next{};
+            }} {}
 
 Task<Result<void>> ScopeDeletion::remove(std::string scope, Deadline deadline) {
     const Result<void> marked = co_await mark(scope);

@@ -42,7 +42,7 @@ private:
     workflow::Engine& engine_;
     TableStore& tables_;
     Lifecycle& lifecycle_;
-    Jobs jobs_;
+    workflow::Jobs jobs_;
 };
 
 }  // namespace millrace::controller::tables

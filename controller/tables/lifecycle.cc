@@ -31,9 +31,11 @@ Lifecycle::Lifecycle(Runtime runtime, TableStore& store, segments::Segments& seg
     : runtime_{runtime},
       store_{store},
       segments_{segments},
-      jobs_{runtime, "the change of table", [this](const std::string& name) {
+      jobs_{runtime, {"the change of table"}, [this](std::string name) -> Task<Result<workflow::Jobs::Next>> {
                 const std::size_t slash = name.find('/');
-                return finish_change({name.substr(0, slash), name.substr(slash + 1)});
+                const StreamName table{name.substr(0, slash), name.substr(slash + 1)};
+                MR_CO_TRY_VOID(co_await finish_change(table));
+                co_return workflow::Jobs::Next{};
             }} {}
 
 Task<Result<bool>> Lifecycle::create(StreamName name, records::KeyValueTableRecord config, Deadline deadline) {

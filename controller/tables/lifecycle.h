@@ -42,7 +42,7 @@ private:
     Runtime runtime_;
     TableStore& store_;
     segments::Segments& segments_;
-    Jobs jobs_;
+    workflow::Jobs jobs_;
 };
 
 }  // namespace millrace::controller::tables

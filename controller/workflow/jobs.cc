@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/workflow/jobs.h"
 
-#include <algorithm>
-#include <chrono>
-
 #include "common/telemetry/log.h"
 
-namespace millrace::controller::tables {
+namespace millrace::controller::workflow {
 
 void Jobs::start(const std::string& name) {
     if (stopped()) return;
@@ -20,30 +17,43 @@ void Jobs::start(const std::string& name) {
 }
 
 Task<void> Jobs::run(std::string name, std::shared_ptr<Job> job) {
+    constexpr int kFailuresPerWarning = 5;
+    Backoff backoff = kind_.backoff;
     int failures = 0;
+    std::optional<Permits::Permit> turn;
     while (!stopped() && !job->done) {
-        Result<void> attempt;
-        {
-            const Permits::Permit permit = co_await attempts_.take();
-            job->requested = false;
-            if (!stopped()) attempt = co_await work_(name);
+        if (!turn) turn.emplace(co_await turns_.take());
+        if (stopped()) break;
+        job->requested = false;
+        const Result<Next> next = co_await step_(name);
+        job->done = next && next->done && !job->requested;
+        if (stopped()) break;
+        if (next) {
+            backoff.reset();
+            failures = 0;
+            job->obstacle.reset();
+            if (!next->after) continue;
+            turn.reset();  // the other job may need it
+            (void)co_await finish(*next->after, Deadline::never());
+            continue;
         }
-        job->done = attempt.ok() && !job->requested;
-        if (attempt || stopped()) continue;
-        job->obstacle = attempt.error();
-        if (++failures % 5 == 0) {
-            MR_LOG_WARN("workflow is held up", {"workflow", what_ + " " + name}, {"by", attempt.error().to_string()});
+        turn.reset();
+        job->obstacle = next.error();
+        if (++failures % kFailuresPerWarning == 0) {
+            const bool bare = kind_.log_key != nullptr;
+            MR_LOG_WARN("workflow is held up",
+                        {bare ? kind_.log_key : "workflow", bare ? name : kind_.what + " " + name},
+                        {"by", next.error().to_string()});
         }
-        const std::uint64_t longest_ms = std::uint64_t{32} << std::min(failures, 6);
-        const std::chrono::milliseconds pause{runtime_.random.between(longest_ms / 2, longest_ms)};
-        co_await job->changed.wait_until(runtime_.clock, runtime_.clock.now() + pause);
+        co_await job->changed.wait_until(runtime_.clock, runtime_.clock.now() + backoff.next(runtime_.random));
     }
+    turn.reset();
     jobs_.erase(name);
     job->changed.notify_all();
 }
 
 Task<Result<void>> Jobs::finish(std::string name, Deadline deadline) {
-    const std::string subject = what_ + " '" + name + "'";
+    const std::string subject = kind_.what + " '" + name + "'";
     const Error closing{ErrorCode::kClosed,
                         "the controller is shutting down; " + subject + " continues when it is back", Fate::kUnknown};
     const Result<Gate::Pass> pass = gate_.enter();
@@ -69,4 +79,4 @@ Task<void> Jobs::close() {
     return gate_.close();
 }
 
-}  // namespace millrace::controller::tables
+}  // namespace millrace::controller::workflow
