@@ -3,7 +3,7 @@
 
 #include <utility>
 
-#include "client/segment/request_connection.h"
+#include "common/transport/requests.h"
 
 namespace millrace::client {
 
@@ -71,7 +71,7 @@ Task<void> AppendConnection::receive_replies() {
         }
         busy_seconds_left_ = kSilentSeconds;
         for (const wire::Message& reply : *replies) {
-            const wire::RequestId id = request_id_of(reply);
+            const wire::RequestId id = transport::request_id_of(reply);
             if (const auto flow = flows_.find(id); flow != flows_.end()) {
                 flow->second->on_reply(reply);
             } else if (id < 1 || id > last_flow_) {

@@ -1,22 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-//
-// Matching replies to requests.
 #include "client/segment/request_connection.h"
 
 #include <utility>
 
 namespace millrace::client {
-
-wire::RequestId request_id_of(const wire::Message& message) {
-    return std::visit(
-        [](const auto& m) -> wire::RequestId {
-            if constexpr (requires { m.request_id; })
-                return m.request_id;
-            else
-                return -1;
-        },
-        message);
-}
 
 RequestConnection::RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link)
     : runtime_{runtime}, link_{std::move(link)} {
@@ -26,11 +13,11 @@ RequestConnection::RequestConnection(Runtime runtime, std::unique_ptr<SegmentLin
 
 void RequestConnection::check_silence() {
     const bool heard = std::exchange(received_seen_, link_->received_bytes()) != link_->received_bytes();
-    silent_seconds_ = heard || waiting_.empty() ? 0 : silent_seconds_ + 1;
+    silent_seconds_ = heard || requests_.waiting().empty() ? 0 : silent_seconds_ + 1;
     // A read at the tail may wait for ever, so only an unanswered keep-alive indicates a failure.
     if (silent_seconds_ == kSilentSeconds - 2) link_->send(wire::KeepAlive{});
     if (silent_seconds_ < kSilentSeconds) return;
-    for (const auto& [id, call] : waiting_) {
+    for (const auto& [id, call] : requests_.waiting()) {
         if (call->moved && call->moved()) return link_->abandon();
     }
 }
@@ -42,14 +29,8 @@ Task<void> RequestConnection::receive_loop() {
             end(std::move(messages).error());
             co_return;
         }
-        for (wire::Message& message : *messages) {
-            // The caller may have timed out already.
-            const auto found = waiting_.find(request_id_of(message));
-            if (found == waiting_.end()) continue;
-            Call* const call = found->second;
-            waiting_.erase(found);
-            call->reply.set(std::move(message));
-        }
+        for (wire::Message& message : *messages)
+            requests_.answer(transport::request_id_of(message), std::move(message));
     }
 }
 
@@ -57,9 +38,7 @@ void RequestConnection::end(Error reason) {
     if (over_) return;
     over_.emplace(reason);
     link_->shut(reason);
-    auto waiting = std::move(waiting_);
-    waiting_.clear();
-    for (auto& [id, call] : waiting) call->reply.set(Error{reason}.with_unknown_fate());
+    requests_.fail_all(std::move(reason).with_unknown_fate());
 }
 
 Task<Result<wire::Message>> RequestConnection::call(wire::Message request, wire::RequestId id, Deadline deadline,
@@ -67,11 +46,11 @@ Task<Result<wire::Message>> RequestConnection::call(wire::Message request, wire:
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     if (over_) co_return *over_;
     Call call{{}, std::move(moved)};
-    MR_CHECK(waiting_.emplace(id, &call).second);
+    requests_.expect(id, call);
     link_->send(request);
-    auto answer = co_await call.reply.wait_until(runtime_.clock, deadline.when());
+    auto answer = co_await call.wait_until(runtime_.clock, deadline.when());
     if (!answer) {
-        waiting_.erase(id);
+        requests_.forget(id);
         co_return Error{ErrorCode::kTimedOut, "no reply from segment store " + peer(), Fate::kUnknown};
     }
     co_return std::move(*answer);

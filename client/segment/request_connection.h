@@ -7,16 +7,12 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <unordered_map>
 
 #include "client/segment/segment_link.h"
 #include "common/runtime/gate.h"
-#include "common/runtime/signal.h"
+#include "common/transport/requests.h"
 
 namespace millrace::client {
-
-// Returns the id of the request that a reply answers.
-wire::RequestId request_id_of(const wire::Message& message);
 
 class RequestConnection {
 public:
@@ -36,8 +32,7 @@ public:
     Task<void> close();
 
 private:
-    struct Call {
-        OneShot<Result<wire::Message>> reply;
+    struct Call : transport::Reply {
         std::function<bool()> moved;
     };
 
@@ -47,7 +42,7 @@ private:
 
     Runtime runtime_;
     std::unique_ptr<SegmentLink> link_;
-    std::unordered_map<wire::RequestId, Call*> waiting_;  // each Call lives in the coroutine frame of its call()
+    transport::Requests<Call> requests_;  // each Call lives in the coroutine frame of its call()
     std::uint64_t received_seen_ = 0;
     int silent_seconds_ = 0;
     std::optional<Error> over_;

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/transport/requests.h"
+
 namespace millrace::client {
 
 namespace {
@@ -101,7 +103,7 @@ Task<Result<wire::Message>> LargeEvent::call_with(TokenPtr token, wire::Message 
         set_up_with_ = token;
     }
     put_token(request, *token);
-    const wire::RequestId id = request_id_of(request);
+    const wire::RequestId id = transport::request_id_of(request);
     co_return co_await connection_->call(std::move(request), id, deadline, moved_);
 }
 

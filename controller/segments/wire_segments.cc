@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "common/transport/hello.h"
+#include "common/transport/requests.h"
 #include "controller/segments/requests.h"
 
 namespace millrace::controller::segments {
@@ -20,30 +21,13 @@ Error no_longer(const Endpoint& store) {
     return {ErrorCode::kClosed, "calls to the segment store " + store.to_string() + " are closed", Fate::kUnknown};
 }
 
-std::optional<wire::RequestId> request_id_of(const wire::Message& message) {
-    if (std::holds_alternative<wire::KeepAlive>(message)) return kPingId;
-    return std::visit(
-        [](const auto& m) -> std::optional<wire::RequestId> {
-            if constexpr (requires { m.request_id; })
-                return m.request_id;
-            else
-                return std::nullopt;
-        },
-        message);
-}
-
 }  // namespace
 
 struct WireSegments::Link {
     Link(Runtime runtime, std::unique_ptr<ByteStream> stream) : connection{runtime, std::move(stream), kLinkOptions} {}
 
-    void fail(const Error& error) {
-        for (auto& [id, reply] : waiting) reply->set(error);
-        waiting.clear();
-    }
-
     transport::Connection connection;
-    std::map<wire::RequestId, std::shared_ptr<Reply>> waiting;
+    transport::Requests<> requests;
 };
 
 WireSegments::WireSegments(Runtime runtime, Endpoint store, TokenSource token)
@@ -120,16 +104,16 @@ Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline de
             }
         },
         message);
-    auto reply = std::make_shared<Reply>();
-    to->waiting.emplace(id, reply);
+    transport::Reply reply;
+    to->requests.expect(id, reply);
     ByteBuffer frame;
     wire::encode(message, frame);
     to->connection.send(std::move(frame));
 
-    std::optional<Result<wire::Message>> result = co_await reply->wait_until(runtime_.clock, deadline.when());
+    std::optional<Result<wire::Message>> result = co_await reply.wait_until(runtime_.clock, deadline.when());
     if (result) co_return std::move(*result);
     // Abandon the connection after any request on it times out.
-    to->waiting.erase(id);
+    to->requests.forget(id);
     Error late{ErrorCode::kTimedOut, "the segment store " + store_.to_string() + " did not answer in time",
                Fate::kUnknown};
     if (link_ == to) link_.reset();
@@ -186,20 +170,17 @@ Task<void> WireSegments::read_replies(std::shared_ptr<Link> link) {
                 over = compatible.error();
                 break;
             }
-            const std::optional<wire::RequestId> id = request_id_of(*message);
-            if (!id) continue;
-            const auto found = link->waiting.find(*id);
-            if (found == link->waiting.end()) continue;  // the caller has stopped waiting
-            found->second->set(std::move(*message));
-            link->waiting.erase(found);
+            const bool is_ping = std::holds_alternative<wire::KeepAlive>(*message);
+            const wire::RequestId id = is_ping ? kPingId : transport::request_id_of(*message);
+            link->requests.answer(id, std::move(*message));
         }
     }
     if (link_ == link) link_.reset();
-    link->fail(closed_
-                   ? no_longer(store_)
-                   : Error{ErrorCode::kUnavailable,
-                           "the connection to the segment store " + store_.to_string() + " broke: " + over->detail(),
-                           Fate::kUnknown});
+    link->requests.fail_all(
+        closed_ ? no_longer(store_)
+                : Error{ErrorCode::kUnavailable,
+                        "the connection to the segment store " + store_.to_string() + " broke: " + over->detail(),
+                        Fate::kUnknown});
     co_await link->connection.close();
 }
 
@@ -209,7 +190,7 @@ Task<void> WireSegments::close() {
     connected_.notify_all();
     if (link_) {
         const std::shared_ptr<Link> link = link_;
-        link->fail(no_longer(store_));
+        link->requests.fail_all(no_longer(store_));
         link->connection.shut(no_longer(store_));
     }
     co_await gate_.close();

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -43,7 +42,6 @@ public:
     Task<void> close() override;
 
 private:
-    using Reply = OneShot<Result<wire::Message>>;
     struct Link;
 
     // Sends `message` with a fresh request id and waits for the reply to it.
