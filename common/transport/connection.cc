@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 
 namespace millrace::transport {
@@ -295,7 +296,7 @@ Task<void> Connection::close_after_drain(Deadline deadline) {
             MR_PROBE("transport.linger_ended_by_time");
             end(EndReason::kClosedHere, Error{ErrorCode::kClosed, "the connection with " + peer_ + " is closed"});
         });
-        while (!over_) {
+        while (!over_ && !MR_MUTANT("transport.close_on_unread_bytes")) {
             if (receiving_)
                 co_await drained_.wait();
             else
@@ -324,7 +325,7 @@ void Connection::end(EndReason why, Error reason) {
         --options_.resources->counters.open;
         ++options_.resources->counters.ended[static_cast<std::size_t>(why)];
     }
-    budget_wait_.cancel();
+    if (!MR_MUTANT("transport.keep_waiting_for_memory")) budget_wait_.cancel();
     drained_.notify_all();
     if (options_.resources != nullptr) options_.resources->queued_less.notify_all();
     if (on_end_) std::exchange(on_end_, nullptr)();

@@ -11,7 +11,9 @@
 
 #include "common/transport/connection.h"
 #include "common/transport/hello.h"
+#include "common/transport/testing/fake_stream.h"
 #include "common/wire/messages.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 #include "tests/sim/world.h"
 
@@ -576,6 +578,49 @@ TEST_P(HostilePeers, TheLastReplyIsNotLostWhenTheServerCloses) {
         EXPECT_TRUE(whole) << i;
     }
     EXPECT_TRUE(ended_within(10, 1min));
+}
+
+// A socket that closes with unread input resets the connection, and the peer may lose the last reply.
+TEST_P(HostilePeers, AGracefulCloseLeavesNoInputUnread) {
+    const auto bytes_read = [this]() -> Task<std::uint64_t> {
+        const auto peer = std::make_shared<testing::FakePeer>();
+        Connection connection{server_node_.runtime(), std::make_unique<testing::FakeStream>(peer)};
+        peer->arrive(frame_of(3, 2, std::byte{3}));
+        co_await connection.close_after_drain(Deadline::never());
+        co_return connection.received_bytes();
+    };
+    EXPECT_EQ(world_.run(bytes_read), wire::kFrameHeaderBytes + 2);
+    const sim::ScopedMutant mutant{"transport.close_on_unread_bytes"};
+    EXPECT_EQ(world_.run(bytes_read), 0u);
+}
+
+TEST_P(HostilePeers, AnEndedConnectionStopsWaitingForMemory) {
+    const auto left_waiting = [this]() -> Task<std::size_t> {
+        const Runtime runtime = server_node_.runtime();
+        ConnectionResources resources{
+            .received = std::make_shared<MemoryBudget>(8 * kMiB), .pool = BufferPool{}, .counters = {}};
+        MemoryBudget::Grant all = resources.received->try_take(8 * kMiB);
+        ConnectionOptions options;
+        options.resources = &resources;
+        const auto peer = std::make_shared<testing::FakePeer>();
+        Connection connection{runtime, std::make_unique<testing::FakeStream>(peer), options};
+        peer->arrive(frame_of(3, 900 * kKiB, std::byte{3}));
+        Gate receiver;
+        receiver.spawn(runtime.executor, [&]() -> Task<void> { (void)co_await connection.receive(); });
+        // Simulated time passes only when nothing else can run.
+        co_await sleep_for(runtime.clock, 100ms);
+        EXPECT_EQ(resources.received->waiting(), 1u);
+        connection.shut(Error{ErrorCode::kClosed, "the owner gives up"});
+        co_await sleep_for(runtime.clock, 100ms);
+        const std::size_t waiting = resources.received->waiting();
+        all.release();
+        co_await connection.close();
+        co_await receiver.close();
+        co_return waiting;
+    };
+    EXPECT_EQ(world_.run(left_waiting), 0u);
+    const sim::ScopedMutant mutant{"transport.keep_waiting_for_memory"};
+    EXPECT_EQ(world_.run(left_waiting), 1u);
 }
 
 // The same seed gives the same run.
