@@ -174,7 +174,7 @@ wire::AuthTokenCheckFailed ConnectionAccess::refusal(wire::RequestId request, co
 
 Error ConnectionAccess::refuse(Refusal reason, Error error, std::string_view user) {
     shared_.metrics.refused(reason).add();
-    if (const auto dropped = shared_.access.log.line()) {
+    if (const auto dropped = shared_.access.log.line(shared_.runtime.clock.now())) {
         MR_LOG_WARN("the data port refuses a peer", {"peer", connection_.peer()}, {"user", std::string{user}},
                     {"reason", error.detail()}, {"lines_dropped", *dropped});
     }

@@ -13,10 +13,10 @@
 #include <string>
 #include <string_view>
 
+#include "common/telemetry/rate_limit.h"
 #include "common/transport/connection.h"
 #include "common/wire/messages.h"
 #include "segmentstore/store/principal.h"
-#include "segmentstore/store/rate_limit.h"
 #include "segmentstore/store/server_metrics.h"
 
 namespace millrace::segmentstore {
@@ -28,7 +28,7 @@ struct SharedAccess {
     // Closes the connection that has been without a valid token for longest. Returns false if all have one.
     bool evict_one(MonotonicTime now);
 
-    RateLimit log;
+    RateLimit log = kPeerLogLimit;
     // Sorted by when their last token expires. Strangers come first, in the order of their arrival.
     std::multimap<MonotonicTime, transport::Connection*> connections{};
 };

@@ -63,7 +63,7 @@ struct SessionShared {
 
     // The handlers of all connections on this loop, wherever their sessions run.
     std::list<Handler*> handlers{};
-    SharedAccess access{RateLimit{runtime.clock}};
+    SharedAccess access{};
     // Empty outside a cluster, where only one controller creates and deletes segments.
     std::optional<DeletedNames> deleted{};
     // When the last delayed answer is due.

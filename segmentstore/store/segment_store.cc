@@ -78,7 +78,6 @@ SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options,
     : runtime_{runtime},
       options_{std::move(options)},
       commons_{options_, with_journal, count_loops(options_), count_container_loops(options_, with_journal)},
-      refused_{runtime_.clock},
       placement_{commons_.loops, options_.loops != nullptr ? options_.loops->main_connections : 0},
       cache_shares_{options_.cache_bytes, commons_.container_loops} {
     shards_.emplace_back(runtime_, commons_, 0);

@@ -16,7 +16,7 @@ Task<void> SegmentStoreImpl::accept_loop() {
         if (closing_) co_return;
         if (!stream) {
             if (stream.error().is(ErrorCode::kClosed)) co_return;
-            if (const auto dropped = refused_.line()) {
+            if (const auto dropped = refused_.line(runtime_.clock.now())) {
                 MR_LOG_WARN("cannot accept", {"reason", stream.error().to_string()}, {"lines_dropped", *dropped});
             }
             co_await sleep_for(runtime_.clock, kAcceptRetry);  // after errors such as too many open files
@@ -24,7 +24,7 @@ Task<void> SegmentStoreImpl::accept_loop() {
         }
         if (!co_await make_room_for_connection()) {
             commons_.metrics.connections_refused.add();
-            if (const auto dropped = refused_.line()) {
+            if (const auto dropped = refused_.line(runtime_.clock.now())) {
                 MR_LOG_WARN("connection refused: too many", {"peer", stream.value()->peer()},
                             {"connections", placement_.total()}, {"lines_dropped", *dropped});
             }

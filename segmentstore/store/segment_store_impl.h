@@ -13,13 +13,13 @@
 
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
+#include "common/telemetry/rate_limit.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/store/cache_shares.h"
 #include "segmentstore/store/far_logs.h"
 #include "segmentstore/store/far_storage.h"
 #include "segmentstore/store/journal_room.h"
 #include "segmentstore/store/placement.h"
-#include "segmentstore/store/rate_limit.h"
 #include "segmentstore/store/segment_store.h"
 #include "segmentstore/store/shard.h"
 
@@ -99,7 +99,7 @@ private:
     const Runtime runtime_;
     const SegmentStoreOptions options_;
     ShardCommons commons_;
-    RateLimit refused_;
+    RateLimit refused_ = kPeerLogLimit;
     loops::Placement placement_;
     std::size_t evicted_from_ = 0;  // the loop that was last asked to make room for a connection
     CacheShares cache_shares_;

@@ -38,7 +38,6 @@ Shard::Shard(Runtime runtime, ShardCommons& commons, std::size_t loop)
                    .queued_bytes_max = unsent_share(commons, loop),
                    .reserved_bytes = 0,
                    .queued_less = {}},
-      bad_peers_{runtime.clock},
       credits_{commons.options.admitted_bytes_max},
       cache_{commons.options.cache_bytes / commons.container_loops},
       containers_{commons.options.containers} {
@@ -51,7 +50,7 @@ Shard::~Shard() { MR_CHECK(sessions_.empty()); }
 void Shard::report_bad_peer(const std::string& peer, const Error& reason) {
     commons_.metrics.protocol_errors.add();
     commons_.metrics.errors.count(reason.code());
-    if (const auto dropped = bad_peers_.line()) {
+    if (const auto dropped = bad_peers_.line(runtime_.clock.now())) {
         MR_LOG_WARN("connection closed because of its peer", {"peer", peer}, {"reason", reason.to_string()},
                     {"lines_dropped", *dropped});
     }

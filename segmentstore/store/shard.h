@@ -14,10 +14,10 @@
 #include <string>
 
 #include "common/runtime/gate.h"
+#include "common/telemetry/rate_limit.h"
 #include "common/transport/connection_options.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/store/container_host.h"
-#include "segmentstore/store/rate_limit.h"
 #include "segmentstore/store/segment_store.h"
 #include "segmentstore/store/server_metrics.h"
 #include "segmentstore/store/session_factory.h"
@@ -93,7 +93,7 @@ private:
     const Runtime runtime_;
     ShardCommons& commons_;
     transport::ConnectionResources connections_;
-    RateLimit bad_peers_;
+    RateLimit bad_peers_ = kPeerLogLimit;
     container::AdmissionCredits credits_;
     container::DataCache cache_;
     ContainerDirectory containers_;
