@@ -8,6 +8,7 @@
 #include "common/auth/text.h"
 #include "common/auth/tokens.h"
 #include "common/auth/users.h"
+#include "common/base/text.h"
 
 namespace millrace::auth {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/auth/recent.h"
+#include "common/base/recent.h"
 #include "common/base/result.h"
 #include "common/runtime/clock.h"
 
@@ -45,7 +45,7 @@ private:
     const Clock& clock_;
     const std::size_t burst_;
     const std::chrono::nanoseconds interval_;
-    Recent<MonotonicTime> full_again_{kRememberedMax};
+    Recent<std::string, MonotonicTime> full_again_{kRememberedMax};
 };
 
 }  // namespace millrace::auth

@@ -183,8 +183,8 @@ private:
     Users users_;
     PasswordChecker passwords_;
     std::optional<BearerKeys> bearer_keys_;
-    Recent<BearerClaims> good_bearers_{kRememberedMax};
-    Recent<Error> bad_bearers_{kRememberedMax};
+    Recent<std::string, BearerClaims> good_bearers_{kRememberedMax};
+    Recent<std::string, Error> bad_bearers_{kRememberedMax};
     FailureBudget bearer_budget_;
     Gate gate_;
 };

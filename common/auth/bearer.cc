@@ -17,6 +17,8 @@
 #include "common/auth/jwt.h"
 #include "common/auth/text.h"
 #include "common/auth/tokens.h"
+#include "common/base/lines.h"
+#include "common/base/text.h"
 
 namespace millrace::auth {
 namespace {

@@ -194,15 +194,5 @@ TEST(Networks, AreAddressesOrSlash64) {
     EXPECT_EQ(network_of("[2001:db8::1:a:b:c:d]:6"), "2001:db8:0:1::/64");
 }
 
-TEST(Recent, ForgetsTheEntryUsedLongestAgo) {
-    Recent<int> recent{2};
-    recent.put("a", 1);
-    recent.put("b", 2);
-    EXPECT_EQ(*recent.find("a"), 1);
-    recent.put("c", 3);
-    EXPECT_EQ(recent.find("b"), nullptr);
-    EXPECT_NE(recent.find("a"), nullptr);
-}
-
 }  // namespace
 }  // namespace millrace::auth

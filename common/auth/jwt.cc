@@ -6,6 +6,7 @@
 #include "common/auth/crypto.h"
 #include "common/auth/text.h"
 #include "common/auth/tokens.h"
+#include "common/base/text.h"
 
 namespace millrace::auth {
 namespace {

@@ -5,6 +5,7 @@
 
 #include "common/auth/crypto.h"
 #include "common/auth/text.h"
+#include "common/base/text.h"
 
 namespace millrace::auth {
 namespace {

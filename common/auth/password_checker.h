@@ -67,10 +67,10 @@ private:
     // The key of all digests. A digest stands for a name, a password and the user's stored hash.
     const std::string digest_key_;
 
-    std::map<std::string, RightPassword> right_;       // by user
-    Recent<bool> wrong_{kRememberedMax};               // by digest and network
-    Recent<std::string> connections_{kRememberedMax};  // right digests by user and peer
-    Recent<bool> familiar_{kRememberedMax};            // by user and network, after a right password
+    std::map<std::string, RightPassword> right_;                    // by user
+    Recent<std::string, bool> wrong_{kRememberedMax};               // by digest and network
+    Recent<std::string, std::string> connections_{kRememberedMax};  // right digests by user and peer
+    Recent<std::string, bool> familiar_{kRememberedMax};            // by user and network, after a right password
     FailureBudget budget_;
 
     // A source is a network, or a user at a familiar network. An attempt stays in its queue until it has an outcome.

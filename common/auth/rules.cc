@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/auth/text.h"
+#include "common/base/text.h"
 
 namespace millrace::auth {
 namespace {

@@ -8,6 +8,8 @@
 #include "common/auth/jwt.h"
 #include "common/auth/rules.h"
 #include "common/auth/text.h"
+#include "common/base/lines.h"
+#include "common/base/text.h"
 #include "common/model/segment_name.h"
 
 namespace millrace::auth {

@@ -4,6 +4,8 @@
 #include <algorithm>
 
 #include "common/auth/text.h"
+#include "common/base/lines.h"
+#include "common/base/text.h"
 
 namespace millrace::auth {
 namespace {

@@ -1,17 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/base/bytes.h"
 
+#include "common/base/text.h"
+
 namespace millrace {
-namespace {
-
-int hex_digit(char c) {
-    if (c >= '0' && c <= '9') return c - '0';
-    if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-    if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-    return -1;
-}
-
-}  // namespace
 
 std::string to_hex(ByteView bytes) {
     static constexpr char kDigits[] = "0123456789abcdef";
@@ -29,7 +21,7 @@ ByteBuffer from_hex(std::string_view hex) {
     int high = -1;
     for (const char c : hex) {
         if (c == ' ' || c == '\n' || c == '|') continue;
-        const int digit = hex_digit(c);
+        const int digit = hex_value(c);
         MR_CHECK(digit >= 0);
         if (high < 0) {
             high = digit;

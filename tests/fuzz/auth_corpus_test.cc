@@ -5,8 +5,8 @@
 #include <gtest/gtest.h>
 
 #include "common/auth/bearer.h"
-#include "common/auth/text.h"
 #include "common/auth/tokens.h"
+#include "common/base/text.h"
 #include "tests/fuzz/corpus.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
@@ -54,7 +54,7 @@ TEST(AuthFuzz, EveryAlgorithmVerifiesAndNoMutatedBearerTokenDoes) {
         SCOPED_TRACE(name);
         const ByteBuffer contents = contents_of(file);
         std::string_view text = as_text(contents.view());
-        const std::string_view token = auth::take_until(text, '\n');
+        const std::string_view token = take_until(text, '\n');
         const auto keys = auth::BearerKeys::parse(text);
         ASSERT_TRUE(keys) << keys.error().detail();
         const auto verifies = [&](std::string_view one) { return keys->verify(one, {"issuer", "millrace"}).ok(); };

@@ -4,9 +4,9 @@
 #include "common/auth/attempts.h"
 #include "common/auth/bearer.h"
 #include "common/auth/crypto.h"
-#include "common/auth/text.h"
 #include "common/auth/tokens.h"
 #include "common/auth/users.h"
+#include "common/base/text.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/stopped_clock.h"
@@ -49,7 +49,7 @@ void delegation_token(ByteView input) {
 void bearer_token(ByteView input) {
     const ByteBuffer own = own_buffer(input);
     std::string_view text = as_text(own.view());
-    const std::string_view token = auth::take_until(text, '\n');
+    const std::string_view token = take_until(text, '\n');
     const auto keys = auth::BearerKeys::parse(text);
     if (!keys) {
         MR_CHECK(keys.error().is(ErrorCode::kInvalidArgument));
