@@ -81,8 +81,7 @@ Result<void> check_login_name(std::string_view name) {
 
 Result<Users> Users::parse(std::string_view text) {
     if (text.size() > kMaxUsersFileBytes) return Error{ErrorCode::kTooLarge, "the file is larger than 16 MiB"};
-    if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF"))
-        return malformed("the file is in UTF-16; save it as UTF-8");
+    if (is_utf16(text)) return malformed("the file is in UTF-16; save it as UTF-8");
     Users parsed;
     for (ContentLines lines{text}; lines.next();) {
         auto user = parse_user(lines, parsed.warnings_);

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "common/base/lines.h"
 #include "common/config/nearest.h"
 
 namespace millrace::config {
@@ -14,8 +15,8 @@ namespace {
 
 bool is_blank(char c) { return c == ' ' || c == '\t'; }
 
-// Also trims no-break spaces, which are common in text pasted from a web page.
-std::string_view trimmed(std::string_view text) {
+// Unlike trimmed(), also removes no-break spaces, which are common in text pasted from a web page.
+std::string_view without_spaces(std::string_view text) {
     constexpr std::string_view kNoBreakSpace = "\xc2\xa0";
     while (!text.empty() && (is_blank(text.front()) || text.starts_with(kNoBreakSpace))) {
         text.remove_prefix(is_blank(text.front()) ? 1 : kNoBreakSpace.size());
@@ -45,7 +46,7 @@ std::optional<std::string> unquoted(std::string_view text) {
     std::string value;
     for (std::size_t i = 1; i < text.size(); ++i) {
         if (text[i] == '"') {
-            if (!trimmed(without_comment(text.substr(i + 1))).empty()) return std::nullopt;
+            if (!without_spaces(without_comment(text.substr(i + 1))).empty()) return std::nullopt;
             // A '#' directly after the quote does not start a comment.
             if (i + 1 < text.size() && !is_blank(text[i + 1])) return std::nullopt;
             return value;
@@ -61,7 +62,7 @@ std::optional<std::string> unquoted(std::string_view text) {
 
 Result<std::optional<FileEntry>> parse_line(std::string_view text) {
     const auto wrong = [](std::string what) { return Error{ErrorCode::kInvalidArgument, std::move(what)}; };
-    if (trimmed(without_comment(text)).empty()) return std::optional<FileEntry>{};
+    if (without_spaces(without_comment(text)).empty()) return std::optional<FileEntry>{};
     const bool control = std::ranges::any_of(
         text, [](char c) { return (static_cast<unsigned char>(c) < 0x20 && c != '\t') || c == 0x7f; });
     if (control) return wrong("found a control character; a config file must be plain text");
@@ -69,9 +70,9 @@ Result<std::optional<FileEntry>> parse_line(std::string_view text) {
     if (equals == std::string_view::npos)
         return wrong("a line should be 'name = value', a comment after '#', or blank");
     FileEntry entry;
-    entry.name = trimmed(text.substr(0, equals));
+    entry.name = without_spaces(text.substr(0, equals));
     if (!is_name(entry.name)) return wrong("the name before '=' should consist of letters, digits and '-'");
-    const std::string_view right = trimmed(text.substr(equals + 1));
+    const std::string_view right = without_spaces(text.substr(equals + 1));
     if (right.starts_with('"')) {
         auto value = unquoted(right);
         if (!value) {
@@ -81,7 +82,7 @@ Result<std::optional<FileEntry>> parse_line(std::string_view text) {
         }
         entry.value = std::move(*value);
     } else {
-        entry.value = trimmed(without_comment(right));
+        entry.value = without_spaces(without_comment(right));
         if (entry.value.empty())
             return wrong(shown(entry.name) + ": the value is missing; write \"\" for an empty one");
     }
@@ -93,17 +94,13 @@ Result<std::optional<FileEntry>> parse_line(std::string_view text) {
 Result<std::vector<FileEntry>> parse_config_file(const std::string& path, std::string_view contents) {
     std::vector<FileEntry> entries;
     std::map<std::string, std::size_t, std::less<>> lines;
-    if (contents.starts_with("\xef\xbb\xbf")) contents.remove_prefix(3);  // a byte order mark
-    if (contents.starts_with("\xff\xfe") || contents.starts_with("\xfe\xff")) {
+    if (is_utf16(without_byte_order_mark(contents))) {
         return Error{ErrorCode::kInvalidArgument, path + ":1: the file is UTF-16; save it as UTF-8"};
     }
-    for (std::size_t number = 1; !contents.empty(); ++number) {
-        const std::size_t end = std::min(contents.find_first_of("\r\n"), contents.size());
-        const std::string_view line = contents.substr(0, end);
-        contents.remove_prefix(end);
-        contents.remove_prefix(contents.starts_with("\r\n") ? 2 : std::min<std::size_t>(contents.size(), 1));
+    for (ContentLines line{contents, "\r\n"}; line.next();) {
+        const std::size_t number = line.number();
         const std::string where = path + ":" + std::to_string(number);
-        auto parsed = parse_line(line);
+        auto parsed = parse_line(line.content());
         if (!parsed) return std::move(parsed).error().while_doing(where);
         if (!*parsed) continue;
         FileEntry& entry = **parsed;

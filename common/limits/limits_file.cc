@@ -2,11 +2,12 @@
 #include "common/limits/limits_file.h"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <utility>
 #include <vector>
 
+#include "common/base/lines.h"
+#include "common/base/text.h"
 #include "common/config/units.h"
 #include "common/model/segment_name.h"
 
@@ -19,30 +20,15 @@ using Given = std::array<std::optional<std::uint64_t>, kLimitNames.size()>;
 
 Error bad_line(std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; }
 
-// Removes and returns the text before the next separator.
-std::string_view cut(std::string_view& text, std::string_view separators) {
-    const std::string_view first = text.substr(0, text.find_first_of(separators));
-    text.remove_prefix(std::min(text.size(), first.size() + 1));
-    return first;
-}
-
-std::vector<std::string_view> words_of(std::string_view line) {
-    std::vector<std::string_view> words;
-    while (!line.empty()) {
-        if (const std::string_view word = cut(line, " \t\r"); !word.empty()) words.push_back(word);
-    }
-    return words;
-}
-
 Result<std::uint64_t> parse_value(Limit limit, std::string_view text) {
     if (text == "unlimited") return kUnlimited;
     const bool is_rate = limit != Limit::kConnections && limit != Limit::kStored;
     if (is_rate && text.ends_with("/s")) text.remove_suffix(2);
     std::uint64_t value = 0;
     if (limit == Limit::kConnections || limit == Limit::kRequests) {
-        const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-        if (error != std::errc{} || end != text.data() + text.size())
-            return bad_line("expected a whole number, or unlimited");
+        const auto number = parse_number<std::uint64_t>(text);
+        if (!number) return bad_line("expected a whole number, or unlimited");
+        value = *number;
     } else {
         MR_TRY(const config::ByteSize size, config::parse_byte_size(text));
         value = size.bytes;
@@ -59,7 +45,7 @@ Result<Given> parse_line(const std::vector<std::string_view>& words) {
     Given given;
     for (std::size_t i = 1; i < words.size(); ++i) {
         std::string_view value = words[i];
-        const auto name = std::ranges::find(kLimitNames, cut(value, "="));
+        const auto name = std::ranges::find(kLimitNames, take_until(value, '='));
         if (name == kLimitNames.end() || value.empty()) {
             return bad_line("word " + std::to_string(i + 1) +
                             " must be connections=, requests=, write=, read= or stored= with a value, without blanks");
@@ -83,16 +69,14 @@ ScopeLimits overridden(ScopeLimits limits, const Given& given) {
 }  // namespace
 
 Result<LimitsFile> parse_limits_file(std::string_view text) {
-    if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
     std::map<std::string_view, Given> lines;
-    for (std::size_t number = 1; !text.empty(); ++number) {
-        std::string_view line = cut(text, "\n");
-        const std::vector<std::string_view> words = words_of(cut(line, "#"));
-        if (words.empty()) continue;
+    for (ContentLines line{text}; line.next();) {
+        const std::string_view content = line.content();
+        const std::vector<std::string_view> words = split(content.substr(0, content.find('#')), kWhiteSpace);
         Result<Given> given = parse_line(words);
         if (given && !lines.emplace(words[0], *given).second)
             given = bad_line("'" + std::string{words[0]} + "' has a line already");
-        if (!given) return std::move(given).error().while_doing("line " + std::to_string(number));
+        if (!given) return std::move(given).error().while_doing(line.place());
     }
     LimitsFile file;
     if (const auto all = lines.extract("*")) file.others = overridden({}, all.mapped());

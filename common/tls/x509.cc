@@ -9,20 +9,21 @@
 
 #include <boost/asio/ip/address.hpp>
 
+#include "common/base/lines.h"
+
 namespace millrace::tls {
 
 namespace {
 
 // Editors put a byte order mark before a file, and joining such files puts it between certificates.
 BioPtr open_pem(std::string_view pem) {
-    constexpr std::string_view kMark = "\xEF\xBB\xBF";
     BioPtr text{BIO_new(BIO_s_secmem())};
     MR_CHECK(text != nullptr);
     BIO_set_mem_eof_return(text.get(), 0);
     while (!pem.empty()) {
-        const std::size_t length = std::min(pem.find(kMark), pem.size());
+        const std::size_t length = std::min(pem.find(kByteOrderMark), pem.size());
         BIO_write(text.get(), pem.data(), static_cast<int>(length));
-        pem.remove_prefix(std::min(length + kMark.size(), pem.size()));
+        pem.remove_prefix(std::min(length + kByteOrderMark.size(), pem.size()));
     }
     return text;
 }

@@ -9,22 +9,14 @@
 #include <memory>
 #include <system_error>
 
+#include "common/base/lines.h"
+#include "common/base/text.h"
+
 namespace millrace::storage::s3 {
 
 namespace {
 
 using Sections = std::map<std::string, Fields>;
-
-std::string_view trimmed(std::string_view text) {
-    const std::size_t begin = text.find_first_not_of(" \t\r\n");
-    return begin == text.npos ? std::string_view{} : text.substr(begin, text.find_last_not_of(" \t\r\n") + 1 - begin);
-}
-
-std::string lower_case(std::string_view text) {
-    std::string lower{text};
-    for (char& letter : lower) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
-    return lower;
-}
 
 // "profile   a" becomes "profile a".
 std::string section_name(std::string_view text) {
@@ -84,20 +76,17 @@ Result<std::string> read_text_file(const std::string& path) {
     if (bytes.size() > kFileBytesMax) return Error{ErrorCode::kInvalidArgument, path + " has more than 1 MiB"};
     const std::string_view text = as_text(bytes.view());
     // Keep leading lines, so that messages have the right line numbers.
-    return std::string{text.substr(0, text.find_last_not_of(" \t\r\n") + 1)};
+    return std::string{text.substr(0, text.find_last_not_of(kWhiteSpace) + 1)};
 }
 
 Result<Sections> parse_aws_file(std::string_view text) {
-    if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
     Sections sections;
     Fields* section = nullptr;
     std::string parent;  // the last key without a value
     std::size_t parent_indent = 0;
-    for (std::size_t number = 1; !text.empty(); ++number) {
-        const std::string_view whole = text.substr(0, text.find('\n'));
-        text.remove_prefix(std::min(text.size(), whole.size() + 1));
-        const std::string_view line = trimmed(whole);
-        if (line.empty() || line.starts_with('#') || line.starts_with(';')) continue;
+    for (ContentLines lines{text}; lines.next();) {
+        const std::string_view line = lines.content();
+        if (line.starts_with(';')) continue;
         if (line.starts_with('[') && line.find(']') != line.npos) {
             section = &sections[section_name(trimmed(line.substr(1, line.find(']') - 1)))];
             parent.clear();
@@ -106,11 +95,11 @@ Result<Sections> parse_aws_file(std::string_view text) {
         const std::size_t equals = line.find_first_of("=:");
         if (section == nullptr || equals == line.npos) {
             return Error{ErrorCode::kInvalidArgument,
-                         "line " + std::to_string(number) + " should be '[section]' or, below one, 'name = value'"};
+                         lines.place() + " should be '[section]' or, below one, 'name = value'"};
         }
         std::string key = lower_case(trimmed(line.substr(0, equals)));
         const std::string_view value = trimmed(line.substr(equals + 1));
-        const std::size_t indent = whole.find_first_not_of(" \t");
+        const std::size_t indent = lines.whole().find_first_not_of(" \t");
         if (!parent.empty() && indent > parent_indent) {
             key = parent + "." + key;
         } else {
