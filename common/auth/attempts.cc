@@ -41,9 +41,7 @@ std::string ipv6_network(std::string_view address) {
 Result<AuthorizationHeader> AuthorizationHeader::parse(std::string_view value) {
     if (value.size() > kMaxTokenBytes + 16) return unauthenticated("the authorization header is longer than 16 KiB");
     value = trimmed(value);
-    std::string scheme{take_until(value, ' ')};
-    for (char& c : scheme)
-        if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+    const std::string scheme = lower_case(take_until(value, ' '));
     value = trimmed(value);
     if (scheme == "bearer") return AuthorizationHeader{Scheme::kBearer, "", std::string{value}};
     if (scheme == "node") return AuthorizationHeader{Scheme::kNode, "", std::string{value}};

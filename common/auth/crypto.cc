@@ -10,6 +10,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/check.h"
+#include "common/base/text.h"
 
 namespace millrace::auth {
 
@@ -47,8 +48,8 @@ std::optional<std::string> decode_hex(std::string_view text) {
     if (text.size() % 2 != 0) return std::nullopt;
     std::string bytes(text.size() / 2, '\0');
     for (std::size_t i = 0; i < bytes.size(); ++i) {
-        const int high = OPENSSL_hexchar2int(static_cast<unsigned char>(text[2 * i]));
-        const int low = OPENSSL_hexchar2int(static_cast<unsigned char>(text[2 * i + 1]));
+        const int high = hex_value(text[2 * i]);
+        const int low = hex_value(text[2 * i + 1]);
         if (high < 0 || low < 0) return std::nullopt;
         bytes[i] = static_cast<char>(high * 16 + low);
     }

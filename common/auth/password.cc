@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/auth/password.h"
 
-#include <charconv>
-
 #include "common/auth/crypto.h"
 #include "common/auth/text.h"
 #include "common/base/text.h"
@@ -34,8 +32,8 @@ Result<PasswordHash> PasswordHash::parse(std::string_view text) {
     hash.key = decode_hex(rest).value_or("");
     if (hash.salt.empty() || hash.salt.size() > 256 || hash.key.size() != kStoredKeyBytes)
         return malformed("the second field is not a password hash; 'millrace user passwd' writes one");
-    const auto [end, error] = std::from_chars(rounds.data(), rounds.data() + rounds.size(), hash.rounds);
-    if (error != std::errc{} || end != rounds.data() + rounds.size() || hash.rounds < 1 || hash.rounds > kMaxHashRounds)
+    hash.rounds = parse_number<std::uint32_t>(rounds).value_or(0);
+    if (hash.rounds < 1 || hash.rounds > kMaxHashRounds)
         return malformed("a password hash must have 1 to 5,000,000 rounds");
     return hash;
 }

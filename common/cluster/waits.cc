@@ -3,12 +3,10 @@
 
 #include <algorithm>
 
+#include "common/base/text.h"
+
 namespace millrace::cluster {
 namespace {
-
-std::string count_of(std::uint64_t count, const std::string& thing) {
-    return std::to_string(count) + " " + thing + (count == 1 ? "" : "s");
-}
 
 void add_node_obstacles(const Status& status, const Status::Node& node, Obstacles& all) {
     const std::string name = "node " + std::to_string(node.id);
@@ -40,16 +38,16 @@ Obstacles health_obstacles(const Status& status) {
         if (status.log == LogKind::kBookKeeper) on_old_kind += node.report.logs_on_built_in;
     }
     if (status.leader == kNoNode) all.emplace_back("no controller leads");
-    if (status.unserved() > 0) all.push_back("no node serves " + count_of(status.unserved(), "container"));
+    if (status.unserved() > 0) all.push_back("no node serves " + counted(status.unserved(), "container"));
     const auto moving = std::ranges::count_if(status.places, [](const Status::Place& place) {
         return place.server != kNoNode && place.server != place.assigned;
     });
     if (moving > 0)
-        all.push_back("other nodes must take over " + count_of(static_cast<std::uint64_t>(moving), "container"));
+        all.push_back("other nodes must take over " + counted(static_cast<std::uint64_t>(moving), "container"));
     if (status.under_replicated > 0) {
-        all.push_back("too few bookies hold the newest events of " + count_of(status.under_replicated, "container"));
+        all.push_back("too few bookies hold the newest events of " + counted(status.under_replicated, "container"));
     }
-    if (on_old_kind > 0) all.push_back("bookies of the previous kind still hold " + count_of(on_old_kind, "log"));
+    if (on_old_kind > 0) all.push_back("bookies of the previous kind still hold " + counted(on_old_kind, "log"));
     return all;
 }
 
@@ -77,7 +75,7 @@ Obstacles drain_obstacles(const Status& status, NodeId node) {
     const auto assigned = std::ranges::count(status.places, node, &Status::Place::assigned);
     const std::uint64_t containers = std::max<std::uint64_t>(found->containers, static_cast<std::uint64_t>(assigned));
     Obstacles all;
-    if (containers > 0) all.push_back(name + " still has " + count_of(containers, "container"));
+    if (containers > 0) all.push_back(name + " still has " + counted(containers, "container"));
     const std::optional<BookieReport>& bookie = found->report.bookie;
     if (bookie && bookie->state == BookieState::kRetiring && bookie->ledgers > 0) {
         all.push_back("the bookie of " + name + " still holds ledgers");

@@ -2,11 +2,11 @@
 #include "common/config/setting.h"
 
 #include <algorithm>
-#include <charconv>
 #include <type_traits>
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/text.h"
 #include "common/config/nearest.h"
 #include "common/config/settings_set.h"
 
@@ -50,10 +50,8 @@ Result<Duration> read(std::string_view text, const SettingRules<Duration>& rules
 }
 
 Result<std::uint64_t> read(std::string_view text, const SettingRules<std::uint64_t>&) {
-    std::uint64_t number = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    if (error != std::errc{} || end != text.data() + text.size()) return should_be("a whole number");
-    return number;
+    if (const auto number = parse_number<std::uint64_t>(text)) return *number;
+    return should_be("a whole number");
 }
 
 Result<bool> read(std::string_view text, const SettingRules<bool>&) {

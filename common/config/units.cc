@@ -3,8 +3,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <limits>
+
+#include "common/base/text.h"
 
 namespace millrace::config {
 
@@ -42,14 +43,6 @@ constexpr std::string_view kByteForms =
     "a whole number of bytes, or one with KiB, MiB, GiB, TiB (KB, MB, GB, TB), such as 64MiB";
 constexpr std::string_view kTimeForms = "a number with ns, us, ms, s, m, h or d, such as 1.5s";
 
-std::string lower(std::string_view text) {
-    std::string copy{text};
-    for (char& c : copy) {
-        if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-    }
-    return copy;
-}
-
 bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
 std::string_view take_digits(std::string_view& text) {
@@ -57,12 +50,6 @@ std::string_view take_digits(std::string_view& text) {
     const std::string_view digits = text.substr(0, static_cast<std::size_t>(end - text.begin()));
     text.remove_prefix(digits.size());
     return digits;
-}
-
-// Returns false on overflow.
-bool number_of(std::string_view digits, std::uint64_t& number) {
-    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
-    return error == std::errc{} && end == digits.data() + digits.size();
 }
 
 std::string_view without_a_blank(std::string_view suffix) {
@@ -79,16 +66,16 @@ Result<ByteSize> parse_byte_size(std::string_view text) {
     if (digits.empty()) return not_a_size();
     std::uint64_t factor = 1;
     if (!text.empty()) {
-        const std::string suffix = lower(without_a_blank(text));
+        const std::string suffix = lower_case(without_a_blank(text));
         const auto found = std::ranges::find(kByteSuffixes, suffix, &ByteSuffix::word);
         if (found == kByteSuffixes.end()) return not_a_size();
         factor = found->bytes;
     }
-    std::uint64_t number = 0;
-    if (!number_of(digits, number) || number > std::numeric_limits<std::uint64_t>::max() / factor) {
+    const auto number = parse_number<std::uint64_t>(digits);
+    if (!number || *number > std::numeric_limits<std::uint64_t>::max() / factor) {
         return Error{ErrorCode::kInvalidArgument, "it should be less than 16777216TiB"};
     }
-    return ByteSize{number * factor};
+    return ByteSize{*number * factor};
 }
 
 std::string to_string(ByteSize size) {
@@ -123,12 +110,12 @@ Result<Duration> parse_duration(std::string_view text, TimeUnit unit) {
         if (found == kTimeSuffixes.end()) return wrong();
         factor = found->ns;
     }
-    std::uint64_t number = 0;
+    const auto number = parse_number<std::uint64_t>(whole);
     const auto longest = static_cast<std::uint64_t>(Duration::max().count() / factor);
-    if (!number_of(whole, number) || number >= longest) {
+    if (!number || *number >= longest) {
         return Error{ErrorCode::kInvalidArgument, "it should be less than 292 years"};
     }
-    std::int64_t ns = static_cast<std::int64_t>(number) * factor;
+    std::int64_t ns = static_cast<std::int64_t>(*number) * factor;
     std::int64_t place = factor;
     for (const char c : decimals) {
         place /= 10;

@@ -2,7 +2,6 @@
 #include "common/http/http_server.h"
 
 #include <algorithm>
-#include <cctype>
 #include <limits>
 #include <string_view>
 #include <utility>
@@ -15,6 +14,7 @@
 #include <boost/beast/http/string_body.hpp>
 #include <boost/beast/http/verb.hpp>
 
+#include "common/base/text.h"
 #include "common/http/http_metrics.h"
 #include "common/runtime/gate.h"
 #include "common/telemetry/log.h"
@@ -98,8 +98,7 @@ struct Incoming {
     std::map<std::string, std::string> headers() const {
         std::map<std::string, std::string> all;
         for (const auto& field : parser.get()) {
-            std::string name{field.name_string().data(), field.name_string().size()};
-            for (char& c : name) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+            std::string name = lower_case({field.name_string().data(), field.name_string().size()});
             const auto [entry, is_new] = all.try_emplace(std::move(name));
             entry->second.append(is_new ? "" : ",").append(field.value().data(), field.value().size());
         }

@@ -1,23 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/metadata/write_slots.h"
 
+#include "common/base/text.h"
 #include "common/metadata/tree_rules.h"
 
 namespace millrace::metadata {
 
 namespace {
 
-std::string hexadecimal(std::uint64_t value, int digits) {
-    std::string text;
-    for (int i = digits - 1; i >= 0; --i) text.push_back("0123456789abcdef"[(value >> (4 * i)) & 0xF]);
-    return text;
-}
-
 std::string slots_root() { return std::string{kReservedRoot} + "/writes"; }
 
 // Spreads sessions over buckets, because a node has at most 1,000 children.
 std::string slots_bucket(SessionId session) {
-    return slots_root() + "/" + hexadecimal((session.number() * 0x9e3779b97f4a7c15u) >> 56, 2);
+    return slots_root() + "/" + hex_digits((session.number() * 0x9e3779b97f4a7c15u) >> 56, 2);
 }
 
 }  // namespace
@@ -27,7 +22,7 @@ std::vector<std::string> WriteSlots::parents(SessionId session) {
 }
 
 std::string WriteSlots::path_of_slot(SessionId session, std::size_t slot) {
-    return slots_bucket(session) + "/" + hexadecimal(session.number(), 16) + "-" + hexadecimal(slot, 2);
+    return slots_bucket(session) + "/" + hex_digits(session.number(), 16) + "-" + hex_digits(slot, 2);
 }
 
 std::vector<Operation> WriteSlots::creation(SessionId session) {
@@ -61,7 +56,7 @@ void WriteSlots::begin(Nonce nonce, std::vector<Operation>& operations) {
     ++in_flight_;
     const std::size_t slot = pick();
     slots_[slot] = {Use::kInFlight, nonce, ++last_};
-    operations.emplace_back(Set{path_of_slot(session_, slot), hexadecimal(nonce.number(), 16)});
+    operations.emplace_back(Set{path_of_slot(session_, slot), hex_digits(nonce.number(), 16)});
 }
 
 void WriteSlots::ended(Nonce nonce) {
@@ -90,9 +85,9 @@ void WriteSlots::settled(Nonce nonce) {
 }
 
 bool WriteSlots::is_legal(const std::string& value) {
-    return value.empty() || (value.size() == 16 && value.find_first_not_of("0123456789abcdef") == std::string::npos);
+    return value.empty() || (value.size() == 16 && parse_hex_digits(value));
 }
 
-bool WriteSlots::holds_nonce(const std::string& value, Nonce nonce) { return value == hexadecimal(nonce.number(), 16); }
+bool WriteSlots::holds_nonce(const std::string& value, Nonce nonce) { return value == hex_digits(nonce.number(), 16); }
 
 }  // namespace millrace::metadata

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/model/segment_name.h"
 
-#include <charconv>
 #include <optional>
 
+#include "common/base/text.h"
 #include "common/model/routing_hash.h"
 
 namespace millrace {
@@ -60,10 +60,7 @@ Result<void> check_name(std::string_view what, std::string_view name, std::size_
 // Parses a number in canonical form: no sign, no leading zeros, below 2^31.
 std::optional<std::int32_t> canonical_number(std::string_view text) {
     if (text.empty() || text.front() == '-' || (text.size() > 1 && text.front() == '0')) return std::nullopt;
-    std::int32_t number = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-    return number;
+    return parse_number<std::int32_t>(text);
 }
 
 // Returns the text before the last `mark`, if at least kSuffixIdBytes follow the mark.

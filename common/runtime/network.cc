@@ -4,8 +4,9 @@
 #include "common/runtime/network.h"
 
 #include <algorithm>
-#include <charconv>
 #include <string_view>
+
+#include "common/base/text.h"
 
 namespace millrace {
 
@@ -59,15 +60,13 @@ Result<Endpoint> Endpoint::parse(std::string_view text, bool allow_port_zero) {
     if (!std::all_of(host.begin(), host.end(), [&](char c) { return legal_in_host(c, bracketed); })) {
         return bad_endpoint(text, "the host has an illegal character");
     }
-    std::uint16_t port = 0;
-    const char* const port_end = port_text.data() + port_text.size();
-    const auto [parsed_to, error] = std::from_chars(port_text.data(), port_end, port);
+    const auto port = parse_number<std::uint16_t>(port_text);
     const std::uint16_t lowest = allow_port_zero ? 0 : 1;
-    if (port_text.empty() || error != std::errc{} || parsed_to != port_end || port < lowest) {
+    if (!port || *port < lowest) {
         return bad_endpoint(
             text, allow_port_zero ? "the port is a number from 0 to 65535" : "the port is a number from 1 to 65535");
     }
-    return Endpoint{std::string{host}, port};
+    return Endpoint{std::string{host}, *port};
 }
 
 }  // namespace millrace

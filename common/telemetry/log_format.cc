@@ -5,6 +5,8 @@
 #include <array>
 #include <charconv>
 
+#include "common/base/text.h"
+
 namespace millrace::log_line {
 
 namespace {
@@ -18,7 +20,6 @@ bool needs_quotes(std::string_view value) {
 }
 
 void append_quoted(std::string& line, std::string_view value) {
-    constexpr std::string_view kHex = "0123456789abcdef";
     line += '"';
     for (const char c : value) {
         if (c == '"' || c == '\\') {
@@ -31,9 +32,7 @@ void append_quoted(std::string& line, std::string_view value) {
         } else if (c == '\r') {
             line += "\\r";
         } else if (is_control(c)) {
-            line += "\\x";
-            line += kHex[static_cast<unsigned char>(c) >> 4];
-            line += kHex[static_cast<unsigned char>(c) & 0xf];
+            line += "\\x" + hex_digits(static_cast<unsigned char>(c), 2);
         } else {
             line += c;
         }

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <array>
 
+#include "common/base/text.h"
 #include "common/wire/messages.h"
 
 namespace millrace::wire {
@@ -11,10 +12,8 @@ constexpr std::size_t kShownBytes = 16;
 constexpr std::size_t kShownTextBytes = 200;
 constexpr std::size_t kShownElements = 8;
 
-std::string bytes_count(std::size_t count) { return std::to_string(count) + (count == 1 ? " byte" : " bytes"); }
-
 std::string abbreviated(const Bytes& data) {
-    std::string out = "<" + bytes_count(data.size());
+    std::string out = "<" + counted(data.size(), "byte");
     if (!data.empty()) out += " " + to_hex(data.view().first(std::min(kShownBytes, data.size())));
     if (data.size() > kShownBytes) out += "...";
     return out + ">";
@@ -32,7 +31,7 @@ public:
     void operator()(const char* name, const AttributeId& v) { field(name, v.to_string()); }
     void operator()(const char* name, const std::string& v) { field(name, quoted(v)); }
     void operator()(const char* name, const Bytes& v) { field(name, abbreviated(v)); }
-    void token(const char* name, const std::string& v) { field(name, "<token, " + bytes_count(v.size()) + ">"); }
+    void token(const char* name, const std::string& v) { field(name, "<token, " + counted(v.size(), "byte") + ">"); }
     void rest(const char* name, const Bytes& v) { (*this)(name, v); }
     void zeros(const char* name, std::int32_t v) { (*this)(name, v); }
     void event(const char* name, const Bytes& v) { (*this)(name, v); }
@@ -72,7 +71,6 @@ private:
 }  // namespace
 
 std::string quoted(std::string_view text) {
-    constexpr std::string_view kDigits = "0123456789abcdef";
     std::string out = "\"";
     std::size_t shown = std::min(text.size(), kShownTextBytes);
     // Cut at a character boundary.
@@ -84,12 +82,12 @@ std::string quoted(std::string_view text) {
         else if (c == '\n')
             out += "\\n";
         else if (byte < 0x20 || byte == 0x7F)
-            out.append("\\x").append(1, kDigits[byte >> 4]).append(1, kDigits[byte & 15]);
+            out += "\\x" + hex_digits(byte, 2);
         else
             out += c;
     }
     out += '"';
-    if (shown < text.size()) out += "... (" + bytes_count(text.size()) + ")";
+    if (shown < text.size()) out += "... (" + counted(text.size(), "byte") + ")";
     return out;
 }
 

@@ -8,6 +8,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/text.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/journal/journal_impl.h"
@@ -165,8 +166,8 @@ void LedgerStore::load_entries(Ledger& ledger) {
     }
     if (lost == 0 || MR_MUTANT("bookie.damage_is_absence")) return;
     ledger.state.lost_entries = true;
-    found_damage(options_.directory + " has lost " + std::to_string(lost) + (lost == 1 ? " entry" : " entries") +
-                 " of ledger " + to_string(ledger.state.id));
+    found_damage(options_.directory + " has lost " + counted(lost, "entry", "entries") + " of ledger " +
+                 to_string(ledger.state.id));
 }
 
 LedgerStore::LedgerPtr LedgerStore::find(LedgerId id) const {

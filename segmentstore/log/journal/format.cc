@@ -3,6 +3,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/text.h"
 #include "segmentstore/log/journal/journal_variant.h"
 
 namespace millrace::log {
@@ -252,22 +253,10 @@ Result<std::vector<std::uint64_t>> decode_retired(ByteView body) {
     return files;
 }
 
-std::string file_name(std::uint64_t file_seq) {
-    constexpr std::string_view kDigits = "0123456789abcdef";
-    std::string name(16, '0');
-    for (std::size_t i = 0; i < 16; ++i) name[15 - i] = kDigits[(file_seq >> (4 * i)) & 15];
-    return name + ".wal";
-}
+std::string file_name(std::uint64_t file_seq) { return hex_digits(file_seq, 16) + ".wal"; }
 
 std::uint64_t file_seq_of(std::string_view name) {
-    std::uint64_t seq = 0;
-    if (name.size() != 20) return 0;
-    for (const char c : name.substr(0, 16)) {
-        const bool digit = c >= '0' && c <= '9';
-        if (!digit && (c < 'a' || c > 'f')) return 0;
-        seq = seq << 4 | static_cast<std::uint64_t>(digit ? c - '0' : c - 'a' + 10);
-    }
-    return name.substr(16) == ".wal" ? seq : 0;
+    return name.size() == 20 && name.ends_with(".wal") ? parse_hex_digits(name.substr(0, 16)).value_or(0) : 0;
 }
 
 }  // namespace millrace::log

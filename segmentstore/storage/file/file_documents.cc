@@ -3,6 +3,7 @@
 // The files of a storage directory that are not objects: documents, and a cluster's claim.
 #include <algorithm>
 
+#include "common/base/text.h"
 #include "segmentstore/storage/file/file_storage.h"
 
 namespace millrace::storage {
@@ -43,8 +44,7 @@ Task<Result<bool>> FileStorage::claim_for_cluster(std::string cluster) {
     MR_CO_TRY(const std::vector<std::string> names, co_await disk.list(root_));
     // Look for objects, documents, or a standalone server's OWNER file.
     const bool taken = std::any_of(names.begin(), names.end(), [](const std::string& name) {
-        return name == "OWNER" || name == "meta" ||
-               (name.size() == 8 && name.find_first_not_of("0123456789abcdef") == std::string::npos);
+        return name == "OWNER" || name == "meta" || (name.size() == 8 && parse_hex_digits(name));
     });
     if (taken) co_return false;
     MR_CO_TRY(const bool claimed, co_await used());

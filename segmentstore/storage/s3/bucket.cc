@@ -2,8 +2,8 @@
 #include "segmentstore/storage/s3/bucket.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "common/base/text.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/s3/xml.h"
 
@@ -12,13 +12,6 @@ namespace millrace::storage::s3 {
 namespace {
 
 const std::string kWriterHeader = "x-amz-meta-writer";
-
-std::optional<std::uint64_t> whole_number(std::string_view text) {
-    std::uint64_t number = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-    return number;
-}
 
 std::string xml_escaped(std::string_view text) {
     std::string escaped;
@@ -60,14 +53,15 @@ Result<Bytes> Bucket::get_range(const std::string& name, std::uint64_t offset, s
     const std::size_t got = reply->body.size();
     if (reply->status != 206) {
         // A server may answer with the whole object. A short one would look like damage, so check its length.
-        if (whole_number(reply->header("content-length")) != got) return odd_reply(name, "ignores the range");
+        if (parse_number<std::uint64_t>(reply->header("content-length")) != got)
+            return odd_reply(name, "ignores the range");
         const std::size_t begin = std::min<std::uint64_t>(offset, got);
         return Bytes{std::move(reply->body)}.slice(begin, std::min(length, got - begin));
     }
     const std::string range = reply->header("content-range");
     const std::string expected = "bytes " + first + "-" + std::to_string(offset + got - 1) + "/";
     if (!range.starts_with(expected) || got > length ||
-        (got < length && whole_number(range.substr(expected.size())) != offset + got)) {
+        (got < length && parse_number<std::uint64_t>(range.substr(expected.size())) != offset + got)) {
         return odd_reply(name, "does not have the requested range: " + quotable(range));
     }
     return Bytes{std::move(reply->body)};
@@ -83,7 +77,7 @@ Result<HttpReply> Bucket::head(const std::string& name) {
 
 Result<std::uint64_t> Bucket::size(const std::string& name) {
     MR_TRY(const HttpReply reply, head(name));
-    const std::optional<std::uint64_t> size = whole_number(reply.header("content-length"));
+    const std::optional<std::uint64_t> size = parse_number<std::uint64_t>(reply.header("content-length"));
     if (!size) return odd_reply(name, "has no length");
     return *size;
 }

@@ -5,9 +5,10 @@
 
 #include <algorithm>
 #include <array>
-#include <cctype>
 #include <cstdlib>
 #include <memory>
+
+#include "common/base/text.h"
 
 namespace millrace::storage::s3 {
 
@@ -81,11 +82,9 @@ struct Http::Transfer {
         if (line.starts_with("HTTP/")) headers.clear();
         const std::size_t colon = line.find(':');
         if (colon == line.npos) return size;
-        const std::size_t begin = line.find_first_not_of(" \t\r\n", colon + 1);
-        if (begin == line.npos) return size;
-        std::string name{line.substr(0, colon)};
-        for (char& letter : name) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
-        headers[name] = line.substr(begin, line.find_last_not_of(" \t\r\n") + 1 - begin);
+        const std::string_view value = trimmed(line.substr(colon + 1));
+        if (value.empty()) return size;
+        headers[lower_case(line.substr(0, colon))] = value;
         constexpr std::size_t kHeadersMax = 256;
         return headers.size() > kHeadersMax ? 0 : size;
     }
