@@ -37,8 +37,7 @@ Task<void> StoredBytes::end_round(Usage here, std::uint32_t containers) {
     else if (!incomplete_since_)
         incomplete_since_ = now;
     const bool waits = incomplete_since_ && now - *incomplete_since_ < kMaxWait;
-    if (incomplete_since_ && !waits && now >= quiet_until_) {
-        quiet_until_ = now + Tenants::kLogEvery;
+    if (incomplete_since_ && !waits && warnings_.line(now)) {
         MR_LOG_WARN(
             "the stored bytes of scopes are incomplete, so scopes can exceed their limit",
             {"reason", trouble.empty() ? "some containers are down, or their node has no such limit" : trouble});

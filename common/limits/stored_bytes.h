@@ -14,6 +14,7 @@
 
 #include "common/limits/tenants.h"
 #include "common/runtime/task.h"
+#include "common/telemetry/rate_limit.h"
 
 namespace millrace::limits {
 
@@ -47,7 +48,7 @@ private:
     Exchange exchange_;
     Usage elsewhere_;  // the controller's last reply
     std::optional<MonotonicTime> incomplete_since_;
-    MonotonicTime quiet_until_{};
+    RateLimit warnings_{Tenant::kLogEvery};
     std::map<std::string, telemetry::Gauge*> gauges_;
 };
 

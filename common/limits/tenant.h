@@ -12,6 +12,7 @@
 #include "common/limits/limits_file.h"
 #include "common/limits/rate.h"
 #include "common/limits/usage.h"
+#include "common/telemetry/rate_limit.h"
 
 namespace millrace::limits {
 
@@ -19,6 +20,7 @@ class Tenant {
 public:
     // A scope that has reached its limit on stored bytes may still have this much state.
     static constexpr std::uint64_t kStateAllowance = 256 << 20;
+    static constexpr std::chrono::seconds kLogEvery{60};
 
     explicit Tenant(std::string_view its_scope) : scope{its_scope} {}
 
@@ -46,7 +48,7 @@ public:
     Budget state;                   // separate, so that a scope's writers cannot stall its reader groups
     Budget calls;                   // at the controller
     std::size_t waiting_calls = 0;  // only the controller's executor uses it
-    MonotonicTime quiet_until{};    // Tenants logs nothing more about this scope until then, and guards this member
+    RateLimit warnings{kLogEvery};  // Tenants guards this member
 
 private:
     Stored all_stored() const MR_REQUIRES(mutex_);

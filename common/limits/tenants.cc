@@ -102,11 +102,10 @@ std::string Tenants::note_refusal(Tenant& tenant, Limit limit) {
 }
 
 void Tenants::log(Tenant& tenant, Limit limit) {
-    const MonotonicTime now = clock_.now();
     const MutexLock lock{mutex_};
-    if (now < tenant.quiet_until || now < quiet_until_) return;
-    tenant.quiet_until = now + kLogEvery;
-    quiet_until_ = now + kLogGap;
+    const MonotonicTime now = clock_.now();  // under the lock, so that the limits never see the time step back
+    if (tenant.warnings.in_period(now) || !warnings_.line(now)) return;
+    tenant.warnings.line(now);
     MR_LOG_WARN("a scope has reached a limit", {"scope", tenant.scope},
                 {"limit", std::string{kLimitNames[static_cast<std::size_t>(limit)]}},
                 {"may", what_it_allows(tenant, limit)});

@@ -15,6 +15,7 @@
 #include "common/limits/limits_file.h"
 #include "common/limits/limits_metrics.h"
 #include "common/limits/tenant.h"
+#include "common/telemetry/rate_limit.h"
 
 namespace millrace::limits {
 
@@ -25,7 +26,6 @@ bool holds_watermarks(std::string_view segment);
 
 class Tenants {
 public:
-    static constexpr std::chrono::seconds kLogEvery{60};
     // The gap between any two log lines, for there may be thousands of scopes.
     static constexpr std::chrono::seconds kLogGap{1};
 
@@ -63,7 +63,7 @@ private:
     bool limits_stored_bytes_ MR_GUARDED_BY(mutex_) = false;
     std::map<std::string, std::shared_ptr<Tenant>, std::less<>> tenants_ MR_GUARDED_BY(mutex_);
     std::size_t forget_at_ MR_GUARDED_BY(mutex_) = kKeptAlways;
-    MonotonicTime quiet_until_ MR_GUARDED_BY(mutex_){};
+    RateLimit warnings_ MR_GUARDED_BY(mutex_){kLogGap};
 };
 
 }  // namespace millrace::limits

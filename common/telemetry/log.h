@@ -13,6 +13,7 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <concepts>
 #include <cstdint>
 #include <functional>
@@ -21,6 +22,7 @@
 #include <string_view>
 
 #include "common/base/error.h"
+#include "common/telemetry/rate_limit.h"
 
 namespace millrace::log_line {
 
@@ -55,20 +57,18 @@ private:
     std::string context_;
 };
 
-// A call site that logs. It writes at most kLinesMax lines per kPeriodNs (debug lines are unlimited) and counts the
+// A call site that logs. It writes at most kLinesMax lines per kPeriod (debug lines are unlimited) and counts the
 // rest. Its next line reports the count as lines_dropped=N. If no line follows, a separate line reports the count after
 // the period.
 struct Site {
-    static constexpr std::int64_t kPeriodNs = 10'000'000'000;
+    static constexpr std::chrono::seconds kPeriod{10};
     static constexpr std::uint32_t kLinesMax = 100;
 
     const Level level;
     const std::string_view event;
 
     // The log writer owns these fields and guards them with its lock.
-    std::int64_t period_began_ns = 0;
-    std::uint32_t lines = 0;
-    std::uint64_t dropped = 0;
+    RateLimit limit{kPeriod, kLinesMax};
     bool listed = false;  // in the list of sites that have dropped lines
 };
 

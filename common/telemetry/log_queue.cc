@@ -9,6 +9,14 @@
 
 namespace millrace::log_line {
 
+namespace {
+
+auto wall_time(std::int64_t ns) {
+    return std::chrono::sys_time<std::chrono::nanoseconds>{std::chrono::nanoseconds{ns}};
+}
+
+}  // namespace
+
 void LogQueue::add(Site& site, std::int64_t wall_ns, std::string line) {
     const std::lock_guard lock{mutex_};
     report_ended_periods(wall_ns);
@@ -19,30 +27,21 @@ void LogQueue::add(Site& site, std::int64_t wall_ns, std::string line) {
 
 bool LogQueue::within_limit(Site& site, std::int64_t wall_ns, std::string& line) {
     if (site.level == Level::kDebug) return true;
-    // If the wall clock steps back, start a new period too.
-    const std::int64_t age = wall_ns - site.period_began_ns;
-    if (site.lines == 0 || age < 0 || age >= Site::kPeriodNs) {
-        site.period_began_ns = wall_ns;
-        site.lines = 0;
-    }
-    if (site.lines >= Site::kLinesMax) {
-        ++site.dropped;
+    const std::optional<std::uint64_t> dropped = site.limit.line(wall_time(wall_ns));
+    if (!dropped) {
         ++counts_.repeats_dropped;
         if (!std::exchange(site.listed, true)) dropping_.push_back(&site);
         return false;
     }
-    ++site.lines;
-    if (site.dropped > 0) append_fields(line, {{"lines_dropped", std::exchange(site.dropped, 0)}});
+    if (*dropped > 0) append_fields(line, {{"lines_dropped", *dropped}});
     return true;
 }
 
 void LogQueue::report_ended_periods(std::int64_t wall_ns) {
     std::erase_if(dropping_, [&](Site* site) {
-        const std::int64_t age = wall_ns - site->period_began_ns;
-        if (age >= 0 && age < Site::kPeriodNs) return false;
+        if (site->limit.in_period(wall_time(wall_ns))) return false;
         site->listed = false;
-        if (site->dropped > 0) {
-            const std::uint64_t dropped = std::exchange(site->dropped, 0);
+        if (const std::uint64_t dropped = site->limit.take_dropped(); dropped > 0) {
             enqueue(
                 {site->level, wall_ns,
                  format(site->level, "repeated lines dropped", {{"event", site->event}, {"lines_dropped", dropped}})});

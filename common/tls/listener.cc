@@ -9,6 +9,7 @@
 
 #include "common/telemetry/log.h"
 #include "common/telemetry/metrics.h"
+#include "common/telemetry/rate_limit.h"
 #include "common/tls/handshake.h"
 #include "common/tls/network.h"
 
@@ -176,12 +177,11 @@ private:
     // A load balancer's check connects and hangs up without a word, which is not worth a warning.
     void report(const char* why, const std::string& detail, bool worth_warning) {
         failed_handshakes(options_.port, why).add();
-        MonotonicTime& next = next_warning_.try_emplace(why, MonotonicTime::min()).first->second;
-        if (!worth_warning || runtime_.clock.now() < next) {
+        RateLimit& limit = warnings_.try_emplace(why, kLogPeriod).first->second;
+        if (!worth_warning || !limit.line(runtime_.clock.now())) {
             MR_LOG_DEBUG("TLS handshake failed", {"port", options_.port}, {"reason", detail});
             return;
         }
-        next = runtime_.clock.now() + kLogPeriod;
         MR_LOG_WARN("TLS handshake failed", {"port", options_.port}, {"reason", detail});
     }
 
@@ -194,7 +194,7 @@ private:
     std::size_t pending_count_ = 0;
     std::deque<std::unique_ptr<ByteStream>> ready_;
     std::optional<Error> accept_failure_;
-    std::map<std::string_view, MonotonicTime> next_warning_;  // by reason
+    std::map<std::string_view, RateLimit> warnings_;  // by reason
     Signal arrived_;
     Signal room_;
     bool closed_ = false;
