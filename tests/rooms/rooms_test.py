@@ -47,7 +47,7 @@ OUTSIDE = [
     (r"<spdlog/", ("common/telemetry/",)),
     (r"<CLI/", ("cli/",)),
     (r"<(curl/|pugixml)", ("segmentstore/storage/s3/",)),
-    (r"<openssl/", ("common/auth/", "common/tls/", "segmentstore/storage/s3/")),
+    (r"<openssl/", ("common/auth/", "common/tls/", "segmentstore/log/bookie_protocol/", "segmentstore/storage/s3/")),
     (
         r"<nlohmann/",
         (

@@ -12,7 +12,6 @@
 #include "segmentstore/log/bookie_protocol/ledger_paths.h"
 #include "segmentstore/log/bookie_protocol/messages.h"
 #include "segmentstore/log/bookie_protocol/service_info.h"
-#include "segmentstore/log/bookie_protocol/sha1.h"
 
 namespace millrace::bookkeeper {
 namespace {
@@ -34,12 +33,6 @@ Bytes frame(ByteBuffer head, const Bytes& body) {
     head.append(body);
     EXPECT_EQ(BigEndianReader{head}.u32(), head.size() - kFrameLengthBytes);
     return Bytes{std::move(head)}.slice(kFrameLengthBytes);
-}
-
-TEST(Sha1, MeetsTheStandard) {
-    EXPECT_EQ(to_hex(sha1({})), "da39a3ee5e6b4b0d3255bfef95601890afd80709");
-    EXPECT_EQ(to_hex(sha1(as_bytes("abcdbcdecdefdefgefghfghighijhijkijkljklmklmnlmnomnopnopq"))),
-              "84983e441c3bd26ebaae4aa1f95129e5e54670f1");
 }
 
 TEST(Entry, HasBookKeepersBytes) {
@@ -67,6 +60,8 @@ TEST(Entry, ShowsDamage) {
 TEST(MasterKey, IsBookKeepers) {
     EXPECT_EQ(to_hex(master_key("secret")), kKey);
     EXPECT_EQ(to_hex(master_key("")), "850bf1071c5e3d8c24235676f8816ae0cbe2f14f");
+    EXPECT_EQ(to_hex(master_key(std::string(100, 'a'))),
+              "270516958a4402999413955746904ed047877308");  // two blocks of SHA-1
 }
 
 TEST(Messages, AddHasBookKeepersBytes) {

@@ -3,9 +3,11 @@
 
 #include <utility>
 
+#include <openssl/evp.h>
+
 #include "common/base/binary.h"
+#include "common/base/check.h"
 #include "common/base/crc32c.h"
-#include "segmentstore/log/bookie_protocol/sha1.h"
 
 namespace millrace::bookkeeper {
 namespace {
@@ -62,6 +64,13 @@ Result<Entry> decode_entry(const Bytes& block) {
     return entry;
 }
 
-MasterKey master_key(std::string_view password) { return sha1(as_bytes("ledger" + std::string{password})); }
+MasterKey master_key(std::string_view password) {
+    const std::string text = "ledger" + std::string{password};
+    MasterKey key;
+    const int made = EVP_Digest(text.data(), text.size(), reinterpret_cast<unsigned char*>(key.data()), nullptr,
+                                EVP_sha1(), nullptr);
+    MR_CHECK(made == 1);
+    return key;
+}
 
 }  // namespace millrace::bookkeeper
