@@ -169,11 +169,9 @@ TEST_F(Auth, TokensExpireEvenIfAClockJumps) {
 
 TEST_F(Auth, KeysRotate) {
     const std::string old_token = tokens.node_token();
-    const std::string old_id = tokens.key_ids().at(0);
     EXPECT_THAT(tokens.load_keys(kNewKey + "\nshort").error().detail(), HasSubstr("line 2"));
     EXPECT_FALSE(tokens.load_keys("# nothing\n"));
     ASSERT_TRUE(tokens.load_keys("\xEF\xBB\xBF" + kNewKey + "\r\n# old\r\n" + kOldKey));
-    EXPECT_EQ(tokens.key_ids().at(1), old_id);
     const std::string new_token = tokens.node_token();
     EXPECT_TRUE(tokens.verify(old_token));
     ASSERT_TRUE(tokens.load_keys(kNewKey));

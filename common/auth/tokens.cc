@@ -130,13 +130,6 @@ Result<void> TokenAuthority::load_keys(std::string_view text) {
     return ok();
 }
 
-std::vector<std::string> TokenAuthority::key_ids() const {
-    const auto current = keys();
-    std::vector<std::string> ids;
-    for (const std::string& key : *current) ids.push_back(encode_hex(hmac_sha512(key, "key id").substr(0, 8)));
-    return ids;
-}
-
 Result<std::string> TokenAuthority::issue(std::string_view user, const std::vector<Grant>& grants,
                                           std::optional<WallTime> not_after) const {
     std::map<std::string, Permission> granted;

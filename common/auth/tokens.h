@@ -64,8 +64,6 @@ public:
     // Replaces the keys with those in the text of a key file: one key per line, of at least 64 characters. The first
     // key signs, and all keys verify. After an error, which names the line, the old keys stay in force.
     Result<void> load_keys(std::string_view text);
-    // Returns an id for each key, the signing key's first. An id reveals nothing, so nodes may compare and log it.
-    std::vector<std::string> key_ids() const;
 
     // Signs a delegation token. It expires after the configured life, or at `not_after` if that is earlier.
     // Errors: kInvalidArgument if a scope or stream has a character outside [A-Za-z0-9._-]; kFailedPrecondition

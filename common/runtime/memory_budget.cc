@@ -43,7 +43,6 @@ public:
             waiter->outcome = Waiter::Outcome::kGranted;
             return true;
         }
-        ++waits_;
         waiters_.push_back(waiter);
         return false;
     }
@@ -86,10 +85,6 @@ public:
         const MutexLock lock{mutex_};
         return waiters_.size();
     }
-    std::uint64_t waits() const {
-        const MutexLock lock{mutex_};
-        return waits_;
-    }
 
 private:
     // Call this outside the lock. It moves each function out first, because the coroutine may resume at once.
@@ -115,7 +110,6 @@ private:
     mutable Mutex mutex_;
     std::size_t taken_ MR_GUARDED_BY(mutex_) = 0;
     std::size_t most_taken_ MR_GUARDED_BY(mutex_) = 0;
-    std::uint64_t waits_ MR_GUARDED_BY(mutex_) = 0;
     std::list<std::shared_ptr<Waiter>> waiters_ MR_GUARDED_BY(mutex_);
 };
 
@@ -185,6 +179,5 @@ std::size_t MemoryBudget::bytes_max() const { return core_->bytes_max(); }
 std::size_t MemoryBudget::taken() const { return core_->taken(); }
 std::size_t MemoryBudget::most_taken() const { return core_->most_taken(); }
 std::size_t MemoryBudget::waiting() const { return core_->waiting(); }
-std::uint64_t MemoryBudget::waits() const { return core_->waits(); }
 
 }  // namespace millrace

@@ -78,7 +78,6 @@ public:
     std::size_t taken() const;
     std::size_t most_taken() const;  // the peak of taken()
     std::size_t waiting() const;     // the number of take() calls currently waiting
-    std::uint64_t waits() const;     // total calls that had to wait
 
 private:
     std::shared_ptr<Core> core_;

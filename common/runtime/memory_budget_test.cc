@@ -111,7 +111,6 @@ TEST_F(MemoryBudgetTest, WaitsInTheOrderOfAsking) {
     EXPECT_FALSE(small.result);  // would fit, but the large one was first
     EXPECT_FALSE(budget_.try_take(1));
     EXPECT_EQ(budget_.waiting(), 2u);
-    EXPECT_EQ(budget_.waits(), 2u);
     give_back(first);
     ASSERT_TRUE(large.result && large.result->ok());
     EXPECT_EQ(large.result->value().bytes(), 90u);

@@ -192,12 +192,6 @@ void append_series(std::string& page, const std::string& name, const Labels& lab
     if (series.histogram) append_histogram(page, name, labels, *series.histogram);
 }
 
-std::vector<double> powers(double first, double factor, std::size_t count) {
-    std::vector<double> bounds;
-    for (double bound = first; bounds.size() < count; bound *= factor) bounds.push_back(bound);
-    return bounds;
-}
-
 }  // namespace
 
 unsigned detail::take_slot() {
@@ -246,16 +240,6 @@ const std::vector<double>& duration_bounds() {
     static const auto* const bounds =
         new std::vector<double>{10e-6, 25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3,
                                 50e-3, 0.1,   0.25,  0.5,    1.0,    2.5,    5.0,  10.0,   25.0, 50.0,  100.0};
-    return *bounds;
-}
-
-const std::vector<double>& size_bounds() {
-    static const auto* const bounds = new std::vector<double>{powers(64, 4, 11)};
-    return *bounds;
-}
-
-const std::vector<double>& count_bounds() {
-    static const auto* const bounds = new std::vector<double>{powers(1, 2, 17)};
     return *bounds;
 }
 

@@ -80,10 +80,6 @@ private:
 
 // 10 us to 100 s, three buckets per decade.
 const std::vector<double>& duration_bounds();
-// 64 B to 64 MiB, powers of 4.
-const std::vector<double>& size_bounds();
-// 1 to 65,536, powers of 2.
-const std::vector<double>& count_bounds();
 
 // The same name and labels give the same object. A family has at most kSeriesMax label sets. Further sets share one
 // series, in which every label is "other".

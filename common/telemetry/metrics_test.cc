@@ -59,7 +59,7 @@ TEST(Metrics, CountsFromManyThreads) {
 
 TEST(Metrics, ThreadsThatComeAndGoLoseNothing) {
     auto& counted = telemetry::counter("millrace_test_churn_total", "x");
-    auto& observed = telemetry::histogram("millrace_test_churn_bytes", "x", {}, telemetry::size_bounds());
+    auto& observed = telemetry::histogram("millrace_test_churn_bytes", "x", {}, {64, 256, 1024});
     // Several rounds with more concurrent threads than there are slots.
     for (int round = 0; round < 3; ++round) {
         std::vector<std::thread> threads;
@@ -117,9 +117,6 @@ TEST(Metrics, BucketsTakeTheirUpperBound) {
     for (const double value : {0.0, 1.0, 1.5, 2.0, 4.0, 4.1, std::numeric_limits<double>::infinity()})
         histogram.observe(value);
     EXPECT_EQ(histogram.snapshot().counts, (std::vector<std::uint64_t>{2, 2, 1, 2}));
-    EXPECT_EQ(telemetry::size_bounds().front(), 64);
-    EXPECT_EQ(telemetry::size_bounds().back(), 64.0 * 1024 * 1024);
-    EXPECT_EQ(telemetry::count_bounds().back(), 65536);
     EXPECT_EQ(telemetry::duration_bounds().back(), 100);
 }
 

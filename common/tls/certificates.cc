@@ -10,7 +10,6 @@
 #include <algorithm>
 #include <ctime>
 
-#include "common/base/bytes.h"
 #include "common/tls/x509.h"
 
 namespace millrace::tls {
@@ -174,20 +173,6 @@ Result<void> verify(std::string_view pem, std::string_view authorities_pem, Wall
     return Error{ErrorCode::kInvalidArgument, "the certificate, issued by '" + facts.issuer +
                                                   "', does not lead to a trusted authority: " +
                                                   X509_verify_cert_error_string(X509_STORE_CTX_get_error(check.get()))};
-}
-
-Result<std::vector<std::string>> fingerprints(std::string_view pem) {
-    MR_TRY(const auto certificates, read_certificates(pem, "the list of certificates"));
-    std::vector<std::string> all;
-    for (const CertificatePtr& certificate : certificates) {
-        unsigned char hash[EVP_MAX_MD_SIZE];
-        unsigned length = 0;
-        if (X509_pubkey_digest(certificate.get(), EVP_sha256(), hash, &length) != 1) {
-            return Error{ErrorCode::kInternal, "cannot hash a public key: " + take_library_error()};
-        }
-        all.push_back(to_hex(std::as_bytes(std::span{hash, length})));
-    }
-    return all;
 }
 
 std::string date_text(WallTime time) {

@@ -54,8 +54,6 @@ Result<CertificateFacts> describe(std::string_view pem);
 bool covers_host(std::string_view pem, const std::string& host);
 // Whether the first certificate in `pem` is valid at `now` and leads to an authority in `authorities_pem`.
 Result<void> verify(std::string_view pem, std::string_view authorities_pem, WallTime now);
-// The SHA-256 hash of the public key of each certificate in `pem`, in hexadecimal.
-Result<std::vector<std::string>> fingerprints(std::string_view pem);
 
 // "2027-01-31 12:00:00 UTC"
 std::string date_text(WallTime time);

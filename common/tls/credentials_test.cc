@@ -63,8 +63,6 @@ TEST(Certificates, DescribeWhatWasAskedFor) {
     EXPECT_THAT(verdict(verify(made->certificate, other.certificate, site.now())), HasSubstr("does not lead to"));
     EXPECT_THAT(verdict(verify(made->certificate, site.authority.certificate, site.now() + 49h)),
                 HasSubstr("expired on"));
-    const auto hashes = fingerprints(other.certificate + site.authority.certificate).value();
-    EXPECT_THAT(hashes, testing::ElementsAre(testing::Ne(hashes.back()), testing::SizeIs(64)));
     // A certificate never outlives its authority.
     EXPECT_EQ(describe(issue(other, {Role::kClient, "u"}, site.now())->certificate)->not_after, site.now() + 24h);
 }
@@ -116,7 +114,7 @@ TEST(CredentialFiles, OrdinaryVariantsWork) {
     };
     const std::string ca =
         from_windows(make_authority("Other", site.now())->certificate) + from_windows(site.authority.certificate);
-    EXPECT_EQ(fingerprints(ca)->size(), 2U);
+    EXPECT_EQ(read_certificates(ca, "")->size(), 2U);
     EXPECT_EQ(verdict(load(site, {from_windows(certificate), from_windows(key), ca})), "ok");
     EXPECT_EQ(verdict(load(site, {key + certificate, "a comment\n" + certificate + key, ca})), "ok");
     EXPECT_EQ(verdict(load(site, {certificate, traditional(read_key(key, "")->get()), ca})), "ok");

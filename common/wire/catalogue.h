@@ -109,9 +109,4 @@ constexpr Sender sender_of(FrameType type) {
     return Sender::kNested;
 }
 
-// Frames of the admin port; on the data port they end the connection.
-constexpr bool is_admin(FrameType type) {
-    return type >= FrameType::kStorageChunksListed && type <= FrameType::kFlushToStorage;
-}
-
 }  // namespace millrace::wire

@@ -448,7 +448,9 @@ TEST(Messages, AreDescribedWithoutTheirTokens) {
                     EXPECT_THAT(describe(message), ::testing::HasSubstr("<token, 9 bytes>"));
                     EXPECT_THAT(describe(message), ::testing::Not(::testing::HasSubstr("hush")));
                 } else {
-                    EXPECT_FALSE(kIsRequest<T> && !is_admin(T::kType) && requires { message.segment; })
+                    const bool of_admin_port =
+                        T::kType >= FrameType::kStorageChunksListed && T::kType <= FrameType::kFlushToStorage;
+                    EXPECT_FALSE(kIsRequest<T> && !of_admin_port && requires { message.segment; })
                         << to_string(T::kType);
                 }
             },

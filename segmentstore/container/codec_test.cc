@@ -180,7 +180,7 @@ TEST(OperationAssembler, AnEpochThatStartsVoidsWhatWasUnfinished) {
     two.append(whole.view());
     ASSERT_TRUE(assembler.feed(log::Index{2}, two.view(), out).ok());
     EXPECT_EQ(out.size(), 1u);
-    EXPECT_EQ(assembler.void_operations(), 1u);
+    EXPECT_FALSE(assembler.inside_operation());
 }
 
 TEST(OperationAssembler, RefusesImpossibleEntriesNamingThem) {

@@ -76,7 +76,7 @@ Result<void> OperationAssembler::feed_entry(log::Index index, ByteView body, std
         if (header.continuing_bytes != 0) {
             return Error{ErrorCode::kCorrupt, "the first entry of an epoch continues an operation"};
         }
-        if (expected_ != 0) ++void_operations_;
+        // The new owner voids an operation that the previous one left unfinished.
         expected_ = 0;
         partial_.clear();
         parts_.clear();

@@ -54,8 +54,6 @@ public:
     Result<void> feed(log::Index index, ByteView body, std::vector<ReplayedOperation>& out);
 
     bool inside_operation() const { return expected_ > 0; }
-    // Operations that a change of owner left unfinished.
-    std::uint64_t void_operations() const { return void_operations_; }
 
 private:
     Result<void> feed_entry(log::Index index, ByteView body, std::vector<ReplayedOperation>& out);
@@ -64,7 +62,6 @@ private:
     std::vector<OperationPart> parts_;  // where that operation lies so far
     std::size_t expected_ = 0;          // that operation's total length; kUnknownLength until its header is complete
     bool any_entry_ = false;
-    std::uint64_t void_operations_ = 0;
 };
 
 // Collects a segment's bytes out of an entry: calls `piece(segment offset, bytes)` for each append

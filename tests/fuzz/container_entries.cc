@@ -102,7 +102,7 @@ void check_cut(const std::vector<ByteBuffer>& operations, std::size_t step) {
     for (std::size_t i = 0; i < entries.size(); ++i) {
         MR_CHECK(assembler.feed(log::Index{i + 1}, entries[i].view(), replayed).ok());
     }
-    MR_CHECK(!assembler.inside_operation() && assembler.void_operations() == 0);
+    MR_CHECK(!assembler.inside_operation());
     MR_CHECK(replayed.size() == operations.size());
     for (std::size_t i = 0; i < replayed.size(); ++i) {
         const auto alone = container::decode_operation(operations[i].view());
