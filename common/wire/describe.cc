@@ -29,7 +29,7 @@ public:
     void operator()(const char* name, bool v) { field(name, v ? "true" : "false"); }
     void operator()(const char* name, const WriterId& v) { field(name, v.to_string()); }
     void operator()(const char* name, const AttributeId& v) { field(name, v.to_string()); }
-    void operator()(const char* name, const std::string& v) { field(name, quoted(v)); }
+    void operator()(const char* name, const std::string& v) { field(name, wire::quoted(v)); }
     void operator()(const char* name, const Bytes& v) { field(name, abbreviated(v)); }
     void token(const char* name, const std::string& v) { field(name, "<token, " + counted(v.size(), "byte") + ">"); }
     void rest(const char* name, const Bytes& v) { (*this)(name, v); }
