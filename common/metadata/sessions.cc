@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/metadata/sessions.h"
 
-#include <algorithm>
 #include <utility>
 
+#include "common/runtime/backoff.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::metadata {
@@ -11,8 +11,7 @@ namespace millrace::metadata {
 namespace {
 
 // Back-off after an attempt that failed at once. An attempt itself waits for an unreachable ensemble.
-constexpr std::chrono::milliseconds kFirstPause{50};
-constexpr std::chrono::seconds kLongestPause{5};
+constexpr Backoff kReopenBackoff{std::chrono::milliseconds{50}, std::chrono::seconds{5}};
 
 }  // namespace
 
@@ -34,7 +33,7 @@ Task<Result<void>> KeptSessions::open_next() {
 }
 
 Task<void> KeptSessions::keep() {
-    std::chrono::nanoseconds pause = kFirstPause;
+    Backoff backoff = kReopenBackoff;
     while (!opening_->stopped()) {
         const std::shared_ptr<EnsembleStore> session = current_;
         const SessionState state = session->state();
@@ -45,13 +44,12 @@ Task<void> KeptSessions::keep() {
         }
         const Result<void> opened = co_await open_next();
         if (opened) {
-            pause = kFirstPause;
+            backoff.reset();
             continue;
         }
         if (opening_->stopped()) break;
         MR_LOG_WARN("no new metadata session", {"reason", opened.error().to_string()});
-        co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + pause);
-        pause = std::min<std::chrono::nanoseconds>(pause * 2, kLongestPause);
+        co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + backoff.next());
     }
 }
 

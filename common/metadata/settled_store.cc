@@ -4,19 +4,21 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/backoff.h"
+
 namespace millrace::metadata {
 
 namespace {
 
-// Backs off exponentially between attempts, and waits for a suspended session to reconnect.
+// Backs off exponentially between attempts, and waits for a suspended session to reconnect. Callers retry only
+// kUnavailable, not every transient error: kClosed means that the session has ended for good.
 class Pauses {
 public:
     Pauses(MetadataStore& store, Clock& clock, Deadline deadline) : store_{store}, clock_{clock}, deadline_{deadline} {}
 
     // Returns false if the caller should stop retrying.
     Task<bool> next() {
-        co_await sleep_until(clock_, std::min(clock_.now() + pause_, deadline_.when()));
-        pause_ = std::min(pause_ * 2, kLongest);
+        co_await sleep_until(clock_, std::min(clock_.now() + backoff_.next(), deadline_.when()));
         while (store_.state() == SessionState::kSuspended && !deadline_.passed(clock_)) {
             co_await store_.state_changed(SessionState::kSuspended, deadline_);
         }
@@ -24,12 +26,10 @@ public:
     }
 
 private:
-    static constexpr std::chrono::milliseconds kLongest{500};
-
     MetadataStore& store_;
     Clock& clock_;
     Deadline deadline_;
-    std::chrono::milliseconds pause_{2};
+    Backoff backoff_{std::chrono::milliseconds{2}, std::chrono::milliseconds{500}};
 };
 
 }  // namespace

@@ -8,12 +8,6 @@
 
 namespace millrace::segmentstore {
 
-void Assignments::Backoff::extend(MonotonicTime now, std::chrono::seconds first) {
-    constexpr int kDoublingsMax = 5;
-    until = now + first * (1 << times);
-    times = std::min(times + 1, kDoublingsMax);
-}
-
 Assignments::Assignments(Clock& clock, SegmentStore& store, const cluster::View& view, cluster::NodeId node)
     : clock_{clock},
       store_{store},
@@ -56,9 +50,9 @@ void Assignments::open_or_close(ContainerId container, const ContainerStatus& st
     }
     if (status.wanted || conditions.leaving) return;
     if (status.halted) {
-        Backoff& halted = history_[container.number()].halted;
-        if (clock_.now() < halted.until) return;
-        halted.extend(clock_.now(), kReopenAfter);
+        History& history = history_[container.number()];
+        if (clock_.now() < history.halted_until) return;
+        history.halted_until = clock_.now() + history.reopens.next();
     }
     store_.serve(container, true);
 }
@@ -71,14 +65,14 @@ bool Assignments::declines(ContainerId container, const ContainerStatus& status)
     const bool fails = is_stuck || status.failing;
     if (is_assigned_here(container)) {
         if (status.serving && !fails) history = {};
-        if (fails && now >= history.declined.until) {
+        if (fails && now >= history.declined_until) {
             MR_PROBE("cluster.container_declined");
-            history.declined.extend(now, kDeclineFor);
+            history.declined_until = now + history.declines.next();
             MR_LOG_WARN("this node cannot serve a container; another one should try",
                         {"container", container.number()});
         }
     }
-    return now < history.declined.until;
+    return now < history.declined_until;
 }
 
 }  // namespace millrace::segmentstore

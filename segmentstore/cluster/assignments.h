@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/cluster/view.h"
+#include "common/runtime/backoff.h"
 #include "segmentstore/store/segment_store.h"
 
 namespace millrace::segmentstore {
@@ -42,14 +43,11 @@ public:
     cluster::ContainerReport follow(const Conditions& conditions);
 
 private:
-    struct Backoff {
-        MonotonicTime until = MonotonicTime::min();
-        int times = 0;
-        void extend(MonotonicTime now, std::chrono::seconds first);
-    };
     struct History {
-        Backoff declined;
-        Backoff halted;
+        Backoff declines{kDeclineFor, 32 * kDeclineFor};
+        MonotonicTime declined_until = MonotonicTime::min();
+        Backoff reopens{kReopenAfter, 32 * kReopenAfter};
+        MonotonicTime halted_until = MonotonicTime::min();
         MonotonicTime awaited_until = MonotonicTime::min();
     };
 

@@ -275,13 +275,13 @@ Task<ReadOutcome> Reader::read_back(ReadCursor& cursor, std::size_t length) {
     const auto pass = gate_.enter();
     if (!pass) co_return read_status(ReadStatus::kStopped);
     const MonotonicTime retry_until = sources_.clock.now() + kMaxWait;
-    for (LogRetry retry;;) {
+    for (Backoff retry = kUnreachableLogBackoff;;) {
         bool log_unavailable = false;
         ReadOutcome outcome = co_await read_back_once(cursor, length, log_unavailable);
         if (!log_unavailable) co_return outcome;
         if (settlement_.ended()) co_return read_status(ReadStatus::kStopped);
         if (sources_.clock.now() >= retry_until) co_return read_status(ReadStatus::kData);
-        co_await settlement_.pause(retry.next_pause());
+        co_await settlement_.pause(retry.next());
     }
 }
 

@@ -78,14 +78,14 @@ Task<Result<void>> Replay::run(Executor executor, Settlement& settlement) {
 }
 
 Task<Result<Bytes>> Replay::read_entry(log::Index index, Settlement& settlement) {
-    for (LogRetry retry;;) {
+    for (Backoff retry = kUnreachableLogBackoff;;) {
         Result<Bytes> body = co_await log_.read(index, 0, kMaxEntryBytes);
         if (body || !body.error().is(ErrorCode::kUnavailable)) co_return body;
         if (retry.at_longest()) {
             MR_LOG_WARN("replay waits for the log", {"container", to_string(container_)},
                         {"reason", body.error().to_string()});
         }
-        co_await settlement.pause(retry.next_pause());
+        co_await settlement.pause(retry.next());
         if (settlement.ended()) co_return Error{ErrorCode::kClosed, "the container stopped"};
     }
 }

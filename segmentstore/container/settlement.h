@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/runtime/backoff.h"
 #include "common/runtime/clock.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/signal.h"
@@ -22,18 +23,7 @@
 
 namespace millrace::container {
 
-// Backoff for an unreachable log: the pause doubles up to one second.
-class LogRetry {
-public:
-    std::chrono::nanoseconds next_pause() {
-        return std::exchange(pause_, std::min<std::chrono::nanoseconds>(2 * pause_, kMax));
-    }
-    bool at_longest() const { return pause_ == kMax; }
-
-private:
-    static constexpr std::chrono::seconds kMax{1};
-    std::chrono::nanoseconds pause_ = std::chrono::milliseconds{20};
-};
+inline constexpr Backoff kUnreachableLogBackoff{std::chrono::milliseconds{20}, std::chrono::seconds{1}};
 
 class Settlement {
 public:

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <numeric>
 
+#include "common/base/transient.h"
+
 namespace millrace::tables {
 
 using container::Status;
@@ -138,7 +140,7 @@ Answer Call::unsupported(const char* operation) const {
 Answer Call::failed(const Error& error) const {
     if (error.is(ErrorCode::kNoSpace)) return {Status::kFull};
     // Answer as a stopped container does, which makes clients retry.
-    if (error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut)) return {};
+    if (is_transient(error)) return {};
     wire::ErrorMessage message;
     message.message = "the table cannot be served: " + error.to_string();
     message.error_code = -1;  // unspecified

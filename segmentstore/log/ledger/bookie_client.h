@@ -27,6 +27,11 @@ enum class Fence : std::uint8_t {
     kYes,
 };
 
+// Unlike is_transient(), this leaves out kTimedOut: a connection may outlast a late answer.
+inline bool ends_connection(const Error& error) {
+    return error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed);
+}
+
 // A connection that several logs share. When it breaks, all its calls fail, and connect() creates a new one. The bookie
 // may have lost data in between, so callers must verify its earlier answers on the new connection.
 class BookieConnection {

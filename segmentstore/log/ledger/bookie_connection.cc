@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/binary.h"
+#include "common/runtime/backoff.h"
 #include "common/runtime/clock.h"
 #include "common/runtime/rare.h"
 #include "common/runtime/signal.h"
@@ -32,8 +33,7 @@ constexpr std::size_t kReceiveBytes = 16 * 1024;
 // Limit per gathered write.
 constexpr std::size_t kPiecesPerWrite = 64;
 // Back-off before retrying a request to an overloaded bookie.
-constexpr std::chrono::milliseconds kFirstPause{5};
-constexpr std::chrono::milliseconds kLongestPause{200};
+constexpr Backoff kBusyBackoff{std::chrono::milliseconds{5}, std::chrono::milliseconds{200}};
 // If a timer fires this late, the process or its machine was paused.
 constexpr std::chrono::milliseconds kStandstill{500};
 
@@ -145,8 +145,7 @@ Task<Result<Response>> StreamConnection::call(Request request, std::vector<Bytes
     const auto pass = gate_.enter();
     if (!pass) co_return over();
     const MonotonicTime first = runtime_.clock.now();
-    std::chrono::nanoseconds pause = kFirstPause;
-    for (;;) {
+    for (Backoff backoff = kBusyBackoff;;) {
         std::optional<Response> response = co_await call_once(request, body);
         if (!response) co_return over();
         if (response->status != Status::kTooManyRequests) co_return std::move(*response);
@@ -154,9 +153,8 @@ Task<Result<Response>> StreamConnection::call(Request request, std::vector<Bytes
         if (runtime_.clock.now() - first >= kAnswerLimit) {
             end("the bookie has been too busy for " + std::to_string(kAnswerLimit.count()) + " s");
         }
-        if (!over_) co_await sleep_for(runtime_.clock, pause);
+        if (!over_) co_await sleep_for(runtime_.clock, backoff.next());
         if (over_) co_return over();
-        pause = std::min<std::chrono::nanoseconds>(pause * 2, kLongestPause);
     }
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/transient.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
@@ -230,7 +231,7 @@ Task<void> LedgerLog::roll_loop() {
             MR_LOG_INFO("log continues in another ledger", {"log", id_.number()},
                         {"ledger", current_->run().id.number()}, {"members", current_->run().members.size()},
                         {"reason", reason});
-        } else if (rolled.error().is(ErrorCode::kUnavailable) || rolled.error().is(ErrorCode::kClosed)) {
+        } else if (is_transient(rolled.error())) {
             co_await pause(kRollRetry);
         } else {
             fail(rolled.error());

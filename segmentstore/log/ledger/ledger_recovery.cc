@@ -106,7 +106,7 @@ void TailReader::answered(std::size_t member, EntryId entry, const Result<Entry>
     Member& m = members_[member];
     if (!answer) {
         const Error& error = answer.error();
-        if (error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed)) {
+        if (ends_connection(error)) {
             m.connection = nullptr;
         } else if (error.is(ErrorCode::kNotFound)) {
             if (entry == kNoEntry)

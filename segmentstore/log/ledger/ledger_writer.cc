@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/runtime/backoff.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
@@ -89,10 +90,10 @@ void LedgerWriter::connect(std::size_t member) {
 
 Task<void> LedgerWriter::connect_loop(std::size_t member) {
     Member& m = members_[member];  // members_ is never resized
-    std::chrono::nanoseconds pause = kReconnectAfter;
+    Backoff backoff{kReconnectAfter, kReconnectAfterMax};
     // A port that accepts connections and closes them, as a proxy before a dead bookie does, must not cause a busy
     // loop.
-    if (m.newest == kNoEntry && !m.trouble.empty()) co_await stop_.wait_until(clock_, clock_.now() + pause);
+    if (m.newest == kNoEntry && !m.trouble.empty()) co_await stop_.wait_until(clock_, clock_.now() + kReconnectAfter);
     while (!is_over() && !m.given_up) {
         Result<ConnectionPtr> connected = co_await watch_.connect(m.id);
         if (is_over()) break;
@@ -121,9 +122,8 @@ Task<void> LedgerWriter::connect_loop(std::size_t member) {
             if (connected.error().is(ErrorCode::kClosed)) break;
             m.trouble = connected.error().detail();
         }
-        const MonotonicTime again = clock_.now() + pause;
+        const MonotonicTime again = clock_.now() + backoff.next();
         while (!is_over() && clock_.now() < again) co_await stop_.wait_until(clock_, again);
-        pause = std::min<std::chrono::nanoseconds>(2 * pause, kReconnectAfterMax);
     }
     m.connecting = false;
 }
@@ -219,8 +219,7 @@ Task<void> LedgerWriter::add_to(std::size_t member, ConnectionPtr connection, En
 }
 
 void LedgerWriter::refused(std::size_t member, const Error& error) {
-    if (error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kCancelled))
-        return disconnected(member, error.detail());
+    if (ends_connection(error) || error.is(ErrorCode::kCancelled)) return disconnected(member, error.detail());
     if (error.is(ErrorCode::kFenced)) {
         MR_PROBE("ledger.add_fenced");
         members_[member].given_up = true;

@@ -10,6 +10,7 @@
 #include <list>
 #include <utility>
 
+#include "common/runtime/backoff.h"
 #include "common/runtime/permits.h"
 #include "common/runtime/signal.h"
 #include "proto/records/cluster.pb.h"
@@ -34,8 +35,6 @@ constexpr std::string_view kBookKeeper = "/bookkeeper";
 // Ledger ids are taken from ZooKeeper in blocks.
 constexpr std::uint64_t kIdsTogether = 100;
 
-constexpr std::chrono::milliseconds kFirstPause{1};
-constexpr std::chrono::milliseconds kLongestPause{250};
 // How long to wait for a new session after one expires.
 constexpr std::chrono::seconds kNewSessionWaitMax{5};
 
@@ -109,7 +108,7 @@ private:
     bool closed_ = false;
     Signal stop_;
     std::shared_ptr<OneShot<Result<void>>> running_;
-    std::chrono::nanoseconds pause_ = kFirstPause;
+    Backoff backoff_{std::chrono::milliseconds{1}, std::chrono::milliseconds{250}};
 };
 
 Task<Result<void>> LogNode::run(Call call) {
@@ -143,8 +142,7 @@ Task<Result<LogNode::Session>> LogNode::session() {
 }
 
 Task<void> LogNode::pause() {
-    co_await stop_.wait_until(shared_->runtime.clock, shared_->runtime.clock.now() + pause_);
-    pause_ = std::min<std::chrono::nanoseconds>(pause_ * 2, kLongestPause);
+    co_await stop_.wait_until(shared_->runtime.clock, shared_->runtime.clock.now() + backoff_.next());
 }
 
 // ---- Changes ----
@@ -220,7 +218,7 @@ Task<Result<void>> LogNode::commit(LogChange change) {
         if (applied) {
             stored_ = std::move(change.next);
             version_ = version_ ? next(*version_) : Version{0};
-            pause_ = kFirstPause;
+            backoff_.reset();
             co_return ok();
         }
         co_await pause();

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
+#include "common/base/transient.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/s3/xml.h"
 
@@ -219,8 +220,7 @@ Result<void> Bucket::abort_all(const std::string& name) {
         return ok();
     };
     const Result<void> aborted = abort_listed();
-    if (aborted || aborted.error().is(ErrorCode::kUnavailable) || aborted.error().is(ErrorCode::kClosed))
-        return aborted;
+    if (aborted || is_transient(aborted.error())) return aborted;
     if (!aborted.error().is(ErrorCode::kNotFound) && !warned_of_uploads_.exchange(true)) {
         MR_LOG_WARN("cannot clean up unfinished uploads; give the bucket a lifecycle rule that does",
                     {"reason", aborted.error()});

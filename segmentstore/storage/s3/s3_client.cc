@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/storage/s3/s3_client.h"
 
+#include "common/runtime/backoff.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/s3/xml.h"
 
@@ -54,12 +55,13 @@ std::uint64_t Client::random() {
 Result<HttpReply> Client::send(const Request& request) {
     const std::string payload_hash = sha256_hex(request.body);
     const MonotonicTime last_start = http_.clock().now() + options_.max_wait;
-    std::chrono::microseconds pause = options_.first_pause;
+    Backoff backoff{options_.first_pause, Backoff::Duration::max()};
     bool renewed = false;
-    for (int attempts = 1;; ++attempts, pause *= 2) {
+    for (int attempts = 1;; ++attempts) {
         Result<HttpReply> reply = attempt(request, payload_hash);
         if (reply) return reply;
         const Error& error = reply.error();
+        // Unlike is_transient(), this leaves out kClosed, which means here that the storage is closing.
         bool again = error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kTimedOut);
         if (error.is(ErrorCode::kUnauthenticated) && !std::exchange(renewed, true)) {
             credentials_.distrust();
@@ -73,6 +75,7 @@ Result<HttpReply> Client::send(const Request& request) {
         }
         metrics_.retries.add();
         MR_LOG_DEBUG("repeating a request to S3", {"method", request.method}, {"reason", error});
+        const auto pause = std::chrono::floor<std::chrono::microseconds>(backoff.next());
         // The random part keeps the nodes of a cluster from retrying at the same moment.
         const std::chrono::microseconds jitter{random() % static_cast<std::uint64_t>(pause.count() / 2 + 1)};
         MR_TRY_VOID(http_.pause(pause - jitter));
