@@ -113,7 +113,8 @@ class WireTest(unittest.TestCase):
     def test_requests_that_are_not_served_have_their_own_section(self):
         requests = re.findall(r"X\((\w+), -?\d+, kClient\)", text_of("common", "wire", "catalogue.h"))
         self.assertGreater(len(requests), 25)
-        headers = "".join(text_of("segmentstore", "server", name) for name in ("session.h", "handler.h"))
+        port = os.path.join("segmentstore", "port")
+        headers = "".join(text_of(port, name) for name in os.listdir(os.path.join(ROOT, port)) if name.endswith(".h"))
         served = set(re.findall(r" on\(wire::(\w+) ", headers))
         served.update(re.findall(r"wire::(\w+)", text_of("segmentstore", "tables", "request.h")))
         self.assertIn("ReadSegment", served)
