@@ -15,7 +15,7 @@ millrace_library(cli
     commands/write_run.cc controller_call.cc input/arguments.cc input/key_rule.cc input/length_reader.cc
     input/line_reader.cc input/secret_file.cc input/table_input.cc input/table_text.cc input/wire_stream.cc
     render/admin_table.cc render/cluster_status.cc render/completion.cc render/epoch_picture.cc render/event_printer.cc
-    render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc render/heatmap_view.cc render/output.cc
+    render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc render/heatmap_view.cc
     render/recovery_report.cc render/reference_page.cc render/saved_file.cc render/text_table.cc render/top_view.cc
     render/write_progress.cc run.cc settings_options.cc terminal.cc wall_time.cc
   USES access auth base bookie client cluster config controller frontend http inspect keyvalue_rocksdb limits load log

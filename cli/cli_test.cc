@@ -13,7 +13,6 @@
 #include "cli/input/line_reader.h"
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
-#include "server/os/machine.h"
 
 namespace millrace::cli {
 namespace {

@@ -10,7 +10,7 @@
 #include "cli/settings_options.h"
 #include "client/access/loopback.h"
 #include "common/config/nearest.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {

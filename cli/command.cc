@@ -8,7 +8,8 @@
 #include "cli/client_login.h"
 #include "cli/settings_options.h"
 #include "common/runtime/network.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
 
 namespace millrace::cli {
 

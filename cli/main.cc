@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "cli/command.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 // The loader runs these functions before the constructors of shared libraries.
 [[gnu::section(".preinit_array"),

@@ -16,7 +16,7 @@
 #include "cli/settings_options.h"
 #include "common/base/text.h"
 #include "common/config/nearest.h"
-#include "server/os/machine.h"
+#include "server/os/signals.h"
 
 namespace millrace::cli {
 namespace {

@@ -10,6 +10,7 @@
 #include "cli/render/text_table.h"
 #include "server/frontend/json_text.h"
 #include "server/node/process/node_settings.h"
+#include "server/os/files.h"
 #include "server/os/machine.h"
 #include "server/settings/server_settings.h"
 

@@ -10,7 +10,7 @@
 #include <optional>
 #include <utility>
 
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
 
 namespace millrace::cli {
 namespace {

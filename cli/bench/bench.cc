@@ -13,6 +13,7 @@
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "common/wire/event.h"
+#include "server/os/clocks.h"
 #include "server/os/machine.h"
 
 namespace millrace::cli {

@@ -5,7 +5,7 @@
 #include <condition_variable>
 #include <mutex>
 
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
 
 namespace millrace::cli {
 namespace {

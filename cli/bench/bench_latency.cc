@@ -12,7 +12,7 @@
 #include "cli/bench/bench.h"
 #include "cli/bench/bench_end_to_end.h"
 #include "cli/commands.h"
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
 
 namespace millrace::cli {
 namespace {

@@ -24,7 +24,8 @@
 #include "cli/commands.h"
 #include "cli/render/text_table.h"
 #include "common/runtime/aligned_buffer.h"
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {

@@ -11,7 +11,7 @@
 #include "cli/bench/bench.h"
 #include "cli/commands.h"
 #include "common/config/units.h"
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
 
 namespace millrace::cli {
 namespace {

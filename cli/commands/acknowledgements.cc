@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/acknowledgements.h"
 
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
 
 namespace millrace::cli {
 

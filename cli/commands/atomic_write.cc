@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/atomic_write.h"
 
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
+#include "server/os/signals.h"
 
 namespace millrace::cli {
 namespace {

@@ -16,7 +16,7 @@
 #include "common/config/units.h"
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {

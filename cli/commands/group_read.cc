@@ -5,8 +5,10 @@
 #include <map>
 #include <utility>
 
-#include "cli/render/output.h"
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
+#include "server/os/signals.h"
 
 namespace millrace::cli {
 namespace {

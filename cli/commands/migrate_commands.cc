@@ -17,8 +17,8 @@
 #include "server/migrate/recover.h"
 #include "server/node/process/node_settings.h"
 #include "server/os/machine.h"
+#include "server/os/secret_files.h"
 #include "server/os/storage_lock.h"
-#include "server/security/secret_files.h"
 #include "server/settings/secret_names.h"
 
 namespace millrace::cli {

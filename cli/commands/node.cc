@@ -15,7 +15,9 @@
 #include "common/telemetry/log_writer.h"
 #include "server/node/process/node_server.h"
 #include "server/node/process/node_settings.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
+#include "server/os/signals.h"
 #include "server/process/server_process.h"
 
 namespace millrace::cli {

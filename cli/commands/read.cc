@@ -12,10 +12,11 @@
 #include "cli/commands/group_read.h"
 #include "cli/commands/stream_place.h"
 #include "cli/render/event_printer.h"
-#include "cli/render/output.h"
 #include "cli/render/saved_file.h"
 #include "cli/settings_options.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
+#include "server/os/signals.h"
 
 namespace millrace::cli {
 namespace {

@@ -8,6 +8,8 @@
 #include <charconv>
 #include <cstring>
 
+#include "server/os/files.h"
+
 namespace millrace::cli {
 namespace {
 

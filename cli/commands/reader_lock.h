@@ -8,7 +8,7 @@
 
 #include <string>
 
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 

@@ -10,8 +10,10 @@
 
 #include "cli/settings_options.h"
 #include "common/auth/users.h"
+#include "server/os/clocks.h"
+#include "server/os/files.h"
+#include "server/os/secret_files.h"
 #include "server/security/first_secrets.h"
-#include "server/security/secret_files.h"
 #include "server/security/server_certificate.h"
 #include "server/settings/security_settings.h"
 #include "server/settings/users_file_settings.h"

@@ -14,7 +14,7 @@
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "server/frontend/stream_json.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {

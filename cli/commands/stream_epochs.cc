@@ -11,7 +11,7 @@
 #include "cli/commands.h"
 #include "cli/render/epoch_picture.h"
 #include "cli/terminal.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {

@@ -13,7 +13,10 @@
 #include "cli/render/saved_file.h"
 #include "cli/terminal.h"
 #include "server/frontend/stream_json.h"
+#include "server/os/clocks.h"
+#include "server/os/files.h"
 #include "server/os/machine.h"
+#include "server/os/output.h"
 
 namespace millrace::cli {
 namespace {

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "cli/input/arguments.h"
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
 
 namespace millrace::cli {
 

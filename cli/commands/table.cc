@@ -9,7 +9,8 @@
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
 
 namespace millrace::cli {
 namespace {

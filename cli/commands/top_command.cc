@@ -11,7 +11,10 @@
 #include "cli/terminal.h"
 #include "client/control/controller_client.h"
 #include "common/runtime/gate.h"
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
+#include "server/os/signals.h"
 
 namespace millrace::cli {
 namespace {

@@ -13,7 +13,8 @@
 #include "cli/render/saved_file.h"
 #include "cli/terminal.h"
 #include "common/auth/text.h"
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {

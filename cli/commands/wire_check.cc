@@ -9,7 +9,8 @@
 
 #include "cli/commands.h"
 #include "cli/input/wire_stream.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
 
 namespace millrace::cli {
 namespace {

@@ -14,7 +14,9 @@
 #include "cli/input/key_rule.h"
 #include "cli/input/length_reader.h"
 #include "cli/input/line_reader.h"
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
+#include "server/os/files.h"
+#include "server/os/signals.h"
 
 namespace millrace::cli {
 namespace {

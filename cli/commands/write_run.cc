@@ -3,7 +3,8 @@
 
 #include <algorithm>
 
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
+#include "server/os/signals.h"
 
 namespace millrace::cli {
 namespace {

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {

@@ -10,7 +10,8 @@
 #include <cerrno>
 
 #include "cli/terminal.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
 
 namespace millrace::cli {
 namespace {

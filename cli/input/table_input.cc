@@ -7,7 +7,7 @@
 #include <set>
 
 #include "cli/input/line_reader.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {

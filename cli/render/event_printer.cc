@@ -8,6 +8,7 @@
 
 #include "cli/input/length_reader.h"
 #include "common/wire/event.h"
+#include "server/os/clocks.h"
 
 namespace millrace::cli {
 namespace {

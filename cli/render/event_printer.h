@@ -9,10 +9,10 @@
 #include <string>
 #include <vector>
 
-#include "cli/render/output.h"
 #include "cli/render/saved_file.h"
 #include "common/base/result.h"
 #include "millrace/event_reader.h"
+#include "server/os/output.h"
 
 namespace millrace::cli {
 

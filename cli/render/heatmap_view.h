@@ -11,6 +11,7 @@
 
 #include "common/load/heatmap.h"
 #include "millrace/stream_config.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 

@@ -14,9 +14,11 @@
 #include <thread>
 
 #include "cli/render/event_printer.h"
-#include "cli/render/output.h"
 #include "cli/render/saved_file.h"
 #include "common/wire/event.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
+#include "server/os/signals.h"
 
 namespace millrace::cli {
 namespace {

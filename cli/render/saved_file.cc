@@ -12,7 +12,8 @@
 #include <memory>
 #include <utility>
 
-#include "cli/render/output.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
 
 namespace millrace::cli {
 namespace {

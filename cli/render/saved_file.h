@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "common/base/result.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 

@@ -8,7 +8,8 @@
 #include "cli/terminal.h"
 #include "common/base/text.h"
 #include "common/wire/event.h"
-#include "server/os/machine.h"
+#include "server/os/clocks.h"
+#include "server/os/files.h"
 
 namespace millrace::cli {
 namespace {

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # os: descriptors, signals, control groups, /proc and systemd: the system calls that the runtime's interfaces do not offer.
-millrace_library(os SOURCES cgroups.cc machine.cc storage_lock.cc USES base telemetry)
+millrace_library(os
+  SOURCES cgroups.cc clocks.cc files.cc machine.cc output.cc secret_files.cc signals.cc storage_lock.cc
+  USES base telemetry)
 millrace_test(os SOURCES storage_lock_test.cc USES os)

@@ -8,7 +8,7 @@
 #include <charconv>
 #include <sstream>
 
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::cgroups {
 namespace {

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "common/base/crc32c.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace {
 namespace {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/os/storage_lock.h"
+#include "server/os/files.h"
 
 #include <gtest/gtest.h>
 
@@ -8,8 +9,6 @@
 #include <filesystem>
 #include <fstream>
 #include <string>
-
-#include "server/os/machine.h"
 
 namespace millrace {
 namespace {

@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/process/event_loops.h"
 
-#include <sched.h>
-#include <sys/resource.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <exception>
 #include <string>
@@ -14,27 +10,18 @@
 #include "common/runtime/asio/loop_group.h"
 #include "common/telemetry/log.h"
 #include "common/tls/move.h"
-#include "server/os/cgroups.h"
+#include "server/os/machine.h"
 #include "server/settings/server_settings.h"
 
 namespace millrace::server {
 namespace {
-
-std::size_t usable_cores() {
-    cpu_set_t allowed;
-    // The call fails on a machine that has more cores than the set can hold.
-    const long cores =
-        ::sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : ::sysconf(_SC_NPROCESSORS_ONLN);
-    return std::min(static_cast<std::size_t>(std::max(cores, 1L)), cgroups::core_quota().value_or(SIZE_MAX));
-}
 
 std::size_t default_loops() {
     // Leave one core for the threads that serve disks and RocksDB.
     std::size_t count = usable_cores() - 1;
     // Each loop takes three file descriptors, which must remain a small part of a low limit.
     constexpr std::size_t kDescriptorsPerLoop = 128;
-    if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0)
-        count = std::min<std::size_t>(count, files.rlim_cur / kDescriptorsPerLoop);
+    count = std::min(count, descriptor_limit() / kDescriptorsPerLoop);
     return std::clamp<std::size_t>(count, 1, ServerSettings::kLoopsMax);
 }
 

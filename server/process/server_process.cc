@@ -13,6 +13,7 @@
 #include "common/telemetry/metrics.h"
 #include "server/os/exit_codes.h"
 #include "server/os/machine.h"
+#include "server/os/signals.h"
 #include "server/process/memory_limit.h"
 #include "server/rest/api.h"
 #include "server/security/http_guard.h"

@@ -2,5 +2,5 @@
 #
 # security: a server's secrets, and the wiring of TLS, users and limits.
 millrace_library(security
-  SOURCES agreement.cc first_secrets.cc http_guard.cc rpc_metrics.cc secret_files.cc security.cc server_certificate.cc
+  SOURCES agreement.cc first_secrets.cc http_guard.cc rpc_metrics.cc security.cc server_certificate.cc
   USES access auth base cluster controller frontend http ledger limits metadata node os rpc rpc_grpc runtime port store settings telemetry tls)

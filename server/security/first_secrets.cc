@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/security/first_secrets.h"
 
-#include <filesystem>
 #include <utility>
 
 #include "common/auth/tokens.h"
 #include "common/auth/users.h"
 #include "common/tls/certificates.h"
-#include "server/os/machine.h"
-#include "server/security/secret_files.h"
+#include "server/os/files.h"
+#include "server/os/secret_files.h"
 #include "server/settings/secret_names.h"
 
 namespace millrace::server::secrets {
@@ -82,8 +81,7 @@ private:
         const Result<std::string> certificate = read_small_file(wanted_.given_certificate);
         const Result<std::string> authorities = read_small_file(wanted_.given_authorities);
         if (!certificate || !authorities || !tls::verify(*certificate, *authorities, now)) return {};
-        std::error_code ignored;
-        return std::filesystem::absolute(wanted_.given_authorities, ignored).string();
+        return absolute_path(wanted_.given_authorities);
     }
 
     std::string profile(WallTime now) const {

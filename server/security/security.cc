@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/security/security.h"
 
-#include <sys/resource.h>
-#include <unistd.h>
-
 #include <algorithm>
-#include <array>
 #include <cctype>
 #include <utility>
 
@@ -20,9 +16,10 @@
 #include "controller/server/controller.h"
 #include "segmentstore/log/ledger/start_tls.h"
 #include "segmentstore/port/signed_tokens.h"
+#include "server/os/machine.h"
+#include "server/os/secret_files.h"
 #include "server/security/first_secrets.h"
 #include "server/security/rpc_metrics.h"
-#include "server/security/secret_files.h"
 #include "server/security/security_metrics.h"
 #include "server/security/server_certificate.h"
 #include "server/settings/secret_names.h"
@@ -38,18 +35,12 @@ constexpr std::size_t kDataPortDivisor = 2;
 constexpr std::size_t kControllerDivisor = 4;
 constexpr std::size_t kHandshakesDivisor = 32;
 
-std::size_t share_of_descriptors(std::size_t divisor) {
-    rlimit limit{};
-    if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) limit.rlim_cur = RLIM_INFINITY;
-    return std::max<std::size_t>(1, limit.rlim_cur / divisor);
-}
+std::size_t share_of_descriptors(std::size_t divisor) { return std::max<std::size_t>(1, descriptor_limit() / divisor); }
 constexpr std::chrono::hours kWarnEvery{24};
 
 // Empty if the name does not fit into a certificate.
 std::string machine_name() {
-    std::array<char, 256> buffer{};
-    if (::gethostname(buffer.data(), buffer.size() - 1) != 0) return "";
-    const std::string name{buffer.data()};
+    const std::string name = host_name();
     const bool is_plain =
         std::ranges::all_of(name, [](unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '.'; });
     return is_plain ? name : "";

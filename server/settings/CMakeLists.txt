@@ -3,4 +3,4 @@
 # settings: the names and descriptions of the settings that all servers have.
 millrace_library(settings
   SOURCES security_settings.cc server_settings.cc
-  USES auth config controller http keyvalue keyvalue_rocksdb store storage_open telemetry)
+  USES auth config controller http keyvalue keyvalue_rocksdb os store storage_open telemetry)

@@ -6,6 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "server/os/secret_files.h"
+
 namespace millrace::server::secrets {
 
 // The default secrets directory, inside the data directory.
@@ -22,10 +24,6 @@ inline constexpr std::string_view kAdminProfile = "admin.profile";
 
 // The common name in the certificates that Millrace issues to servers.
 inline constexpr std::string_view kNodeName = "millrace-node";
-
-inline std::string path_in(const std::string& directory, std::string_view name) {
-    return directory + (directory.ends_with('/') ? "" : "/") + std::string{name};
-}
 
 // Returns `secrets_dir`, or else the default inside `data_dir`. Empty if both are empty.
 inline std::string directory_of(const std::string& secrets_dir, const std::string& data_dir) {

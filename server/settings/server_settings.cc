@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/settings/server_settings.h"
 
-#include <arpa/inet.h>
-
 #include <vector>
 
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "segmentstore/storage/open/open_storage.h"
+#include "server/os/machine.h"
 
 namespace millrace::server {
 
@@ -30,10 +29,7 @@ ServerSettings::Time ServerSettings::time_setting(std::string name, const Tunabl
 bool ServerSettings::binds_all_addresses() const {
     std::string address = *bind;
     if (address.starts_with('[') && address.ends_with(']')) address = address.substr(1, address.size() - 2);
-    in_addr ipv4{};
-    in6_addr ipv6{};
-    if (::inet_aton(address.c_str(), &ipv4) != 0) return ipv4.s_addr == INADDR_ANY;
-    return ::inet_pton(AF_INET6, address.c_str(), &ipv6) == 1 && IN6_IS_ADDR_UNSPECIFIED(&ipv6);
+    return is_wildcard_address(address);
 }
 
 Result<void> ServerSettings::validate() const {

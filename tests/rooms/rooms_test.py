@@ -74,11 +74,6 @@ OUTSIDE = [
             "client/bridge/",
             "cli/",
             "server/os/",
-            "server/node/process/node_disk.cc",
-            "server/process/event_loops.cc",
-            "server/security/secret_files.cc",
-            "server/security/security.cc",
-            "server/settings/server_settings.cc",
             # The first needs the process id. The second appends to a file that several processes share.
             "common/keyvalue/rocksdb/directory.cc",
             "tests/sim/probes.cc",
@@ -97,7 +92,6 @@ OUTSIDE = [
             "common/keyvalue/rocksdb/",
             "cli/",
             "server/os/",
-            "server/security/first_secrets.cc",
             "tests/sim/",
         ),
     ),
@@ -108,7 +102,7 @@ CALLS = [
         r"(steady_clock|system_clock|high_resolution_clock)::now|\bclock_gettime\b|\bgettimeofday\b|[^_:]::time\(",
         (
             "common/runtime/asio/",
-            "server/os/machine.cc",
+            "server/os/clocks.cc",
             # gRPC takes its deadlines as wall time.
             "common/rpc/grpc/",
         ),

@@ -1,22 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/process/node_disk.h"
 
-#include <fcntl.h>
-#include <sys/stat.h>
-
+#include "server/os/files.h"
 #include "server/process/server_process.h"
 
 namespace millrace::server {
-namespace {
-
-// Unlike the other times of a file, no tool can copy this one. 0: the file system does not keep it.
-std::uint64_t birth_of(const std::string& path) {
-    struct statx about{};
-    if (::statx(AT_FDCWD, path.c_str(), 0, STATX_BTIME, &about) != 0 || (about.stx_mask & STATX_BTIME) == 0) return 0;
-    return static_cast<std::uint64_t>(about.stx_btime.tv_sec) * 1'000'000'000 + about.stx_btime.tv_nsec;
-}
-
-}  // namespace
 
 DiskGuardOptions disk_options(const NodeSettings& settings) {
     const std::string& directory = settings.data_dir->text;

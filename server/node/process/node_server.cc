@@ -8,6 +8,7 @@
 #include "common/telemetry/log.h"
 #include "server/frontend/version.h"
 #include "server/node/process/node_disk.h"
+#include "server/os/files.h"
 #include "server/os/machine.h"
 #include "server/process/server_process.h"
 

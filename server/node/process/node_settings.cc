@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/process/node_settings.h"
 
-#include "server/security/secret_files.h"
+#include "server/os/secret_files.h"
 
 namespace millrace::server {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/render/output.h"
+#include "server/os/output.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -15,9 +15,11 @@
 #include <string>
 #include <utility>
 
-#include "cli/terminal.h"
+#include "server/os/clocks.h"
+#include "server/os/files.h"
+#include "server/os/signals.h"
 
-namespace millrace::cli {
+namespace millrace {
 namespace {
 
 // The longest delay in noticing a stop signal that another thread received.
@@ -30,7 +32,7 @@ Output::Output(int descriptor, std::string name) : name_{std::move(name)}, descr
     struct stat about{};
     if (::fstat(descriptor, &about) != 0) return;  // the first write will report the error
     if (S_ISSOCK(about.st_mode)) kind_ = Kind::kSocket;
-    if (!S_ISFIFO(about.st_mode) && !is_terminal(descriptor)) return;
+    if (!S_ISFIFO(about.st_mode) && ::isatty(descriptor) != 1) return;
     kind_ = Kind::kWaits;
     // A blocked write() could not be cancelled. Setting O_NONBLOCK would affect every process that shares the
     // descriptor, so reopen the pipe or terminal privately.
@@ -113,4 +115,4 @@ Result<void> Output::sync() {
 
 Result<void> write_all(int descriptor, std::string_view bytes) { return Output{descriptor}.write(bytes).result; }
 
-}  // namespace millrace::cli
+}  // namespace millrace

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A command's output. A broken or stalled pipe must not keep the command from exiting. Thread rule: one thread.
+// The process's output. A broken or stalled pipe must not keep the process from exiting. Thread rule: one thread.
 #pragma once
 
 #include <cstddef>
@@ -9,9 +9,9 @@
 #include <string_view>
 
 #include "common/base/result.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
-namespace millrace::cli {
+namespace millrace {
 
 class Output {
 public:
@@ -50,4 +50,8 @@ private:
     Descriptor own_;
 };
 
-}  // namespace millrace::cli
+// Writes all bytes. Errors: kClosed (broken pipe), kFailedPrecondition (the stream was closed at startup), kNoSpace,
+// kIo, kCancelled (see Output).
+Result<void> write_all(int descriptor, std::string_view bytes);
+
+}  // namespace millrace

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/security/secret_files.h"
+#include "server/os/secret_files.h"
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -9,7 +9,7 @@
 #include <cerrno>
 #include <cstdio>
 
-#include "server/settings/secret_names.h"
+#include "server/os/files.h"
 
 namespace millrace::server::secrets {
 namespace {

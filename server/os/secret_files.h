@@ -9,11 +9,15 @@
 #include <string_view>
 
 #include "common/base/result.h"
-#include "server/os/machine.h"
+#include "server/os/files.h"
 
 namespace millrace::server::secrets {
 
 enum class Readers : std::uint8_t { kOwner, kEverybody };
+
+inline std::string path_in(const std::string& directory, std::string_view name) {
+    return directory + (directory.ends_with('/') ? "" : "/") + std::string{name};
+}
 
 // Also true for a broken symbolic link, and for a path that cannot be examined, so that nothing replaces either.
 bool exists(const std::string& path);
