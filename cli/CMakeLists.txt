@@ -7,17 +7,17 @@ millrace_library(cli
     bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc commands.cc
     commands/acknowledgements.cc commands/admin.cc commands/atomic_write.cc commands/cluster_command.cc
     commands/completion_command.cc commands/group.cc commands/group_read.cc commands/metrics_command.cc
-    commands/migrate_commands.cc commands/node.cc commands/read.cc commands/reader_lock.cc commands/scope.cc
-    commands/secrets_command.cc commands/settings_command.cc commands/standalone.cc commands/stream.cc
-    commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_place.cc commands/stream_policy.cc
-    commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
-    commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc commands/write.cc
-    commands/write_run.cc controller_call.cc input/arguments.cc input/key_rule.cc input/length_reader.cc
-    input/line_reader.cc input/secret_file.cc input/table_input.cc input/table_text.cc input/wire_stream.cc
-    render/admin_table.cc render/cluster_status.cc render/completion.cc render/epoch_picture.cc render/event_printer.cc
-    render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc render/heatmap_view.cc
-    render/recovery_report.cc render/reference_page.cc render/saved_file.cc render/text_table.cc render/top_view.cc
-    render/write_progress.cc run.cc settings_options.cc terminal.cc wall_time.cc
+    commands/migrate_commands.cc commands/read.cc commands/reader_lock.cc commands/scope.cc commands/secrets_command.cc
+    commands/servers.cc commands/settings_command.cc commands/stream.cc commands/stream_epochs.cc
+    commands/stream_heatmap.cc commands/stream_place.cc commands/stream_policy.cc commands/table.cc
+    commands/top_command.cc commands/transaction.cc commands/user_command.cc commands/user_command_io.cc
+    commands/version_command.cc commands/wire_check.cc commands/write.cc commands/write_run.cc controller_call.cc
+    input/arguments.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc input/secret_file.cc
+    input/table_input.cc input/table_text.cc input/wire_stream.cc render/admin_table.cc render/cluster_status.cc
+    render/completion.cc render/epoch_picture.cc render/event_printer.cc render/group_description.cc
+    render/heatmap_svg.cc render/heatmap_text.cc render/heatmap_view.cc render/recovery_report.cc
+    render/reference_page.cc render/saved_file.cc render/text_table.cc render/top_view.cc render/write_progress.cc
+    run.cc settings_options.cc terminal.cc wall_time.cc
   USES access auth base bookie client cluster config controller frontend http inspect keyvalue_rocksdb limits load log
     migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio security settings store
     standalone state storage_s3 tables telemetry tls transport wire

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# process: what every server process does alike: log, limits, event loops, and the pages on the HTTP port.
+# process: what every server process does alike: log, signals, directory lock, event loops, the HTTP port, exit codes.
 millrace_library(process
   SOURCES event_loops.cc memory_limit.cc server_process.cc
-  USES auth base http os rest runtime runtime_asio security settings telemetry tls)
+  USES auth base controller http os rest runtime runtime_asio security settings telemetry tls)

@@ -9,10 +9,14 @@
 #include "common/auth/auth_service.h"
 #include "common/http/probe_pages.h"
 #include "common/runtime/asio/thread_pool.h"
+#include "common/telemetry/log.h"
 #include "common/telemetry/log_writer.h"
 #include "common/telemetry/metrics.h"
+#include "controller/server/controller.h"
 #include "server/os/exit_codes.h"
+#include "server/os/files.h"
 #include "server/os/machine.h"
+#include "server/os/output.h"
 #include "server/os/signals.h"
 #include "server/process/memory_limit.h"
 #include "server/rest/api.h"
@@ -20,6 +24,12 @@
 
 namespace millrace::server {
 namespace {
+
+// How long an exiting process waits for a slow stderr.
+constexpr std::chrono::milliseconds kLogFlushTimeout{1000};
+// How long a start may go on after a signal.
+constexpr std::chrono::seconds kEndStartTimeout{5};
+constexpr std::chrono::seconds kSampleEvery{5};
 
 std::map<std::string, telemetry::HttpServer::Handler> health_pages(
     const std::function<const telemetry::Health&()>& health) {
@@ -31,7 +41,12 @@ std::map<std::string, telemetry::HttpServer::Handler> health_pages(
 
 }  // namespace
 
-int run_server_process(const ServerSettings& settings, std::function<Task<int>(AsioRuntime&)> serve) {
+ServerProcess::ServerProcess(Runtime runtime, const ServerSettings& settings,
+                             const std::optional<std::string>& node_host, const Report& report)
+    : runtime_{runtime}, settings_{settings}, report_{report}, security_{runtime, settings, node_host} {}
+
+int ServerProcess::run(const ServerSettings& settings, const std::optional<std::string>& node_host,
+                       const Assemble& assemble, const Report& report) {
     log_line::set_level(settings.level());
     raise_descriptor_limit();
     // Logging has its own thread, so that a slow stderr blocks nothing else.
@@ -43,11 +58,174 @@ int run_server_process(const ServerSettings& settings, std::function<Task<int>(A
         AsioRuntimeOptions options;
         options.blocking_threads = 8;  // leaves threads for metadata while tables wait for RocksDB
         AsioRuntime runtime{options};
-        code = runtime.run_main([&]() -> Task<int> { return serve(runtime); });
+        code = runtime.run_main([&]() -> Task<int> {
+            ServerProcess process{runtime.bundle(), settings, node_host, report};
+            co_return co_await process.serve(runtime, assemble);
+        });
     }
     // Everything else has shut down cleanly. If nobody reads stderr, the log thread would block forever.
     if (!log_line::stop_background(kLogFlushTimeout)) exit_at_once(code);
     return code;
+}
+
+Task<int> ServerProcess::serve(AsioRuntime& asio, const Assemble& assemble) {
+    signals_.emplace(asio);
+    assembly_ = assemble(*this);
+    Gate signal_gate;
+    signal_gate.spawn(runtime_.executor, [this] { return end_on_signal(); });
+    const Result<void> served = co_await assembly_->serve();
+    start_ended_.set(true);
+    if (!served) report_(served.error());
+    if (signals_) signals_->cancel();
+    co_await signal_gate.close();
+    signals_.reset();
+    co_await stop();
+    co_return served ? kDone : kFailed;
+}
+
+Task<void> ServerProcess::end_on_signal() {
+    if (!co_await signals_->wait()) co_return;
+    // From now on the next signal ends the process at once, for users who do not want to wait.
+    signals_.reset();
+    if (start_ended_.is_set() || assembly_->can_end_start()) {
+        notify_service_manager("STOPPING=1");
+        assembly_->end();
+        if (co_await start_ended_.wait_until(runtime_.clock, runtime_.clock.now() + kEndStartTimeout)) co_return;
+    }
+    // The start may be slow, or hang on the storage. A server survives a crash at any point, so it can exit here.
+    MR_LOG_INFO("stopped while starting");
+    (void)log_line::flush(kLogFlushTimeout);
+    exit_at_once(kDone);
+}
+
+Task<Result<void>> ServerProcess::lock_data_directory() {
+    const std::string& directory = settings_.data_dir->text;
+    if (auto made = co_await runtime_.disk.create_directories(directory); !made) {
+        co_return std::move(made).error().while_doing("data directory");
+    }
+    auto lock = co_await runtime_.disk.lock_directory(directory);
+    if (!lock) co_return std::move(lock).error().while_doing("data directory");
+    lock_ = std::move(lock).value();
+    co_return ok();
+}
+
+Task<Result<void>> ServerProcess::open_http() {
+    MR_CO_TRY_VOID(co_await security_.start());
+    rpc_ = security_.make_rpc(local_calls_);
+    repeat(kSampleEvery, [this]() -> Task<void> {
+        metrics_.set(co_await run_blocking(runtime_.blocking, [] { return sample_process(); }));
+        if (!gate_.closed()) assembly_->sample();
+    });
+    co_return co_await start_pages();
+}
+
+Task<Result<void>> ServerProcess::start_pages() {
+    const auto health = [this]() -> const telemetry::Health& {
+        assembly_->update_health();
+        return health_;
+    };
+    const auto metrics = [] {
+        return telemetry::HttpResponse{.content_type = "text/plain; version=0.0.4; charset=utf-8",
+                                       .body = telemetry::render()};
+    };
+    auto pages = health_pages(health);
+    telemetry::HttpServerOptions options = settings_.http();
+    // Password checks for pages may take half of the connections, so an eighth remains for probes.
+    if (settings_.http_api->word == "on") {
+        options.service =
+            rest::make_api(security_.controller_runtime(), local_calls_,
+                           {.authenticator = security_.auth() != nullptr ? &security_.auth()->authenticator() : nullptr,
+                            .uses_tls = security_.certificate() != nullptr,
+                            .advertised = settings_.advertised(),
+                            .inside = [this](const Endpoint& store) { return assembly_->address_inside(store); },
+                            .requests_max = std::max<std::size_t>(1, options.connections_max * 3 / 8)});
+    }
+    if (security_.auth() != nullptr) {
+        options.hook =
+            guard_pages(security_.auth()->authenticator(), std::move(pages), (options.connections_max + 1) / 2);
+        pages = health_pages([health, shown = std::make_shared<telemetry::Health>()]() -> const telemetry::Health& {
+            return *shown = health().without_details();
+        });
+    }
+    pages["/metrics"] = metrics;
+    // Some scrapers of stream stores expect this path.
+    pages["/prometheus"] = metrics;
+    auto http = co_await telemetry::HttpServer::start(security_.http_runtime(),
+                                                      {.host = *settings_.bind, .port = port_of(settings_.http_port)},
+                                                      std::move(pages), std::move(options));
+    if (!http) co_return port_error("health and metrics", settings_.http_port, std::move(http).error());
+    http_ = std::move(http).value();
+    // All ports listen on the same address, and this one opens first.
+    security_.listens_at(http_->local());
+    co_return ok();
+}
+
+Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::SegmentStoreOptions options) {
+    options = security_.protect(std::move(options));
+    MR_TRY(options.loops, loops_.start(runtime_.executor, settings_));
+    return options;
+}
+
+controller::ControllerOptions ServerProcess::controller_options() const {
+    return security_.protect(
+        controller::ControllerOptions{.listen = {.host = *settings_.bind, .port = port_of(settings_.controller_port)},
+                                      .retention_period = *settings_.retention_period,
+                                      .watermark_period = *settings_.watermark_period,
+                                      .transaction_lease_max = *settings_.transaction_lease_max,
+                                      .scaling = settings_.scaling_options()});
+}
+
+void ServerProcess::warn_of_advertised_ipv6() const {
+    const std::string advertise = security_.host_for_clients();
+    if (advertise.find(':') == std::string::npos) return;
+    MR_LOG_WARN("clients in Rust and Python cannot use an IPv6 address; --advertise a name", {"advertise", advertise});
+}
+
+void ServerProcess::started() {
+    start_ended_.set(true);
+    notify_service_manager("READY=1");
+}
+
+void ServerProcess::print_ready_line(const std::optional<Endpoint>& controller, const std::optional<Endpoint>& store,
+                                     const std::optional<Endpoint>& bookie) const {
+    std::string line = "ready";
+    if (controller) line += " controller=" + controller->to_string();
+    if (store) line += " segmentstore=" + store->to_string();
+    line += " http=" + Endpoint{settings_.advertised(), http_->local().port}.to_string();
+    if (bookie) line += " bookie=" + bookie->to_string();
+    // Keep serving even if stdout is a broken pipe or a full disk.
+    if (auto told = write_all(kStandardOutput, line + "\n"); !told) {
+        MR_LOG_INFO("ready line not printed", {"line", line}, {"reason", told.error()});
+    }
+}
+
+void ServerProcess::exit_for_disk(const Error& error) const {
+    (void)log_line::flush(kLogFlushTimeout);
+    report_(error);
+    exit_at_once(kDiskFailed);
+}
+
+void ServerProcess::repeat(std::chrono::seconds pause, std::function<Task<void>()> step) {
+    spawn([this, pause, step = std::move(step)]() -> Task<void> {
+        while (!gate_.closed()) {
+            co_await step();
+            if (gate_.closed()) co_return;
+            co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + pause);
+        }
+    });
+}
+
+Task<void> ServerProcess::stop() {
+    health_.stopping();
+    co_await assembly_->close();
+    if (http_) co_await http_->close();
+    co_await security_.close();
+    gate_.shut();
+    stopping_.notify_all();
+    co_await gate_.close();
+    assembly_.reset();
+    http_.reset();
+    lock_.reset();
 }
 
 std::uint16_t port_of(const ServerSettings::Number& setting) { return static_cast<std::uint16_t>(*setting); }
@@ -57,45 +235,6 @@ Error port_error(std::string_view what, const config::SettingBase& setting, Erro
     Error told = std::move(error).while_doing(what);
     if (!in_use) return told;
     return {told.code(), told.detail() + "; " + setting.flag() + " chooses another (0: any free one)"};
-}
-
-Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Security& security, const ServerSettings& settings,
-                                                                 std::function<const telemetry::Health&()> health,
-                                                                 rest::LocalCalls& calls,
-                                                                 std::function<Endpoint(const Endpoint&)> inside) {
-    const auto metrics = [] {
-        return telemetry::HttpResponse{.content_type = "text/plain; version=0.0.4; charset=utf-8",
-                                       .body = telemetry::render()};
-    };
-    auto pages = health_pages(health);
-    telemetry::HttpServerOptions options = settings.http();
-    // Password checks for pages may take half of the connections, so an eighth remains for probes.
-    if (settings.http_api->word == "on") {
-        options.service =
-            rest::make_api(security.controller_runtime(), calls,
-                           {.authenticator = security.auth() != nullptr ? &security.auth()->authenticator() : nullptr,
-                            .uses_tls = security.certificate() != nullptr,
-                            .advertised = settings.advertised(),
-                            .inside = std::move(inside),
-                            .requests_max = std::max<std::size_t>(1, options.connections_max * 3 / 8)});
-    }
-    if (security.auth() != nullptr) {
-        options.hook =
-            guard_pages(security.auth()->authenticator(), std::move(pages), (options.connections_max + 1) / 2);
-        pages = health_pages([health, shown = std::make_shared<telemetry::Health>()]() -> const telemetry::Health& {
-            return *shown = health().without_details();
-        });
-    }
-    pages["/metrics"] = metrics;
-    // Some scrapers of stream stores expect this path.
-    pages["/prometheus"] = metrics;
-    auto http = co_await telemetry::HttpServer::start(security.http_runtime(),
-                                                      {.host = *settings.bind, .port = port_of(settings.http_port)},
-                                                      std::move(pages), std::move(options));
-    if (!http) co_return port_error("health and metrics", settings.http_port, std::move(http).error());
-    // All ports listen on the same address, and this one opens first.
-    security.listens_at((*http)->local());
-    co_return std::move(http).value();
 }
 
 }  // namespace millrace::server

@@ -1,33 +1,122 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The parts that all server processes have in common: log, limits, the shard, and the pages on the HTTP port.
+// What a standalone server and a node of a cluster do alike: log, signals, systemd, the ready line, the lock of the
+// data directory, security, the HTTP port, the order of stopping, and exit codes. An Assembly adds the parts that
+// differ. Thread rule: the main loop.
 #pragma once
 
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <string>
 
 #include "common/base/result.h"
 #include "common/http/health.h"
 #include "common/http/http_server.h"
 #include "common/runtime/asio/asio_runtime.h"
+#include "common/runtime/gate.h"
+#include "common/runtime/signal.h"
+#include "common/telemetry/process_metrics.h"
+#include "server/process/event_loops.h"
 #include "server/security/security.h"
 #include "server/settings/server_settings.h"
 
 namespace millrace::server {
 
-// How long an exiting process waits for a slow stderr.
-inline constexpr std::chrono::milliseconds kLogFlushTimeout{1000};
+// The parts of one kind of server.
+class Assembly {
+public:
+    virtual ~Assembly() = default;
 
-// Runs `serve` on the process's shard and returns its exit code.
-int run_server_process(const ServerSettings& settings, std::function<Task<int>(AsioRuntime&)> serve);
+    // Starts the parts, calls ServerProcess::started(), and serves until end().
+    virtual Task<Result<void>> serve() = 0;
+    // Makes serve() return soon.
+    virtual void end() = 0;
+    // Whether end() also works before the parts have started. If not, a signal during the start ends the process at
+    // once.
+    virtual bool can_end_start() const = 0;
+    // Closes the parts that exist. The HTTP port still answers meanwhile. REQUIRES: serve() has returned.
+    virtual Task<void> close() = 0;
 
-// Serves health, metrics, the REST API and the console. `health` returns the current state. `inside` turns a segment
-// store's address for clients into one that this process reaches. All arguments must outlive the server.
-Task<Result<std::unique_ptr<telemetry::HttpServer>>> start_pages(Security& security, const ServerSettings& settings,
-                                                                 std::function<const telemetry::Health&()> health,
-                                                                 rest::LocalCalls& calls,
-                                                                 std::function<Endpoint(const Endpoint&)> inside);
+    // The process calls these from open_http() on.
+    virtual void update_health() = 0;
+    // Runs every few seconds.
+    virtual void sample() = 0;
+    // Turns a segment store's address for clients into one that this process reaches.
+    virtual Endpoint address_inside(const Endpoint& store) const = 0;
+};
+
+class ServerProcess {
+public:
+    using Assemble = std::function<std::unique_ptr<Assembly>(ServerProcess&)>;
+    // Tells the user why the server ends.
+    using Report = std::function<void(const Error&)>;
+
+    // Runs a server until it has stopped, and returns its exit code. `settings` are loaded. In a cluster, `node_host`
+    // is the host at which other nodes reach this one.
+    static int run(const ServerSettings& settings, const std::optional<std::string>& node_host,
+                   const Assemble& assemble, const Report& report);
+
+    // ---- The steps of a start, in their order ----
+
+    // Creates the data directory if it is missing, and keeps other servers off it.
+    Task<Result<void>> lock_data_directory();
+    // Starts security, and serves health, metrics, the REST API and the console. Call it before any slow step, so that
+    // health checks get an answer meanwhile.
+    Task<Result<void>> open_http();
+    // Starts the other event loops, and adds them and the protection to the options. Call it at most once.
+    Result<segmentstore::SegmentStoreOptions> complete(segmentstore::SegmentStoreOptions options);
+    // Leaves the addresses of the segment store, and the containers, to the caller.
+    controller::ControllerOptions controller_options() const;
+    void warn_of_advertised_ipv6() const;
+    // Tells systemd that the start has succeeded.
+    void started();
+    // Prints "ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT bookie=HOST:PORT", without the ports
+    // that are absent.
+    void print_ready_line(const std::optional<Endpoint>& controller, const std::optional<Endpoint>& store,
+                          const std::optional<Endpoint>& bookie = std::nullopt) const;
+
+    // Reports the error and exits with kDiskFailed. An orderly stop could hang on the same disk, or acknowledge what is
+    // only in memory.
+    [[noreturn]] void exit_for_disk(const Error& error) const;
+
+    // The process waits for these tasks after Assembly::close(), and destroys the assembly only then.
+    void spawn(UniqueFunction<Task<void>()> task) { gate_.spawn(runtime_.executor, std::move(task)); }
+    void repeat(std::chrono::seconds pause, std::function<Task<void>()> step);
+
+    const Runtime& runtime() const { return runtime_; }
+    Security& security() { return security_; }
+    telemetry::Health& health() { return health_; }
+    // REQUIRES: open_http() has succeeded.
+    rpc::Rpc& rpc() const { return *rpc_; }
+
+private:
+    ServerProcess(Runtime runtime, const ServerSettings& settings, const std::optional<std::string>& node_host,
+                  const Report& report);
+
+    Task<int> serve(AsioRuntime& asio, const Assemble& assemble);
+    Task<void> end_on_signal();
+    Task<Result<void>> start_pages();
+    Task<void> stop();
+
+    const Runtime runtime_;
+    const ServerSettings& settings_;
+    const Report& report_;
+    std::optional<TerminationSignals> signals_;
+    OneShot<bool> start_ended_;
+    Security security_;
+    EventLoops loops_;
+    rest::LocalCalls local_calls_;
+    std::unique_ptr<rpc::Rpc> rpc_;
+    telemetry::Health health_;
+    telemetry::ProcessMetrics metrics_;
+    std::unique_ptr<DirectoryLock> lock_;
+    std::unique_ptr<telemetry::HttpServer> http_;
+    std::unique_ptr<Assembly> assembly_;
+    Signal stopping_;
+    Gate gate_;
+};
 
 // Describes a failed start, and names the setting if the port is in use.
 Error port_error(std::string_view what, const config::SettingBase& setting, Error error);

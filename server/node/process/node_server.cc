@@ -1,21 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/process/node_server.h"
 
+#include <memory>
+#include <optional>
+#include <string>
 #include <utility>
 
 #include "common/cluster/records.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/telemetry/log.h"
 #include "server/frontend/version.h"
+#include "server/migrate/copy_keeper.h"
+#include "server/node/cluster_node.h"
+#include "server/node/disk_guard.h"
+#include "server/node/join.h"
 #include "server/node/process/node_disk.h"
 #include "server/os/files.h"
-#include "server/os/machine.h"
 #include "server/process/server_process.h"
+#include "server/security/agreement.h"
 
 namespace millrace::server {
 namespace {
 
-constexpr std::chrono::seconds kSampleEvery{5};
 // Space reserved in long-term storage for operations that free space, as in a standalone server.
 constexpr std::uint64_t kStorageReserve = 96 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
@@ -60,15 +66,66 @@ NodeBookieOptions bookie_options(const NodeSettings& settings, const records::Cl
     return options;
 }
 
-}  // namespace
+class NodeServer final : public Assembly {
+public:
+    NodeServer(ServerProcess& process, const NodeSettings& settings) : process_{process}, settings_{settings} {}
 
-NodeServer::NodeServer(Runtime runtime, const NodeSettings& settings)
-    : runtime_{runtime},
-      settings_{settings},
-      security_{runtime, settings, settings.advertised_inside()},
-      sessions_{runtime, "ZooKeeper at " + *settings.zookeeper, open_sessions(runtime, zookeeper_)} {}
+    Task<Result<void>> serve() override;
+    void end() override;
+    bool can_end_start() const override { return true; }
+    Task<void> close() override;
+    void update_health() override;
+    void sample() override { warn_of_plain_bookies(); }
+    Endpoint address_inside(const Endpoint& store) const override;
 
-NodeServer::~NodeServer() = default;
+private:
+    // Joins or creates the cluster and opens the ports. Waits for ZooKeeper.
+    Task<Result<void>> start();
+    // Empty: the directory is new.
+    Task<Result<std::optional<NodeIdentity>>> open_data_directory();
+    Task<Result<Cluster>> join(std::optional<NodeIdentity> identity);
+    // Returns the node's number, once the data directory may run under it.
+    Task<Result<std::uint32_t>> identify(const Cluster& joined, std::optional<NodeIdentity> identity);
+    Task<Result<void>> start_roles(Cluster joined, std::uint32_t id);
+    std::uint64_t place() const;
+    void warn_of_plain_bookies();
+
+    ServerProcess& process_;
+    const NodeSettings& settings_;
+    const Runtime runtime_ = process_.runtime();
+    Security& security_ = process_.security();
+    telemetry::Health& health_ = process_.health();
+    metadata::ZooKeeperOptions zookeeper_;
+    metadata::KeptSessions sessions_{runtime_, "ZooKeeper at " + *settings_.zookeeper,
+                                     open_sessions(runtime_, zookeeper_)};
+    Agreement agreement_{runtime_, sessions_, security_};
+    std::uint64_t place_ = 0;
+    std::optional<DiskGuard> disk_;
+    std::optional<ClusterNode> node_;
+    std::optional<migrate::CopyKeeper> copy_keeper_;
+    bool ending_ = false;
+};
+
+Task<Result<void>> NodeServer::serve() {
+    Result<void> result = co_await start();
+    if (result) {
+        // Report readiness before serving, so that waiting for bookies does not count as a failed start.
+        process_.started();
+        result = co_await node_->run([this] {
+            health_.serving();
+            const NodeBookie* const bookie = node_->bookie();
+            process_.print_ready_line(node_->controller_address(), node_->store_address(),
+                                      bookie != nullptr ? bookie->address() : std::nullopt);
+        });
+    }
+    if (!result && node_ && node_->disk_failed()) {
+        // The containers have moved.
+        process_.exit_for_disk({ErrorCode::kIo, result.error().detail() + "; fix the disk, then restart the node"});
+    }
+    // kClosed: it was asked to stop while it started.
+    if (!result && result.error().is(ErrorCode::kClosed)) co_return ok();
+    co_return result;
+}
 
 Task<Result<void>> NodeServer::start() {
     std::optional<NodeIdentity> identity;
@@ -76,13 +133,7 @@ Task<Result<void>> NodeServer::start() {
         MR_CO_TRY(identity, co_await open_data_directory());
     }
     MR_CO_TRY(zookeeper_, settings_.zookeeper_options());
-    MR_CO_TRY_VOID(co_await security_.start());
-    rpc_ = security_.make_rpc(local_calls_);
-    const auto inside = [this](const Endpoint& store) { return address_inside(store); };
-    MR_CO_TRY(http_, co_await start_pages(
-                         security_, settings_, [this]() -> const telemetry::Health& { return health(); }, local_calls_,
-                         inside));
-    gate_.spawn(runtime_.executor, [this] { return watch_process(); });
+    MR_CO_TRY_VOID(co_await process_.open_http());
 
     MR_CO_TRY_VOID(co_await sessions_.start());
     if (!settings_.is_store) health_.degraded("cluster", "waits for the first segment store to make the cluster");
@@ -125,12 +176,7 @@ Task<Result<std::uint32_t>> NodeServer::identify(const Cluster& joined, std::opt
 
 Task<Result<std::optional<NodeIdentity>>> NodeServer::open_data_directory() {
     const std::string& directory = settings_.data_dir->text;
-    if (auto made = co_await runtime_.disk.create_directories(directory); !made) {
-        co_return std::move(made).error().while_doing("data directory");
-    }
-    auto lock = co_await runtime_.disk.lock_directory(directory);
-    if (!lock) co_return std::move(lock).error().while_doing("data directory");
-    lock_ = std::move(lock).value();
+    MR_CO_TRY_VOID(co_await process_.lock_data_directory());
     MR_CO_TRY(const std::optional<NodeIdentity> identity, co_await read_identity(runtime_.disk, directory));
     const auto& chosen = settings_.chosen_id();
     if (identity && *chosen != 0 && *chosen != identity->node) {
@@ -157,7 +203,8 @@ Task<Result<Cluster>> NodeServer::join(std::optional<NodeIdentity> identity) {
 }
 
 Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
-    node_.emplace(security_.data_runtime(), sessions_, *rpc_,
+    process_.warn_of_advertised_ipv6();
+    node_.emplace(security_.data_runtime(), sessions_, process_.rpc(),
                   ClusterNodeOptions{
                       .id = id,
                       .place = place_,
@@ -175,8 +222,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         bookie.network = &security_.ledger_network();
         bookie.apache_network = &security_.apache_network(settings_.bookkeeper_tls->word == "on");
         segmentstore::ClusterStoreOptions store = store_options(settings_, std::move(joined), id);
-        store.store = security_.protect(std::move(store.store));
-        MR_CO_TRY(store.store.loops, loops_.start(runtime_.executor, settings_));
+        MR_CO_TRY(store.store, process_.complete(std::move(store.store)));
         Result<void> started = co_await node_->start_store(std::move(store), std::move(bookie));
         if (!started) co_return port_error("segment store", settings_.segmentstore_port, started.error());
         started = co_await node_->start_bookie();
@@ -185,12 +231,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         copy_keeper_.emplace(runtime_, node_->view(), id, settings_.storage_root(), *settings_.metadata_copy);
     }
     if (settings_.is_controller) {
-        const Result<void> started = co_await node_->start_controller(security_.protect(
-            controller::ControllerOptions{.listen = {*settings_.bind, port_of(settings_.controller_port)},
-                                          .retention_period = *settings_.retention_period,
-                                          .watermark_period = *settings_.watermark_period,
-                                          .transaction_lease_max = *settings_.transaction_lease_max,
-                                          .scaling = settings_.scaling_options()}));
+        const Result<void> started = co_await node_->start_controller(process_.controller_options());
         if (!started) co_return port_error("controller", settings_.controller_port, started.error());
     }
     co_return ok();
@@ -213,46 +254,21 @@ std::uint64_t NodeServer::place() const {
                                     Endpoint{settings_.advertised(), port_of(settings_.controller_port)}.to_string());
 }
 
-Task<Result<void>> NodeServer::run(std::function<void()> ready) {
-    return node_->run([this, ready = std::move(ready)] {
-        health_.serving();
-        ready();
-    });
-}
-
 void NodeServer::end() {
     ending_ = true;
     health_.stopping();
     if (disk_) disk_->interrupt();
     if (node_) return node_->end();
     // Nothing else ends the wait for ZooKeeper in start().
-    gate_.spawn(runtime_.executor, [this] { return sessions_.close(); });
+    process_.spawn([this] { return sessions_.close(); });
 }
 
-Task<void> NodeServer::stop() {
-    health_.stopping();
+Task<void> NodeServer::close() {
     if (node_) co_await node_->close();
     co_await sessions_.close();
     co_await agreement_.close();
     if (disk_) co_await disk_->close();
     if (copy_keeper_) co_await copy_keeper_->close();
-    if (http_) co_await http_->close();
-    co_await security_.close();
-    gate_.shut();
-    stopping_.notify_all();
-    co_await gate_.close();
-    node_.reset();
-    http_.reset();
-    lock_.reset();
-}
-
-Task<void> NodeServer::watch_process() {
-    while (!gate_.closed()) {
-        process_metrics_.set(co_await run_blocking(runtime_.blocking, [] { return sample_process(); }));
-        if (gate_.closed()) co_return;
-        warn_of_plain_bookies();
-        co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kSampleEvery);
-    }
 }
 
 // An operator can change the kind of log while the node runs.
@@ -265,8 +281,8 @@ void NodeServer::warn_of_plain_bookies() {
                    uses_apache ? "events travel to Apache's bookies in plain text. Set bookkeeper-tls = on" : "");
 }
 
-const telemetry::Health& NodeServer::health() {
-    if (health_.state() == telemetry::HealthState::kStopping) return health_;
+void NodeServer::update_health() {
+    if (health_.state() == telemetry::HealthState::kStopping) return;
     security_.report(health_);
     health_.degraded("other nodes", agreement_.trouble());
     if (node_) {
@@ -276,16 +292,14 @@ const telemetry::Health& NodeServer::health() {
         health_.degraded("ZooKeeper", sessions_.trouble());
         if (disk_) health_.degraded("disk", disk_->troubles().front().sentence);
     }
-    return health_;
 }
 
-std::string NodeServer::ready_line() const {
-    std::string line = "ready";
-    if (const auto& address = node_->controller_address()) line += " controller=" + address->to_string();
-    if (const auto& address = node_->store_address()) line += " segmentstore=" + address->to_string();
-    line += " http=" + Endpoint{settings_.advertised(), http_->local().port}.to_string();
-    const NodeBookie* const bookie = node_->bookie();
-    return bookie != nullptr && bookie->address() ? line + " bookie=" + bookie->address()->to_string() : line;
+}  // namespace
+
+int run_node(const NodeSettings& settings, const std::function<void(const Error&)>& report) {
+    return ServerProcess::run(
+        settings, settings.advertised_inside(),
+        [&](ServerProcess& process) { return std::make_unique<NodeServer>(process, settings); }, report);
 }
 
 }  // namespace millrace::server

@@ -1,87 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace node, controller and segmentstore: the nodes of a cluster, their settings, signals and exit codes.
+// millrace standalone, node, controller and segmentstore: the commands that run a server.
+#include <functional>
 #include <memory>
-#include <optional>
 #include <string>
 
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/commands/standalone.h"
 #include "cli/settings_options.h"
-#include "common/runtime/asio/asio_runtime.h"
-#include "common/telemetry/log.h"
-#include "common/telemetry/log_writer.h"
 #include "server/node/process/node_server.h"
 #include "server/node/process/node_settings.h"
-#include "server/os/files.h"
-#include "server/os/output.h"
-#include "server/os/signals.h"
-#include "server/process/server_process.h"
+#include "server/standalone/standalone_server.h"
 
 namespace millrace::cli {
 namespace {
 
-constexpr std::chrono::seconds kStartTimeout{5};
-
-Task<int> serve_node(AsioRuntime& asio, const CommandLine& line, const server::NodeSettings& settings) {
-    const Runtime runtime = asio.bundle();
-    server::NodeServer server{runtime, settings};
-    OneShot<bool> started;
-    Gate gate;
-    std::optional<TerminationSignals> signals{asio};
-    gate.spawn(runtime.executor, [&]() -> Task<void> {
-        const std::optional<int> signal = co_await signals->wait();
-        if (!signal) co_return;
-        // From now on the next signal ends the process at once, for users who do not want to wait.
-        signals.reset();
-        notify_service_manager("STOPPING=1");
-        server.end();
-        if (co_await started.wait_until(runtime.clock, runtime.clock.now() + kStartTimeout)) co_return;
-        // Startup hangs, perhaps on the storage. A node survives a crash at any point, so it can exit here.
-        MR_LOG_INFO("stopped while starting");
-        (void)log_line::flush(server::kLogFlushTimeout);
-        exit_at_once(kDone);
-    });
-    Result<void> result = co_await server.start();
-    started.set(true);
-    if (result) {
-        // Report readiness before serving, so that waiting for bookies does not count as a failed start.
-        notify_service_manager("READY=1");
-        result = co_await server.run([&server] {
-            if (auto told = write_all(kStandardOutput, server.ready_line() + "\n"); !told) {
-                MR_LOG_INFO("ready line not printed", {"line", server.ready_line()}, {"reason", told.error()});
-            }
-        });
-    }
-    if (!result && server.disk_failed()) {
-        // The containers have moved. An orderly stop could hang on the same disk.
-        (void)log_line::flush(server::kLogFlushTimeout);
-        fail(line, {ErrorCode::kIo, result.error().detail() + "; fix the disk, then restart the node"});
-        exit_at_once(kDiskFailed);
-    }
-    // kClosed: it was asked to stop while it started.
-    const int code = result || result.error().is(ErrorCode::kClosed) ? kDone : fail(line, result.error());
-    if (signals) signals->cancel();
-    co_await gate.close();
-    signals.reset();
-    co_await server.stop();
-    co_return code;
-}
-
 constexpr const char* kPrintFlag = "--print-settings";
+constexpr const char* kPrintAbout = "Print the settings in effect and where each comes from, and exit";
 
 void add_server_flags(CLI::App& command, CommandLine& line, const config::SettingsSet& settings) {
     for (const config::SettingBase* setting : settings.all()) add_setting_flag(command, line, *setting);
-    command.add_flag(kPrintFlag)->description("Print the settings in effect and where each comes from, and exit");
+    command.add_flag(kPrintFlag)->description(kPrintAbout);
 }
 
 // `settings` outlive the action.
-void choose_server(const CLI::App& command, CommandLine& line, config::SettingsSet& settings,
-                   std::function<int()> run) {
+void choose_server(bool only_prints, CommandLine& line, config::SettingsSet& settings, std::function<int()> run) {
     line.settings = &settings;
-    line.settings_may_be_missing = command.count(kPrintFlag) > 0;
+    line.settings_may_be_missing = only_prints;
     line.action = [&line, &settings, run = std::move(run)] {
         if (line.settings_may_be_missing) return print_line(line, format_settings(settings, false)) ? kDone : kFailed;
         return run();
@@ -89,9 +35,15 @@ void choose_server(const CLI::App& command, CommandLine& line, config::SettingsS
 }
 
 void choose_node(const CLI::App& command, CommandLine& line, server::NodeSettings& settings) {
-    choose_server(command, line, settings, [&line, &settings] {
-        return server::run_server_process(settings,
-                                          [&](AsioRuntime& runtime) { return serve_node(runtime, line, settings); });
+    choose_server(command.count(kPrintFlag) > 0, line, settings, [&line, &settings] {
+        return server::run_node(settings, [&line](const Error& error) { fail(line, error); });
+    });
+}
+
+void choose_standalone(bool only_prints, CommandLine& line, server::ServerSettings& settings,
+                       server::ServerParts parts) {
+    choose_server(only_prints, line, settings, [&line, &settings, parts] {
+        return server::run_standalone(settings, parts, [&line](const Error& error) { fail(line, error); });
     });
 }
 
@@ -155,7 +107,7 @@ void add_segmentstore_command(CLI::App& root, CommandLine& line) {
     command->callback([&line, command, standalone, in_cluster, alone] {
         const bool is_alone = standalone->count() > 0;
         if (is_alone) {
-            choose_server(*command, line, *alone, [&line, alone] { return run_standalone_store(line, *alone); });
+            choose_standalone(command->count(kPrintFlag) > 0, line, *alone, server::ServerParts::kSegmentStore);
         } else {
             choose_node(*command, line, *in_cluster);
             line.settings_hint = "A segment store without a cluster needs --standalone.";
@@ -169,6 +121,27 @@ void add_segmentstore_command(CLI::App& root, CommandLine& line) {
 }
 
 }  // namespace
+
+void add_standalone_command(CLI::App& root, CommandLine& line) {
+    const auto settings = std::make_shared<server::ServerSettings>();
+    CLI::App* command = root.add_subcommand("standalone", "Run a whole server in one process");
+    for (const config::SettingBase* setting : settings->all()) add_setting_flag(*command, line, *setting);
+    const auto print = std::make_shared<bool>(false);
+    command->add_flag(kPrintFlag, *print, kPrintAbout);
+    command->footer(
+        "You can also put each setting in an environment variable (MILLRACE_DATA_DIR) or in the file that\n"
+        "--config names; docs/settings.md describes them all.\n"
+        "Prints one line 'ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT' once it is\n"
+        "serving. SIGTERM and SIGINT stop it cleanly. If the journal's disk fails, the server exits with 74\n"
+        "and you must restart it.\n"
+        "Examples:\n"
+        "  millrace standalone --data-dir /var/lib/millrace\n"
+        "  millrace standalone --data-dir ./data --controller-port 0 --segmentstore-port 0 --http-port 0\n"
+        "  millrace standalone --data-dir ./data --bind 0.0.0.0 --advertise stream.example.org\n"
+        "  millrace standalone --config /etc/millrace.conf --print-settings");
+    command->callback(
+        [&line, print, settings] { choose_standalone(*print, line, *settings, server::ServerParts::kAll); });
+}
 
 void add_node_commands(CLI::App& root, CommandLine& line) {
     add_node_command(root, line);
