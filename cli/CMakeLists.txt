@@ -1,23 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # cli: the one executable. It parses arguments, calls the client or the server, and prints.
+# Only this folder and commands/ include CLI11. Code that runs once per event or byte stays in the other folders.
 millrace_library(cli
   SOURCES bench/bench.cc bench/bench_end_to_end.cc bench/bench_latency.cc bench/bench_limits.cc
     bench/bench_null_server.cc bench/bench_read.cc bench/bench_write.cc bench/histogram.cc bench/null_controller.cc
-    bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc commands.cc
-    commands/acknowledgements.cc commands/admin.cc commands/atomic_write.cc commands/cluster_command.cc
-    commands/completion_command.cc commands/group.cc commands/group_read.cc commands/metrics_command.cc
-    commands/migrate_commands.cc commands/read.cc commands/reader_lock.cc commands/scope.cc commands/secrets_command.cc
-    commands/servers.cc commands/settings_command.cc commands/stream.cc commands/stream_epochs.cc
-    commands/stream_heatmap.cc commands/stream_place.cc commands/stream_policy.cc commands/table.cc
+    bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc commands.cc commands/admin.cc
+    commands/bench.cc commands/cluster_command.cc commands/completion_command.cc commands/group.cc
+    commands/metrics_command.cc commands/migrate_commands.cc commands/read.cc commands/reader_lock.cc commands/scope.cc
+    commands/secrets_command.cc commands/servers.cc commands/settings_command.cc commands/stream.cc
+    commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_policy.cc commands/table.cc
     commands/top_command.cc commands/transaction.cc commands/user_command.cc commands/user_command_io.cc
-    commands/version_command.cc commands/wire_check.cc commands/write.cc commands/write_run.cc controller_call.cc
+    commands/version_command.cc commands/wire_check.cc commands/write.cc completion.cc controller_call.cc
     input/arguments.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc input/secret_file.cc
-    input/table_input.cc input/table_text.cc input/wire_stream.cc render/admin_table.cc render/cluster_status.cc
-    render/completion.cc render/epoch_picture.cc render/event_printer.cc render/group_description.cc
-    render/heatmap_svg.cc render/heatmap_text.cc render/heatmap_view.cc render/recovery_report.cc
-    render/reference_page.cc render/saved_file.cc render/text_table.cc render/top_view.cc render/write_progress.cc
-    run.cc settings_options.cc terminal.cc wall_time.cc
+    input/stream_place.cc input/table_input.cc input/table_text.cc input/wire_capture.cc input/wire_stream.cc
+    reference_page.cc render/admin_table.cc render/cluster_status.cc render/epoch_picture.cc render/event_printer.cc
+    render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc render/heatmap_view.cc
+    render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc render/top_view.cc
+    render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
+    transfer/atomic_write.cc transfer/group_read.cc transfer/stream_read.cc transfer/stream_write.cc
+    transfer/write_run.cc wall_time.cc
   USES access auth base bookie client cluster config controller frontend http inspect keyvalue_rocksdb limits load log
     migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio security settings store
     standalone state storage_s3 tables telemetry tls transport wire

@@ -13,8 +13,8 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/render/completion.h"
-#include "cli/render/reference_page.h"
+#include "cli/completion.h"
+#include "cli/reference_page.h"
 #include "common/base/text.h"
 
 namespace millrace::cli {

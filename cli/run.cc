@@ -12,7 +12,7 @@
 #include "cli/client_profile.h"
 #include "cli/command_tree.h"
 #include "cli/commands.h"
-#include "cli/render/reference_page.h"
+#include "cli/reference_page.h"
 #include "cli/settings_options.h"
 #include "common/base/text.h"
 #include "common/config/nearest.h"

@@ -6,13 +6,10 @@
 #include <cstdio>
 #include <memory>
 
-#include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/commands.h"
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
-#include "common/wire/event.h"
 #include "server/os/clocks.h"
 #include "server/os/machine.h"
 
@@ -57,44 +54,6 @@ BenchTimer::BenchTimer() : cpu_seconds_{sample_process().cpu_seconds.value_or(0)
 void BenchTimer::stop(BenchReport& report) const {
     report.seconds = static_cast<double>(now_ns() - begin_ns_) / 1e9;
     report.client_cpu_seconds = sample_process().cpu_seconds.value_or(0) - cpu_seconds_;
-}
-
-void add_bench_commands(CLI::App& root, CommandLine& line) {
-    CLI::App* bench = root.add_subcommand("bench", "Measure throughput, latency and the limits of this machine");
-    bench->require_subcommand(1);
-    add_bench_write_command(*bench, line);
-    add_bench_read_command(*bench, line);
-    add_bench_latency_command(*bench, line);
-    add_bench_limits_command(*bench, line);
-    add_bench_null_server_command(*bench, line);
-}
-
-void add_bench_options(CLI::App& command, BenchArguments& arguments, CommandLine& line) {
-    command.add_option("SCOPE/STREAM", arguments.stream, "The stream to write to")->required();
-    command.add_option("--events", arguments.events, "Number of events")
-        ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1} << 40))
-        ->type_name("N")
-        ->capture_default_str();
-    command.add_option("--size", arguments.size, "Payload size of each event")
-        ->check(CLI::Range(std::uint32_t{0}, static_cast<std::uint32_t>(wire::kMaxEventPayload)))
-        ->type_name("BYTES")
-        ->capture_default_str();
-    command.add_option("--writers", arguments.writers, "Number of writers, used in turn")
-        ->check(CLI::Range(1, 1'000))
-        ->type_name("W")
-        ->capture_default_str();
-    command
-        .add_option("--rate", arguments.rate,
-                    "Events per second across all writers, regardless of acknowledgements; 0 means as fast as possible")
-        ->check(CLI::Range(0.0, 1e8))
-        ->type_name("EVENTS_PER_S")
-        ->capture_default_str();
-    command.add_option("--keys", arguments.keys, "Number of distinct routing keys; 0 writes events without a key")
-        ->check(CLI::Range(0, 10'000'000))
-        ->type_name("K")
-        ->capture_default_str();
-    add_client_options(command, line);
-    add_retry_option(command, line);
 }
 
 BenchLoad make_load(const BenchArguments& arguments) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The options, test events and report that the benchmark commands share.
+// The benchmark commands, and the test events and report that they share.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,29 @@ struct BenchArguments {
     std::uint32_t keys = 1'000;
 };
 
-void add_bench_options(CLI::App& command, BenchArguments& arguments, CommandLine& line);
+struct BenchWriteArguments : BenchArguments {
+    std::string every;  // a duration; empty disables interval reports
+    std::uint64_t warm_up = 0;
+};
+
+struct BenchReadArguments {
+    std::string stream;
+    std::uint64_t events = 0;  // 0: all events that exist at the start
+    std::uint64_t memory_mib = 16;
+};
+
+struct NullServerArguments {
+    std::uint16_t port = 0;
+    std::optional<std::uint16_t> controller_port;
+};
+
+// The commands. Each returns its exit code.
+int bench_write(const CommandLine& line, const BenchWriteArguments& arguments);
+int bench_read(const CommandLine& line, const BenchReadArguments& arguments);
+int bench_end_to_end(const CommandLine& line, const BenchArguments& arguments);
+int bench_latency(const CommandLine& line, const BenchArguments& arguments);
+int bench_limits(const CommandLine& line, const std::string& directory);
+int bench_null_server(const CommandLine& line, const NullServerArguments& arguments);
 
 // Routing keys and the payload, generated before timing starts.
 struct BenchLoad {

@@ -7,11 +7,8 @@
 #include <optional>
 #include <string>
 
-#include <CLI/CLI.hpp>
-
 #include "cli/bench/bench.h"
 #include "cli/bench/bench_end_to_end.h"
-#include "cli/commands.h"
 #include "server/os/clocks.h"
 
 namespace millrace::cli {
@@ -126,6 +123,8 @@ private:
     Histogram histogram_;
 };
 
+}  // namespace
+
 int bench_end_to_end(const CommandLine& line, const BenchArguments& arguments) {
     const BenchLoad load = make_load(arguments);
     BenchWriters writers;
@@ -158,35 +157,6 @@ int bench_latency(const CommandLine& line, const BenchArguments& arguments) {
     if (!result) return fail(line, result.error());
     report.latency_ns = run.take();
     return print_report(line, report);
-}
-
-}  // namespace
-
-void add_bench_latency_command(CLI::App& bench, CommandLine& line) {
-    const auto arguments = std::make_shared<BenchArguments>();
-    arguments->events = 10'000;
-    CLI::App* latency =
-        bench.add_subcommand("latency", "Measure the latency of single events, one at a time per writer");
-    add_bench_options(*latency, *arguments, line);
-    const auto end_to_end = std::make_shared<bool>(false);
-    latency
-        ->add_flag("--end-to-end", *end_to_end,
-                   "Also read each event at the stream's tail and report the end-to-end latency")
-        ->excludes(latency->get_option("--rate"))
-        ->excludes(latency->get_option("--writers"));
-    latency->footer(
-        "Without --rate, a writer sends the next event once the previous one is acknowledged. With --rate,\n"
-        "events follow a fixed schedule, and latency counts from the scheduled time. With --end-to-end, a\n"
-        "writer sends the next event once the previous one is both acknowledged and read.\n"
-        "Examples:\n"
-        "  millrace bench latency logs/bench --events 10000 --end-to-end\n"
-        "  millrace bench latency logs/bench --events 10000 --size 100\n"
-        "  millrace bench latency logs/bench --events 5000 --rate 500 --output json");
-    latency->callback([&line, arguments, end_to_end] {
-        line.action = [&line, arguments, end_to_end] {
-            return *end_to_end ? bench_end_to_end(line, *arguments) : bench_latency(line, *arguments);
-        };
-    });
 }
 
 }  // namespace millrace::cli

@@ -17,11 +17,10 @@
 #include <thread>
 #include <vector>
 
-#include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/bench/bench.h"
 #include "cli/bench/histogram.h"
-#include "cli/commands.h"
 #include "cli/render/text_table.h"
 #include "common/runtime/aligned_buffer.h"
 #include "server/os/clocks.h"
@@ -230,6 +229,8 @@ Result<void> measure_loopback(Limits& limits) {
     return ok();
 }
 
+}  // namespace
+
 int bench_limits(const CommandLine& line, const std::string& directory) {
     Limits limits;
     if (auto result = measure_disk(directory, limits); !result) return fail(line, result.error());
@@ -259,24 +260,6 @@ int bench_limits(const CommandLine& line, const std::string& directory) {
         rows.push_back({name, text});
     }
     return print_line(line, format_table(rows)) ? kDone : kFailed;
-}
-
-}  // namespace
-
-void add_bench_limits_command(CLI::App& bench, CommandLine& line) {
-    const auto directory = std::make_shared<std::string>(".");
-    CLI::App* limits =
-        bench.add_subcommand("limits", "Measure the peak performance of this machine's disk and loopback network");
-    limits->add_option("--dir", *directory, "A directory on the disk to measure; needs 600 MB of free space")
-        ->type_name("DIR")
-        ->capture_default_str();
-    add_output_option(*limits, line);
-    limits->footer(
-        "Needs no server and takes a few seconds.\n"
-        "Examples:\n"
-        "  millrace bench limits --dir /var/lib/millrace --output json");
-    limits->callback(
-        [&line, directory] { line.action = [&line, directory] { return bench_limits(line, *directory); }; });
 }
 
 }  // namespace millrace::cli

@@ -4,19 +4,10 @@
 #include <memory>
 #include <string>
 
-#include <CLI/CLI.hpp>
-
 #include "cli/bench/bench.h"
-#include "cli/commands.h"
 
 namespace millrace::cli {
 namespace {
-
-struct BenchReadArguments {
-    std::string stream;
-    std::uint64_t events = 0;  // 0: all events that exist at the start
-    std::uint64_t memory_mib = 16;
-};
 
 // This timeout is longer than a server's recovery.
 constexpr std::chrono::minutes kNextEventMax{2};
@@ -39,6 +30,8 @@ Result<void> read_load(const BenchReadArguments& arguments, EventReader& reader,
     return ok();
 }
 
+}  // namespace
+
 int bench_read(const CommandLine& line, const BenchReadArguments& arguments) {
     const auto name = StreamName::parse(arguments.stream);
     if (!name) return fail_usage(line, name.error());
@@ -57,32 +50,6 @@ int bench_read(const CommandLine& line, const BenchReadArguments& arguments) {
     if (auto read = read_load(arguments, **reader, report); !read) return fail(line, read.error());
     timer.stop(report);
     return print_report(line, report);
-}
-
-}  // namespace
-
-void add_bench_read_command(CLI::App& bench, CommandLine& line) {
-    const auto arguments = std::make_shared<BenchReadArguments>();
-    CLI::App* read = bench.add_subcommand("read", "Read a stream from its head and measure throughput");
-    read->add_option("SCOPE/STREAM", arguments->stream, "The stream")->required();
-    read->add_option("--events", arguments->events, "Number of events to read; 0 reads all that exist at the start")
-        ->check(CLI::Range(std::uint64_t{0}, std::uint64_t{1} << 40))
-        ->type_name("N")
-        ->capture_default_str();
-    read->add_option("--memory-mib", arguments->memory_mib, "Size of the reader's read-ahead buffer")
-        ->check(CLI::Range(1, 1024))
-        ->type_name("MIB")
-        ->capture_default_str();
-    add_client_options(*read, line);
-    add_retry_option(*read, line);
-    read->footer(
-        "One reader reads all segments and looks only at the size of each event. The segment store serves\n"
-        "recent events from its cache. It reads from disk after a restart, or once newer data has evicted the\n"
-        "events.\n"
-        "Examples:\n"
-        "  millrace bench read logs/bench\n"
-        "  millrace bench read logs/bench --events 1000000 --memory-mib 64 --output json");
-    read->callback([&line, arguments] { line.action = [&line, arguments] { return bench_read(line, *arguments); }; });
 }
 
 }  // namespace millrace::cli

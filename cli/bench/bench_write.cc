@@ -6,10 +6,7 @@
 #include <mutex>
 #include <string>
 
-#include <CLI/CLI.hpp>
-
 #include "cli/bench/bench.h"
-#include "cli/commands.h"
 #include "common/config/units.h"
 #include "server/os/clocks.h"
 
@@ -20,11 +17,6 @@ namespace {
 constexpr std::uint64_t kSampleEvery = 64;
 // The shortest reporting interval, because printing takes time too.
 constexpr std::chrono::milliseconds kEveryMin{1};
-
-struct BenchWriteArguments : BenchArguments {
-    std::string every;  // a duration; empty disables interval reports
-    std::uint64_t warm_up = 0;
-};
 
 // The client's thread records latencies, and the main thread reads them after closing the writers. The lock is taken
 // once per measured event.
@@ -114,6 +106,8 @@ Result<void> write_load(const BenchArguments& arguments, const BenchLoad& load, 
     return ok();
 }
 
+}  // namespace
+
 int bench_write(const CommandLine& line, const BenchWriteArguments& arguments) {
     std::int64_t every_ns = 0;
     if (!arguments.every.empty()) {
@@ -145,33 +139,6 @@ int bench_write(const CommandLine& line, const BenchWriteArguments& arguments) {
     }
     report.latency_ns = latencies.take();
     return latencies.print_failed() ? kFailed : print_report(line, report);
-}
-
-}  // namespace
-
-void add_bench_write_command(CLI::App& bench, CommandLine& line) {
-    const auto arguments = std::make_shared<BenchWriteArguments>();
-    CLI::App* write = bench.add_subcommand("write", "Write events and measure throughput and latency");
-    add_bench_options(*write, *arguments, line);
-    write
-        ->add_option("--every", arguments->every,
-                     "With --rate: also report acknowledged events and their latency at this interval")
-        ->type_name("TIME");
-    write->add_option("--warm-up", arguments->warm_up, "Number of empty events to write before the measurement begins")
-        ->check(CLI::Range(std::uint64_t{0}, std::uint64_t{1} << 40))
-        ->type_name("N")
-        ->capture_default_str();
-    write->add_option("MORE-STREAMS", arguments->more_streams,
-                      "More streams that share the load; each gets its own writers");
-    write->footer(
-        "With --rate, events follow a fixed schedule regardless of earlier ones, and each event's latency\n"
-        "counts from its scheduled time; --every shows the results over time. Without --rate, the command\n"
-        "times one event in 64, starting at its write call.\n"
-        "Examples:\n"
-        "  millrace bench write logs/bench --events 5000000 --size 100 --writers 4 --rate 0\n"
-        "  millrace bench write logs/bench --events 100000 --size 1000 --rate 10000 --output json\n"
-        "  millrace bench write logs/bench --events 600000 --size 1000 --rate 10000 --every 1s --output json");
-    write->callback([&line, arguments] { line.action = [&line, arguments] { return bench_write(line, *arguments); }; });
 }
 
 }  // namespace millrace::cli

@@ -180,45 +180,6 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
     co_return ok();
 }
 
-// Describes a batch: the logs that have entries in it, and its other records.
-std::string describe_records(const log::WholeBatch& batch) {
-    std::string text;
-    const auto add = [&text](const std::string& part) { text += (text.empty() ? "" : ", ") + part; };
-    for (std::size_t i = 0; i < batch.records.size();) {
-        const log::RecordHeader& record = batch.records[i].header;
-        const std::string of_log = " of log " + std::to_string(record.log);
-        std::size_t next = i + 1;
-        switch (record.type) {
-            case log::RecordType::kEntry:
-                while (next < batch.records.size() && batch.records[next].header.type == record.type &&
-                       batch.records[next].header.log == record.log) {
-                    ++next;
-                }
-                add(next == i + 1 ? "entry " + std::to_string(record.index) + of_log
-                                  : "entries " + std::to_string(record.index) + " to " +
-                                        std::to_string(batch.records[next - 1].header.index) + of_log);
-                break;
-            case log::RecordType::kPromise:
-                add("epoch " + std::to_string(record.epoch) + of_log);
-                break;
-            case log::RecordType::kTruncate:
-                add("truncation" + of_log + " to entry " + std::to_string(record.index));
-                break;
-            case log::RecordType::kLogState:
-                add("state of the logs");
-                break;
-            case log::RecordType::kFileList:
-                add("list of files");
-                break;
-            case log::RecordType::kRetired:
-                add("retired files");
-                break;
-        }
-        i = next;
-    }
-    return text;
-}
-
 Task<int> show_journal(Runtime runtime, const CommandLine& line, const AdminArguments& arguments) {
     auto exclusion = co_await exclude(runtime, arguments.place);
     if (!exclusion) co_return fail(line, exclusion.error());

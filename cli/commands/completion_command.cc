@@ -7,7 +7,7 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/render/completion.h"
+#include "cli/completion.h"
 
 namespace millrace::cli {
 

@@ -8,10 +8,10 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
-#include "cli/commands/group_read.h"
-#include "cli/commands/stream_place.h"
+#include "cli/input/stream_place.h"
 #include "cli/render/group_description.h"
 #include "cli/render/saved_file.h"
+#include "cli/transfer/group_read.h"
 #include "common/base/text.h"
 #include "common/config/units.h"
 #include "server/frontend/group_json.h"

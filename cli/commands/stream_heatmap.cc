@@ -7,8 +7,8 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
-#include "cli/commands/stream_place.h"
 #include "cli/controller_call.h"
+#include "cli/input/stream_place.h"
 #include "cli/render/heatmap_view.h"
 #include "cli/render/saved_file.h"
 #include "cli/terminal.h"

@@ -6,6 +6,7 @@
 
 #include "cli/commands.h"
 #include "cli/input/table_input.h"
+#include "cli/render/table_entries.h"
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
@@ -69,7 +70,7 @@ public:
         MR_TRY_VOID(open());
         MR_TRY(const auto entry, table_->get(arguments_.key));
         if (!entry) return Error{ErrorCode::kNotFound, subject() + " has no " + key_subject()};
-        if (line_.json()) return print(entry_json(*entry) + "\n");
+        if (line_.json()) return print(entry_json(*entry, style()) + "\n");
         return print((format_.hex ? format_.field(entry->value) : entry->value) + (arguments_.raw ? "" : "\n"));
     }
 
@@ -154,33 +155,11 @@ private:
     Result<int> list_entries() {
         MR_TRY_VOID(open());
         MR_TRY(const auto entries, table_->scan(arguments_.scan));
-        std::string text;
-        for (;;) {
-            MR_TRY(const auto entry, entries->next());
-            if (!entry) return print(text);
-            text += line_.json() ? entry_json(*entry) : format_.key_fields(entry->key);
-            if (!line_.json() && !arguments_.scan.keys_only) text += "\t" + format_.field(entry->value);
-            text += '\n';
-            if (text.size() >= 64 * 1024) MR_TRY_VOID(print(std::exchange(text, {})));
-        }
+        const auto show = [this](const std::string& text) { return print(text); };
+        return print_entries(*entries, style(), show);
     }
 
-    std::string entry_json(const TableEntry& entry) const {
-        nlohmann::ordered_json json;
-        const auto add = [&](const std::string& name, const std::string& bytes, const std::string& text) {
-            if (format_.hex || !is_valid_utf8(text)) {
-                json[name + "_hex"] = to_hex(as_bytes(bytes));
-            } else {
-                json[name] = text;
-            }
-        };
-        const TableKey trimmed = entry.key.trimmed();
-        add("key", entry.key.primary, trimmed.primary);
-        if (format_.with_secondary) add("secondary", entry.key.secondary, trimmed.secondary);
-        if (!arguments_.scan.keys_only) add("value", entry.value, entry.value);
-        json["version"] = entry.version.to_string();
-        return server::json_text(json);
-    }
+    EntryStyle style() const { return {format_, line_.json(), arguments_.scan.keys_only}; }
 
     Result<int> print(const std::string& text) {
         const auto written = write_all(kStandardOutput, text);

@@ -1,144 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // millrace write: turns lines or length-prefixed records from a file or stdin into events.
-#include <iostream>
 #include <memory>
-#include <string>
 
 #include <CLI/CLI.hpp>
-#include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
-#include "cli/commands/atomic_write.h"
-#include "cli/commands/write_run.h"
-#include "cli/input/key_rule.h"
-#include "cli/input/length_reader.h"
-#include "cli/input/line_reader.h"
-#include "server/os/clocks.h"
-#include "server/os/files.h"
-#include "server/os/signals.h"
+#include "cli/transfer/stream_write.h"
 
 namespace millrace::cli {
-namespace {
-
-std::unique_ptr<EventInput> make_input(const WriteArguments& arguments, const Descriptor& from) {
-    EventInput::Source source = [&from](char* into, std::size_t size) { return read_some(from.number(), into, size); };
-    if (arguments.framing == "length") return std::make_unique<LengthReader>(std::move(source), kMaxEventBytes);
-    return std::make_unique<LineReader>(std::move(source), kMaxEventBytes);
-}
-
-Result<std::unique_ptr<KeyRule>> make_rule(const WriteArguments& arguments) {
-    if (arguments.has_key) return KeyRule::constant(arguments.key);
-    if (arguments.key_field > 0) return KeyRule::field(arguments.key_field);
-    if (arguments.has_key_regex) return KeyRule::regex(arguments.key_regex);
-    return std::unique_ptr<KeyRule>{};
-}
-
-// Holds either a writer or a transaction.
-struct WriteTarget {
-    std::unique_ptr<EventWriter> writer;
-    std::unique_ptr<Transaction> transaction;
-};
-
-Result<WriteTarget> open_write_target(Client& client, const StreamName& stream, bool atomic,
-                                      std::chrono::milliseconds lease) {
-    WriteTarget target;
-    if (atomic) {
-        MR_TRY(const auto writer, client.create_transactional_writer(stream, {lease, WriteRun::kWriterMemoryBytes}));
-        MR_TRY(target.transaction, writer->begin());
-    } else {
-        MR_TRY(target.writer, client.create_writer(stream, {.memory_bytes = WriteRun::kWriterMemoryBytes}));
-    }
-    return target;
-}
-
-struct WriteReport {
-    int code = kDone;
-    Acknowledgements::Totals known;
-    std::string transaction{};
-    std::string status{};
-};
-
-WriteReport write_directly(const CommandLine& line, WriteRun& run, std::unique_ptr<EventWriter> writer) {
-    const auto result = run.write_all_events();
-    // Events written before a failure still reach the stream, so the report must wait for them.
-    const auto settled = run.settle();
-    writer.reset();  // the counts are final from here on
-
-    int code = kDone;
-    if (!result) code = fail(line, result.error());
-    // A failed writer returns the same error from every call.
-    if (!settled && (result.ok() || settled.error().detail() != result.error().detail()))
-        code = fail(line, settled.error());
-    if (code != kDone) remark(line, run.how_to_resume());
-    return {code, run.acknowledged()};
-}
-
-WriteReport write_atomically(const CommandLine& line, const StreamName& stream, WriteRun& run,
-                             std::unique_ptr<Transaction> transaction) {
-    const Acknowledgements::Totals nothing = run.acknowledged();
-    auto result = run.write_all_events();
-    if (result) result = run.settle();
-    run.wipe_progress();
-    if (!result) fail(line, result.error());
-    const AtomicOutcome outcome = end_atomic_write(line, stream, *transaction, result.ok());
-    const std::string id = transaction->id().to_string();
-    if (outcome == AtomicOutcome::kVisible) return {kDone, run.acknowledged(), id, "committed"};
-    if (outcome == AtomicOutcome::kCommitted) return {kFailed, run.acknowledged(), id, "committing"};
-    return {kFailed, nothing, id, outcome == AtomicOutcome::kAborted ? "aborted" : "unknown"};
-}
-
-int write_command(const CommandLine& line, const WriteArguments& arguments) {
-    const auto name = StreamName::parse(arguments.stream);
-    if (!name) return fail_usage(line, name.error());
-    const auto rule = make_rule(arguments);
-    if (!rule) return fail_usage(line, rule.error());
-    const auto lease = config::parse_duration(arguments.lease, config::TimeUnit::kSeconds);
-    if (!lease) return fail_usage(line, Error{lease.error()}.while_doing("--lease"));
-    if (*lease < std::chrono::seconds{10}) {
-        return fail_usage(line,
-                          {ErrorCode::kInvalidArgument, "--lease is " + arguments.lease + "; it must be at least 10s"});
-    }
-    Descriptor from{kStandardInput, false};
-    if (arguments.file != "-") {
-        auto opened = open_for_reading(arguments.file);
-        if (!opened) return fail(line, opened.error());
-        from = std::move(opened).value();
-    }
-
-    auto client = connect(line);
-    if (!client) return fail_usage(line, client.error());
-    auto target =
-        open_write_target(**client, *name, arguments.atomic, std::chrono::ceil<std::chrono::milliseconds>(*lease));
-    if (!target) return fail(line, target.error());
-    catch_stop_signals();
-    if (arguments.atomic) std::cerr << "transaction " << target->transaction->id().to_string() << std::endl;
-
-    const auto input = make_input(arguments, from);
-    WriteRun run{line, arguments, *input, rule->get(),
-                 arguments.atomic ? target->transaction->events() : *target->writer};
-    const std::int64_t begin = now_ns();
-    const WriteReport report = arguments.atomic ? write_atomically(line, *name, run, std::move(target->transaction))
-                                                : write_directly(line, run, std::move(target->writer));
-    int code = report.code;
-    if (run.totals().without_field > 0 && report.known.acknowledged > 0) {
-        std::cerr << "millrace write: " << run.totals().without_field << " " << input->noun() << "s have no field "
-                  << arguments.key_field << " and were written with an empty key" << std::endl;
-    }
-    if (line.json()) {
-        nlohmann::ordered_json json{{"acknowledged_events", report.known.acknowledged},
-                                    {"all_up_to", report.known.all_up_to},
-                                    {"bytes", run.totals().bytes},
-                                    {"seconds", static_cast<double>(now_ns() - begin) / 1e9}};
-        if (arguments.atomic) json.update({{"transaction", report.transaction}, {"status", report.status}});
-        if (!print_line(line, json.dump())) code = kFailed;
-        if (arguments.atomic && code != report.code) remark(line, "the input is committed. Do not write it again");
-    }
-    std::cerr << "acknowledged " << report.known.acknowledged << " events" << std::endl;
-    return code;
-}
-
-}  // namespace
 
 void add_write_command(CLI::App& root, CommandLine& line) {
     const auto arguments = std::make_shared<WriteArguments>();

@@ -7,9 +7,9 @@
 #include <thread>
 #include <vector>
 
-#include "cli/commands/acknowledgements.h"
 #include "cli/input/length_reader.h"
 #include "cli/input/line_reader.h"
+#include "cli/transfer/acknowledgements.h"
 
 namespace millrace::cli {
 namespace {

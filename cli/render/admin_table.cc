@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/render/text_table.h"
+#include "segmentstore/log/journal/batch_reader.h"
 #include "server/frontend/json_text.h"
 
 namespace millrace::cli {
@@ -51,6 +52,44 @@ std::string time_text(std::uint64_t ms_since_1970) {
     std::array<char, 60> text{};
     std::snprintf(text.data(), text.size(), "%s.%03uZ", date.data(), static_cast<unsigned>(ms_since_1970 % 1000));
     return text.data();
+}
+
+std::string describe_records(const log::WholeBatch& batch) {
+    std::string text;
+    const auto add = [&text](const std::string& part) { text += (text.empty() ? "" : ", ") + part; };
+    for (std::size_t i = 0; i < batch.records.size();) {
+        const log::RecordHeader& record = batch.records[i].header;
+        const std::string of_log = " of log " + std::to_string(record.log);
+        std::size_t next = i + 1;
+        switch (record.type) {
+            case log::RecordType::kEntry:
+                while (next < batch.records.size() && batch.records[next].header.type == record.type &&
+                       batch.records[next].header.log == record.log) {
+                    ++next;
+                }
+                add(next == i + 1 ? "entry " + std::to_string(record.index) + of_log
+                                  : "entries " + std::to_string(record.index) + " to " +
+                                        std::to_string(batch.records[next - 1].header.index) + of_log);
+                break;
+            case log::RecordType::kPromise:
+                add("epoch " + std::to_string(record.epoch) + of_log);
+                break;
+            case log::RecordType::kTruncate:
+                add("truncation" + of_log + " to entry " + std::to_string(record.index));
+                break;
+            case log::RecordType::kLogState:
+                add("state of the logs");
+                break;
+            case log::RecordType::kFileList:
+                add("list of files");
+                break;
+            case log::RecordType::kRetired:
+                add("retired files");
+                break;
+        }
+        i = next;
+    }
+    return text;
 }
 
 }  // namespace millrace::cli

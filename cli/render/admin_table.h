@@ -12,6 +12,10 @@
 
 #include "cli/command.h"
 
+namespace millrace::log {
+struct WholeBatch;
+}
+
 namespace millrace::cli {
 
 class AdminTable {
@@ -44,5 +48,8 @@ private:
 
 // "2026-11-21T12:43:06.989Z"
 std::string time_text(std::uint64_t ms_since_1970);
+
+// Describes a batch: the logs that have entries in it, and its other records.
+std::string describe_records(const log::WholeBatch& batch);
 
 }  // namespace millrace::cli

@@ -2,7 +2,7 @@
 //
 // The bash and zsh scripts first consume the leading command words of the line. Then they look up what may follow:
 // under "<command> <option>" for an option's value, and under "<command>" for everything else.
-#include "cli/render/completion.h"
+#include "cli/completion.h"
 
 #include <string_view>
 #include <vector>

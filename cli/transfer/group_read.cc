@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/commands/group_read.h"
+#include "cli/transfer/group_read.h"
 
 #include <algorithm>
 #include <map>

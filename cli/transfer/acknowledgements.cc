@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/commands/acknowledgements.h"
+#include "cli/transfer/acknowledgements.h"
 
 #include "server/os/clocks.h"
 

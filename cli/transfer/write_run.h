@@ -7,10 +7,10 @@
 #include <string>
 
 #include "cli/command.h"
-#include "cli/commands/acknowledgements.h"
 #include "cli/input/event_input.h"
 #include "cli/input/key_rule.h"
 #include "cli/render/write_progress.h"
+#include "cli/transfer/acknowledgements.h"
 
 namespace millrace::cli {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/commands/write_run.h"
+#include "cli/transfer/write_run.h"
 
 #include <algorithm>
 

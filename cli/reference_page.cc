@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/render/reference_page.h"
+#include "cli/reference_page.h"
 
 #include <algorithm>
 #include <vector>

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "cli/command.h"
-#include "cli/commands/stream_place.h"
+#include "cli/input/stream_place.h"
 #include "cli/render/event_printer.h"
 
 namespace millrace::cli {

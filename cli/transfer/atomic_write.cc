@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/commands/atomic_write.h"
+#include "cli/transfer/atomic_write.h"
 
 #include "server/os/clocks.h"
 #include "server/os/signals.h"

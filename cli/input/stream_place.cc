@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/commands/stream_place.h"
+#include "cli/input/stream_place.h"
 
 #include <algorithm>
 #include <utility>

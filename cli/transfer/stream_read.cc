@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/transfer/stream_read.h"
+
+#include <iostream>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "cli/input/stream_place.h"
+#include "cli/render/event_printer.h"
+#include "cli/render/saved_file.h"
+#include "cli/transfer/group_read.h"
+#include "server/os/files.h"
+#include "server/os/output.h"
+#include "server/os/signals.h"
+
+namespace millrace::cli {
+namespace {
+
+struct ReadSpan {
+    StreamName stream;
+    StreamPlace from;
+    StreamPlace until;
+};
+
+// How long each loop iteration waits for an event. This bounds the delay in noticing a stop signal or a closed pipe.
+constexpr std::chrono::milliseconds kTurn{200};
+
+Result<void> read_events(const ReadArguments& arguments, EventReader& reader, const Output& output,
+                         EventPrinter& printer) {
+    constexpr std::uint64_t kEventsPerCheck = 4096;
+    for (std::uint64_t events = 0; arguments.count == 0 || events < arguments.count;) {
+        if (stop_requested()) return ok();
+        auto next = reader.next(std::chrono::milliseconds{0});
+        if (next.ok() && next->outcome == EventReader::Outcome::kTimedOut) {
+            // No event is ready, so flush the output before waiting.
+            MR_TRY_VOID(printer.flush());
+            MR_TRY_VOID(printer.save_now_and_then());
+            if (output.closed()) return Error{ErrorCode::kClosed, "the output was closed"};
+            next = reader.next(kTurn);
+        }
+        if (!next && next.error().is(ErrorCode::kTruncated)) {
+            std::cerr << "millrace read: " << next.error().detail() << "; continuing at the oldest remaining event"
+                      << std::endl;
+            continue;
+        }
+        if (!next) return std::move(next).error();
+        if (next->outcome == EventReader::Outcome::kEndOfStream) return ok();
+        if (next->outcome == EventReader::Outcome::kTimedOut) continue;
+        MR_TRY_VOID(printer.print(next->event));
+        if (++events % kEventsPerCheck == 0) MR_TRY_VOID(printer.save_now_and_then());
+    }
+    return ok();
+}
+
+EventFormat format_of(const CommandLine& line, const ReadArguments& arguments) {
+    if (arguments.framing == "length") return EventFormat::kLengths;
+    return line.json() ? EventFormat::kJson : EventFormat::kLines;
+}
+
+int fail_to_read(const CommandLine& line, const Error& error) {
+    const int code = fail(line, error);
+    const bool is_about_until = error.detail().starts_with("the position to end at");
+    // The start position or the current position is no longer valid for the stream.
+    if (error.is(ErrorCode::kFailedPrecondition) && !is_about_until) {
+        std::cerr << "Use --from head to get all remaining events, possibly with repeats, or --from tail to get only "
+                     "new ones."
+                  << std::endl;
+    }
+    return code;
+}
+
+// Finds the start first, so that a recent time never lies beyond the end.
+Result<ReaderOptions> locate_span(const ReadSpan& span, bool follow, StreamManager& streams) {
+    ReaderOptions options;
+    if (span.from.position || span.from.time) {
+        MR_TRY(options.position, locate(span.from, span.stream, streams));
+    } else if (span.from.tail) {
+        options.from = ReaderOptions::From::kTail;
+    }
+    if (follow) return options;
+    if (span.until.tail) {
+        MR_TRY(const StreamDescription description, streams.describe(span.stream));
+        // A sealed stream needs no end position.
+        if (description.sealed) return options;
+    }
+    MR_TRY(options.until, locate(span.until, span.stream, streams));
+    return options;
+}
+
+int read_alone(const CommandLine& line, const ReadArguments& arguments, const ReadSpan& span) {
+    std::optional<SavedFile> save_to;
+    if (arguments.save_position && arguments.save_position->empty()) {
+        // Probably an unset shell variable. Only warn, because the first release accepted it.
+        std::cerr << "--save-position names no file: the position will not be saved" << std::endl;
+    } else if (arguments.save_position) {
+        auto opened = SavedFile::open(*arguments.save_position);
+        if (!opened) return fail(line, std::move(opened).error().while_doing("--save-position"));
+        save_to = std::move(opened).value();
+    }
+
+    auto client = connect(line);
+    if (!client) return fail_usage(line, client.error());
+    const auto options = locate_span(span, arguments.follow, (*client)->streams());
+    if (!options) return fail(line, options.error());
+    auto reader = (*client)->create_reader(span.stream, *options);
+    if (!reader) return fail_to_read(line, reader.error());
+    catch_stop_signals();
+
+    Output output{kStandardOutput};
+    EventPrinter printer{format_of(line, arguments), output, std::move(save_to), **reader};
+    int code = kDone;
+    std::string said;
+    const auto note = [&](const Result<void>& result) {
+        if (result) return;
+        code = kFailed;
+        // Print no error if the next program (head, less) closed the pipe. Report a repeated error only once: an
+        // unwritable file fails twice.
+        if (result.error().is(ErrorCode::kClosed) || result.error().detail() == said) return;
+        fail_to_read(line, result.error());
+        said = result.error().detail();
+    };
+    note(read_events(arguments, **reader, output, printer));
+    note(printer.flush());
+    // Save even after a failure, so that the next run does not repeat printed events.
+    note(printer.save());
+    return code;
+}
+
+Result<ReadSpan> parse_span(const CommandLine& line, const ReadArguments& arguments) {
+    ReadSpan span;
+    MR_TRY(span.stream, StreamName::parse(arguments.stream));
+    MR_TRY(span.from, parse_place(line, "--from", arguments.from.value_or("head"), span.stream));
+    if (arguments.since) {
+        MR_TRY(span.from.time, parse_time_option(line, "--since", *arguments.since));
+    }
+    MR_TRY(span.until, parse_place(line, "--until", arguments.until, span.stream));
+    if (span.from.time && span.until.time && *span.until.time < *span.from.time) {
+        return Error{ErrorCode::kInvalidArgument, "--until " + arguments.until + " lies before the start"};
+    }
+    return span;
+}
+
+}  // namespace
+
+int read_command(const CommandLine& line, const ReadArguments& arguments) {
+    const auto span = parse_span(line, arguments);
+    if (!span) return fail_usage(line, span.error());
+    if (arguments.framing == "length" && line.json()) {
+        return fail_usage(line, {ErrorCode::kInvalidArgument, "--framing length and --output json exclude each other"});
+    }
+    if (!arguments.group) return read_alone(line, arguments, *span);
+    const auto group = parse_group_name(*arguments.group, span->stream.scope);
+    if (!group) return fail_usage(line, group.error());
+    if (const auto legal = check_user_name("reader", arguments.reader); !legal && !arguments.reader.empty()) {
+        return fail_usage(line, legal.error());
+    }
+    return read_in_group(line, {.stream = span->stream,
+                                .group = *group,
+                                .reader = arguments.reader,
+                                .from = arguments.from || arguments.since ? std::optional{span->from} : std::nullopt,
+                                .follow = arguments.follow,
+                                .count = arguments.count,
+                                .format = format_of(line, arguments)});
+}
+
+}  // namespace millrace::cli

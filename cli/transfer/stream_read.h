@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What `millrace read` does once its options are parsed.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "cli/command.h"
+
+namespace millrace::cli {
+
+struct ReadArguments {
+    std::string stream;
+    std::optional<std::string> from;
+    std::optional<std::string> since;
+    std::string until = "tail";
+    bool follow = false;
+    std::uint64_t count = 0;  // how many events to read; 0 means all
+    std::optional<std::string> save_position;
+    std::string framing = "lines";
+    std::optional<std::string> group;
+    std::string reader;
+};
+
+// Returns the exit code.
+int read_command(const CommandLine& line, const ReadArguments& arguments);
+
+}  // namespace millrace::cli
