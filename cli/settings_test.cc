@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include <cstdlib>
-#include <filesystem>
 #include <fstream>
 #include <regex>
 #include <sstream>
@@ -17,9 +16,6 @@
 #include "cli/settings_options.h"
 #include "common/telemetry/metrics.h"
 #include "controller/server/controller.h"
-#include "server/os/cgroups.h"
-#include "server/os/machine.h"
-#include "server/process/memory_limit.h"
 #include "server/settings/server_settings.h"
 
 namespace millrace::cli {
@@ -128,14 +124,6 @@ TEST_F(SettingsOfTheProgram, BecomeTheOptionsOfTheStore) {
     EXPECT_EQ(settings.engine().cache_bytes, 3u << 20);
 }
 
-TEST_F(SettingsOfTheProgram, HaveNamesThatStateTheirUnit) {
-    const server::ServerSettings settings;
-    for (const config::SettingBase* setting : settings.all()) {
-        if (setting->type() == "bytes") EXPECT_NE(setting->name().find("-bytes"), std::string::npos) << setting->name();
-        if (setting->type().starts_with("time")) EXPECT_TRUE(setting->name().ends_with("-seconds")) << setting->name();
-    }
-}
-
 std::string contents_of(const std::string& path) {
     std::ifstream file{path};
     std::stringstream text;
@@ -160,109 +148,6 @@ TEST(Metrics, HaveNamesThatSayRoomAndUnit) {
         EXPECT_EQ(metric.type == "counter", metric.name.ends_with("_total")) << metric.name;
         if (!metric.name.starts_with("process_")) EXPECT_TRUE(std::regex_match(metric.name, name)) << metric.name;
     }
-}
-
-// A fake root directory with the kernel's files.
-class MemoryLimits : public testing::Test {
-protected:
-    ~MemoryLimits() override { std::filesystem::remove_all(root_); }
-    void file(const std::string& path, const std::string& contents) {
-        std::filesystem::create_directories((root_ + path).substr(0, (root_ + path).rfind('/')));
-        std::ofstream{root_ + path} << contents << "\n";
-    }
-    std::string found() const {
-        const auto limit = server::memory_limit(root_);
-        return limit ? std::to_string(limit->bytes >> 20) + " " + limit->set_by : "none";
-    }
-
-    const std::string root_ = testing::TempDir() + "/millrace-memory-" + std::to_string(::getpid());
-};
-
-TEST_F(MemoryLimits, IsTheLeastOfTheMachineAndAllGroupsAbove) {
-    EXPECT_EQ(found(), "none");
-    file("/proc/meminfo", "MemTotal:        8388608 kB\nMemFree:  1 kB");
-    EXPECT_EQ(found(), "8192 /proc/meminfo");
-    file("/proc/self/cgroup", "0::/apps.slice/one.service");
-    file("/proc/self/mountinfo", "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate");
-    EXPECT_EQ(found(), "8192 /proc/meminfo");
-    file("/sys/fs/cgroup/apps.slice/one.service/memory.max", "max");
-    EXPECT_EQ(found(), "8192 /proc/meminfo");
-    file("/sys/fs/cgroup/apps.slice/memory.max", "1073741824");
-    EXPECT_EQ(found(), "1024 /sys/fs/cgroup/apps.slice/memory.max");
-    file("/sys/fs/cgroup/apps.slice/one.service/memory.max", "536870912");
-    EXPECT_EQ(found(), "512 /sys/fs/cgroup/apps.slice/one.service/memory.max");
-}
-
-TEST_F(MemoryLimits, OfVersionOneAndOfContainersThatSeeTheirOwnGroupOnly) {
-    file("/proc/self/cgroup", "5:cpu,cpuacct:/other\n4:memory:/docker/0a\\x2d1\n0::/");
-    file("/proc/self/mountinfo",
-         "33 32 0:30 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu,cpuacct\n"
-         "36 32 0:33 /docker/0a\\134x2d1 /sys/fs/cgroup/memory ro master:9 - cgroup cgroup rw,memory\n"
-         "42 32 0:39 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw");
-    file("/sys/fs/cgroup/memory/memory.limit_in_bytes", "268435456");
-    EXPECT_EQ(found(), "256 /sys/fs/cgroup/memory/memory.limit_in_bytes");
-    // A hierarchy that is mounted at its root.
-    file("/proc/self/mountinfo", "36 32 0:33 / /sys/fs/cgroup/memory ro master:9 - cgroup cgroup rw,memory");
-    file("/sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712");
-    file("/sys/fs/cgroup/memory/docker/0a\\x2d1/memory.limit_in_bytes", "134217728");
-    EXPECT_EQ(found(), "128 /sys/fs/cgroup/memory/docker/0a\\x2d1/memory.limit_in_bytes");
-}
-
-using CoreQuotas = MemoryLimits;
-
-TEST_F(CoreQuotas, AreRoundedUpAndTheLeastCounts) {
-    EXPECT_EQ(cgroups::core_quota(root_), std::nullopt);
-    file("/proc/self/cgroup", "5:cpu,cpuacct:/old\n0::/apps/one");
-    file("/proc/self/mountinfo",
-         "33 32 0:30 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu,cpuacct\n"
-         "42 32 0:39 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw");
-    file("/sys/fs/cgroup/unified/apps/one/cpu.max", "max 100000");
-    file("/sys/fs/cgroup/cpu/old/cpu.cfs_quota_us", "-1");
-    file("/sys/fs/cgroup/cpu/old/cpu.cfs_period_us", "50000");
-    EXPECT_EQ(cgroups::core_quota(root_), std::nullopt);
-    file("/sys/fs/cgroup/unified/apps/cpu.max", "350000 100000");
-    EXPECT_EQ(cgroups::core_quota(root_), 4u);
-    file("/sys/fs/cgroup/cpu/old/cpu.cfs_quota_us", "100000");
-    EXPECT_EQ(cgroups::core_quota(root_), 2u);
-    file("/sys/fs/cgroup/unified/apps/one/cpu.max", "1000 100000");
-    EXPECT_EQ(cgroups::core_quota(root_), 1u);
-}
-
-TEST_F(MemoryLimits, AreComparedWithTheSettings) {
-    std::string logged;
-    log_line::set_log_observer([&logged](log_line::Level, std::string_view line) { logged += line; });
-    const server::ServerSettings settings;
-    std::uint64_t sum = 0;
-    for (const auto* bound : settings.memory_bounds()) sum += (*bound)->bytes;
-    server::check_memory_settings(settings, std::nullopt);
-    server::check_memory_settings(settings, server::MemoryLimit{sum, "/proc/meminfo"});
-    EXPECT_EQ(logged, "");
-    server::check_memory_settings(settings, server::MemoryLimit{sum - 1, "/the/limit"});
-    log_line::set_log_observer({});
-    for (const char* part :
-         {"/the/limit", "cache-bytes = 256MiB", "receive-memory-bytes = 512MiB", "unsent-memory-bytes"}) {
-        EXPECT_NE(logged.find(part), std::string::npos) << part << " is not in: " << logged;
-    }
-}
-
-TEST(ProcessSample, ShowsThisProcess) {
-    const telemetry::ProcessSample sample = sample_process();
-    EXPECT_GE(sample.threads, 1u);
-    EXPECT_GT(sample.resident_bytes, 1u << 20);
-    EXPECT_GE(sample.virtual_bytes, sample.resident_bytes);
-    EXPECT_GE(sample.open_descriptors, 3u);
-    EXPECT_GE(sample.descriptors_max, sample.open_descriptors);
-    EXPECT_GT(sample.start_time_seconds, 1.5e9);
-    EXPECT_GE(sample.cpu_seconds, 0);
-}
-
-TEST(ProcessSample, LeavesOutWhatTheKernelDoesNotSay) {
-    const telemetry::ProcessSample sample = sample_process("/nowhere");
-    for (const auto& field : {sample.cpu_seconds, sample.start_time_seconds, sample.resident_bytes,
-                              sample.virtual_bytes, sample.threads, sample.open_descriptors}) {
-        EXPECT_FALSE(field) << *field;
-    }
-    EXPECT_TRUE(sample.descriptors_max);
 }
 
 }  // namespace

@@ -4,4 +4,4 @@
 millrace_library(os
   SOURCES cgroups.cc clocks.cc files.cc machine.cc output.cc secret_files.cc signals.cc storage_lock.cc
   USES base telemetry)
-millrace_test(os SOURCES storage_lock_test.cc USES os)
+millrace_test(os SOURCES machine_test.cc storage_lock_test.cc USES os)

@@ -80,6 +80,23 @@ telemetry::ProcessSample sample_process(const std::string& proc) {
     return sample;
 }
 
+std::optional<MemoryLimit> memory_limit(const std::string& root) {
+    std::optional<MemoryLimit> least;
+    const auto take = [&least](std::optional<std::uint64_t> bytes, const std::string& set_by) {
+        if (bytes && (!least || *bytes < least->bytes)) least = MemoryLimit{*bytes, set_by};
+    };
+    const std::string meminfo = cgroups::contents_of(root + "/proc/meminfo");
+    if (const std::size_t at = meminfo.find("MemTotal:"); at != std::string::npos) {
+        const auto kib = cgroups::number_in(std::string_view{meminfo}.substr(at + 9));
+        if (kib) take(*kib * 1024, "/proc/meminfo");
+    }
+    for (const cgroups::Group& group : cgroups::of_this_process("memory", root)) {
+        const std::string file = group.directory + (group.unified ? "/memory.max" : "/memory.limit_in_bytes");
+        take(cgroups::number_in(cgroups::contents_of(root + file)), file);
+    }
+    return least;
+}
+
 std::size_t usable_cores() {
     cpu_set_t allowed;
     // The call fails on a machine that has more cores than the set can hold.

@@ -4,6 +4,8 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -17,6 +19,13 @@ std::vector<std::pair<std::string, std::string>> environment_variables();
 
 // Reads this process's statistics from `proc`. Blocks, so do not call it on a shard.
 telemetry::ProcessSample sample_process(const std::string& proc = "/proc");
+
+struct MemoryLimit {
+    std::uint64_t bytes = 0;
+    std::string set_by;  // the file that states the limit
+};
+// The machine's memory, or a lower limit of a control group. Tests pass another file system `root`.
+std::optional<MemoryLimit> memory_limit(const std::string& root = "");
 
 // The cores that this process may use, by its affinity and its control group's quota. At least 1.
 std::size_t usable_cores();

@@ -18,7 +18,6 @@
 #include "server/os/machine.h"
 #include "server/os/output.h"
 #include "server/os/signals.h"
-#include "server/process/memory_limit.h"
 #include "server/rest/api.h"
 #include "server/security/http_guard.h"
 

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/storage/open/open_storage.h"
 #include "server/os/machine.h"
 
@@ -131,6 +132,20 @@ telemetry::HttpServerOptions ServerSettings::http() const {
     options.connections_max = *http_connections;
     options.request_time = *http_request;
     return options;
+}
+
+void check_memory_settings(const ServerSettings& settings, const std::optional<MemoryLimit>& limit) {
+    std::uint64_t sum = 0;
+    std::string names;
+    for (const ServerSettings::Bytes* bound : settings.memory_bounds()) {
+        sum += (*bound)->bytes;
+        names += (names.empty() ? "" : ", ") + bound->name() + " = " + bound->text();
+    }
+    if (!limit || sum <= limit->bytes) return;
+    constexpr std::uint64_t kMiB = 1 << 20;
+    MR_LOG_WARN("the settings allow more memory than is available; under load the kernel may kill the server",
+                {"allowed_mib", sum / kMiB}, {"there_is_mib", limit->bytes / kMiB}, {"says", limit->set_by},
+                {"settings", names});
 }
 
 }  // namespace millrace::server

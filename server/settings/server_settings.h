@@ -4,6 +4,8 @@
 // setting declares its default and bounds as a Tunable; this file adds the name and the description.
 #pragma once
 
+#include <optional>
+
 #include "common/config/settings_set.h"
 #include "common/http/http_server.h"
 #include "common/keyvalue/keyvalue.h"
@@ -11,6 +13,7 @@
 #include "controller/scaling/options.h"
 #include "controller/server/controller.h"
 #include "segmentstore/store/segment_store.h"
+#include "server/os/machine.h"
 #include "server/settings/security_settings.h"
 
 namespace millrace::server {
@@ -242,5 +245,8 @@ protected:
     Bytes bytes_setting(std::string name, const TunableNumber& tunable, std::string about);
     Time time_setting(std::string name, const TunableTime& tunable, std::string about);
 };
+
+// Warns if the settings allow more memory than the limit, because the kernel would kill the process without a message.
+void check_memory_settings(const ServerSettings& settings, const std::optional<MemoryLimit>& limit);
 
 }  // namespace millrace::server
