@@ -19,9 +19,6 @@ function(millrace_bench name)
 endfunction()
 
 millrace_library(server_process SOURCES server_process.cc USES base)
-millrace_bench(echo SOURCES echo_bench.cc USES transport runtime_asio wire base)
-millrace_bench(wire SOURCES wire_bench.cc USES wire base)
-millrace_bench(disk SOURCES disk_bench.cc USES runtime_asio runtime base)
 millrace_bench(store SOURCES store_bench.cc store_scenario.cc scenario_rate.cc scenario_lone.cc scenario_closed.cc scenario_bulk.cc
   scenario_connections.cc scenario_fan_out.cc scenario_cost.cc scenario_idle.cc scenario_ready.cc
   bench_servers.cc figure.cc frame_call.cc appenders.cc load.cc segment_retention.cc tail_reader.cc scenario_loops.cc USES server_process wire base LIBRARIES nlohmann_json::nlohmann_json)
