@@ -30,8 +30,6 @@ std::map<std::string, std::size_t> shares_of(const State& state, const std::set<
 
 }  // namespace
 
-std::size_t fair_share(const State& state, const std::string& reader) { return shares_of(state, {}).at(reader); }
-
 bool java_reader_needs_checkpoint(const State& state) {
     const std::set<std::string> leased = leased_readers(state);
     const auto finished = [&](const auto& held) {

@@ -7,16 +7,15 @@
 
 namespace millrace::client::group {
 
-// The shares of all readers add up to the active segments and differ by at most one. The readers that hold the most get
-// the larger shares, so that as few segments as possible move. REQUIRES: the reader is in the group.
-std::size_t fair_share(const State& state, const std::string& reader);
-
 // Whether a Java reader holds more than its share, or a finished segment. It releases segments only at checkpoints.
 bool java_reader_needs_checkpoint(const State& state);
 
-// Like fair_share(), but also takes over the share of a Java reader that does not claim it and may be dead.
+// The shares of all readers add up to the active segments and differ by at most one. The readers that hold the most get
+// the larger shares, so that as few segments as possible move. A Java reader that does not claim its share may be dead,
+// so the others take that share over.
 class Balancer {
 public:
+    // REQUIRES: the reader is in the group.
     std::size_t target(const State& state, const std::string& reader, Millis now);
 
 private:

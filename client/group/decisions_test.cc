@@ -85,7 +85,7 @@ TEST_F(GroupDecisions, ReadersInAnyOrderReachEvenSharesAndStayThere) {
         for (int step = 0; step < 150; ++step) {
             const std::string reader = any_reader();
             const Offsets& held = state_.assigned[reader];
-            const std::size_t share = fair_share(state_, reader);
+            const std::size_t share = Balancer{}.target(state_, reader, Millis{});
             ASSERT_TRUE(step < 100 || held.size() == share);
             while (held.size() > share) write({Release{reader, held.begin()->first}});
             while (held.size() < share && !state_.unassigned.empty())

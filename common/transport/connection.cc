@@ -155,20 +155,6 @@ void Connection::send(Bytes part) {
     sent(before);
 }
 
-void Connection::send_frame(wire::FrameType type, Bytes payload) {
-    if (!may_send()) return;
-    const std::size_t before = queue_.bytes();
-    queue_.add_frame(type, std::move(payload));
-    sent(before);
-}
-
-void Connection::send_frame(wire::FrameType type, ByteView payload) {
-    if (!may_send()) return;
-    const std::size_t before = queue_.bytes();
-    queue_.add_copy(type, payload);
-    sent(before);
-}
-
 void Connection::sent(std::size_t queued_before) {
     count_queued(queued_before);
     if (queued_before > options_.send_queue_bytes + kMaxQueuedFrameBytes) [[unlikely]] {

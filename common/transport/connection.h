@@ -50,9 +50,6 @@ public:
     // the connection has ended or close_after_drain() has half-closed it.
     void send(ByteBuffer frames);
     void send(Bytes part);
-    // Queues a whole frame. A large Bytes payload is sent without a copy; a ByteView is always copied.
-    void send_frame(wire::FrameType type, Bytes payload);
-    void send_frame(wire::FrameType type, ByteView payload);
     // Lets encode(ByteBuffer&) append directly to the send queue. Use it for small frames.
     template <class Encode>
     void send_encoded(Encode&& encode) {

@@ -53,8 +53,6 @@ struct ConnectionCounters {
     std::uint64_t budget_waits = 0;
     std::size_t queued_bytes = 0;       // currently unsent
     std::size_t most_queued_bytes = 0;  // the peak of queued_bytes
-
-    std::uint64_t ended_by(EndReason reason) const { return ended[static_cast<std::size_t>(reason)]; }
 };
 
 // Resources shared by a shard's connections. They must outlive the connections.

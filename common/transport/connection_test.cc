@@ -12,6 +12,7 @@
 
 #include "common/transport/send_reservation.h"
 #include "common/transport/testing/fake_stream.h"
+#include "common/transport/testing/peer.h"
 #include "common/transport/testing/run.h"
 #include "common/wire/messages.h"
 #include "common/wire/testing/random_message.h"
@@ -452,7 +453,7 @@ TEST(Connection, WritesAtOnceWhatTheStreamTakesAndTheRestInOrder) {
             for (int i = 0; i < 40; ++i) {
                 const Bytes payload = dice.bytes(i % 3 == 0 ? 9000 : 3);
                 put_frame(7, payload, expected);
-                ends.connection.send_frame(wire::FrameType{7}, payload);
+                testing::send_frame(ends.connection, wire::FrameType{7}, payload);
             }
             co_await until([&] { return ends.peer->taken.size() == std::min(first, expected.size()); });
             EXPECT_EQ(ends.connection.queued_bytes(), expected.size() - ends.peer->taken.size());

@@ -5,10 +5,7 @@
 // Thread rule: the connection's executor.
 #pragma once
 
-#include <vector>
-
 #include "common/base/result.h"
-#include "common/runtime/deadline.h"
 #include "common/transport/connection.h"
 #include "common/wire/messages.h"
 
@@ -19,11 +16,6 @@ inline constexpr wire::Hello kOurHello{.high_version = 16, .low_version = 5};
 
 // kUnsupported names the versions of both sides.
 Result<void> check_compatible(const wire::Hello& peer);
-
-// The client's side of the handshake: sends our Hello and waits for a compatible answer. Returns any frames that
-// arrived with the answer. An error ends the connection. `connection` must outlive the call. Errors: kTimedOut,
-// kBadRequest (another frame came first), kUnsupported, and those of Connection::receive().
-Task<Result<std::vector<wire::Frame>>> client_hello(Connection& connection, Deadline deadline);
 
 // The server's part: answers a Hello. After an error, call close_after_drain() so that the peer gets the answer.
 Result<void> answer_hello(Connection& connection, const wire::Hello& peer);

@@ -31,56 +31,6 @@ TEST(Hello, AcceptsVersionsThatMeetOurs) {
     }
 }
 
-TEST(ClientHello, SpeaksFirstAndReturnsWhatCameWithTheAnswer) {
-    testing::run([](Runtime runtime) -> Task<void> {
-        Greeting greeting{runtime};
-        ByteBuffer answer;
-        wire::encode(wire::Hello{17, 5}, answer);
-        wire::encode(wire::KeepAlive{}, answer);
-        greeting.peer->arrive(answer);
-        auto rest = co_await client_hello(greeting.connection, Deadline::never());
-        EXPECT_TRUE(rest);
-        if (rest) {
-            EXPECT_EQ(rest->size(), 1u);
-            EXPECT_EQ(rest->front().type, wire::FrameType::kKeepAlive);
-        }
-        EXPECT_TRUE(co_await greeting.connection.drained(0));
-        EXPECT_EQ(to_hex(greeting.peer->taken), kOurs);
-        co_await greeting.connection.close();
-    });
-}
-
-TEST(ClientHello, EndsTheConnectionOnAnythingElse) {
-    struct Case {
-        std::string_view bytes;
-        ErrorCode code;
-    };
-    for (const Case& wrong :
-         {Case{"ffffff81 00000008 00000011 00000011", ErrorCode::kUnsupported},
-          Case{"00000064 00000000", ErrorCode::kBadRequest}, Case{"ffffff81 00000004 00000010", ErrorCode::kBadRequest},
-          Case{"ffffff81 ffffffff", ErrorCode::kBadRequest}, Case{"", ErrorCode::kUnavailable}}) {
-        testing::run([wrong](Runtime runtime) -> Task<void> {
-            Greeting greeting{runtime};
-            if (!wrong.bytes.empty()) greeting.peer->arrive(from_hex(wrong.bytes));
-            greeting.peer->end();
-            auto rest = co_await client_hello(greeting.connection, Deadline::never());
-            EXPECT_TRUE(!rest && rest.error().is(wrong.code)) << wrong.bytes;
-            EXPECT_TRUE(greeting.connection.over());
-            co_await greeting.connection.close();
-        });
-    }
-}
-
-TEST(ClientHello, GivesUpAtItsDeadline) {
-    testing::run([](Runtime runtime) -> Task<void> {
-        Greeting greeting{runtime};
-        auto rest =
-            co_await client_hello(greeting.connection, Deadline::after(runtime.clock, std::chrono::milliseconds{2}));
-        EXPECT_TRUE(!rest && rest.error().is(ErrorCode::kTimedOut));
-        co_await greeting.connection.close();
-    });
-}
-
 TEST(AnswerHello, AnswersAlsoWhomItCannotServe) {
     testing::run([](Runtime runtime) -> Task<void> {
         Greeting greeting{runtime};

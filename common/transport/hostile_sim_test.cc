@@ -12,6 +12,7 @@
 #include "common/transport/connection.h"
 #include "common/transport/hello.h"
 #include "common/transport/testing/fake_stream.h"
+#include "common/transport/testing/peer.h"
 #include "common/wire/messages.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
@@ -77,6 +78,7 @@ public:
     }
 
     const ConnectionCounters& counters() const { return resources_.counters; }
+    std::uint64_t ended_by(EndReason why) const { return counters().ended[static_cast<std::size_t>(why)]; }
     MemoryBudget& budget() { return *resources_.received; }
     void bound_unsent(std::size_t bytes) { resources_.queued_bytes_max = bytes; }
     BufferPool::Stats pool() const { return resources_.pool.stats(); }
@@ -116,7 +118,7 @@ private:
                     co_return false;
                 }
             } else {
-                connection.send_frame(frame.type, run->share(frame.payload));
+                testing::send_frame(connection, frame.type, run->share(frame.payload));
             }
             if (connection.queued_bytes() > options_.send_queue_bytes) {
                 if (!co_await connection.drained(options_.send_queue_bytes)) co_return false;
@@ -307,7 +309,7 @@ TEST_P(HostilePeers, ManyPeersThatNeverReadShareOneBound) {
         co_return frames && frames->front().payload == Bytes{ByteBuffer(kReplyBytes, std::byte{7})};
     }));
     EXPECT_LE(server.counters().most_queued_bytes, 4 * kMiB + kReplyBytes + wire::kFrameHeaderBytes);
-    EXPECT_GT(server.counters().ended_by(EndReason::kWriteStalled), 0u);
+    EXPECT_GT(server.ended_by(EndReason::kWriteStalled), 0u);
 }
 
 // The frame that completes an append may be large and arrive slowly. The server must not treat it as stalled.
@@ -360,7 +362,7 @@ TEST_P(HostilePeers, WhoSaysNothingIsCutOff) {
     world_.run_for(15s);
     EXPECT_TRUE(server.ended.empty());
     ASSERT_TRUE(ended_within(2, 10s));
-    EXPECT_EQ(server.counters().ended_by(EndReason::kNothingCame), 2u);
+    EXPECT_EQ(server.ended_by(EndReason::kNothingCame), 2u);
     // After Hello, a peer may stay idle indefinitely.
     world_.run_for(1h);
     EXPECT_EQ(server.ended.size(), 2u);
@@ -427,10 +429,10 @@ TEST_P(HostilePeers, HalfReceivedFramesOfThousandsStayWithinTheBudget) {
     EXPECT_TRUE(echoes(kMiB, 5s));
     ASSERT_TRUE(ended_within(kPeers + 2, 1s));
     EXPECT_LE(server.budget().most_taken(), kBudget);
-    EXPECT_GT(server.counters().ended_by(EndReason::kTooSlowForMemory), 0u);
-    const std::uint64_t by_reason =
-        server.counters().ended_by(EndReason::kTooSlowForMemory) + server.counters().ended_by(EndReason::kNoMemory) +
-        server.counters().ended_by(EndReason::kFrameStalled) + server.counters().ended_by(EndReason::kPeerEnded);
+    EXPECT_GT(server.ended_by(EndReason::kTooSlowForMemory), 0u);
+    const std::uint64_t by_reason = server.ended_by(EndReason::kTooSlowForMemory) +
+                                    server.ended_by(EndReason::kNoMemory) + server.ended_by(EndReason::kFrameStalled) +
+                                    server.ended_by(EndReason::kPeerEnded);
     EXPECT_EQ(by_reason, kPeers + 2);
     EXPECT_EQ(server.budget().taken(), 0u);
 }
@@ -447,10 +449,10 @@ TEST_P(HostilePeers, AnHonestLargeFrameGetsItsTurnBehindHogs) {
     }
     ASSERT_TRUE(world_.run_until([&] { return server.budget().waiting() > 0; }, 10s));
     EXPECT_TRUE(echoes(kMiB, 25s));
-    EXPECT_GT(server.counters().ended_by(EndReason::kTooSlowForMemory), 0u);
+    EXPECT_GT(server.ended_by(EndReason::kTooSlowForMemory), 0u);
     // No peer waits for memory any more, so only the stall timeout disconnects the last hogs.
     ASSERT_TRUE(ended_within(kHogs + 1, 70s));
-    EXPECT_GT(server.counters().ended_by(EndReason::kFrameStalled), 0u);
+    EXPECT_GT(server.ended_by(EndReason::kFrameStalled), 0u);
 }
 
 // Many well-behaved peers send large frames at once, with memory for only a few. All succeed, and none is disconnected.
@@ -477,7 +479,7 @@ TEST_P(HostilePeers, HonestPeersShareTheBudgetInTurn) {
     EXPECT_GT(server.counters().budget_waits, 0u);
     EXPECT_LE(server.budget().most_taken(), 2 * kMiB);
     ASSERT_TRUE(ended_within(kPeers, 1min));
-    EXPECT_EQ(server.counters().ended_by(EndReason::kPeerEnded), static_cast<std::uint64_t>(kPeers));
+    EXPECT_EQ(server.ended_by(EndReason::kPeerEnded), static_cast<std::uint64_t>(kPeers));
 }
 
 // A client sends keep-alives when it receives nothing, and the answers keep an idle connection open. The client also

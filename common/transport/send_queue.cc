@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/transport/send_queue.h"
 
-#include <cstring>
 #include <utility>
-
-#include "common/base/binary.h"
 
 namespace millrace::transport {
 namespace {
@@ -16,8 +13,6 @@ constexpr std::size_t kSmallSendsBytes = 64 * 1024;
 constexpr std::size_t kPiecesPerWrite = 64;
 // A connection whose writes are smaller than this keeps no spare buffer.
 constexpr std::size_t kSpareFromBytes = 4 * 1024;
-
-constexpr std::uint32_t big_endian(std::uint32_t v) { return detail::in_order<std::endian::big>(v); }
 
 }  // namespace
 
@@ -48,29 +43,6 @@ void SendQueue::add(Bytes part) {
     seal();
     bytes_ += part.size();
     pieces_.emplace_back().shared = std::move(part);
-}
-
-void SendQueue::add_frame(wire::FrameType type, Bytes payload) {
-    if (payload.size() <= kSmallSendBytes) {
-        append_frame(type, payload.size(), payload);
-    } else {
-        append_frame(type, payload.size(), {});
-        add(std::move(payload));
-    }
-}
-
-void SendQueue::add_copy(wire::FrameType type, ByteView payload) { append_frame(type, payload.size(), payload); }
-
-// Resizes only once, because for tiny frames a resize costs as much as the copy.
-void SendQueue::append_frame(wire::FrameType type, std::size_t payload_bytes, ByteView copied) {
-    ByteBuffer& out = begin_append();
-    out.resize(small_before_ + wire::kFrameHeaderBytes + copied.size());
-    std::byte* const at = out.data() + small_before_;
-    const std::uint32_t header[2] = {big_endian(static_cast<std::uint32_t>(type)),
-                                     big_endian(static_cast<std::uint32_t>(payload_bytes))};
-    std::memcpy(at, header, sizeof header);
-    if (!copied.empty()) std::memcpy(at + sizeof header, copied.data(), copied.size());
-    end_append();
 }
 
 void SendQueue::seal() {

@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "common/base/bytes.h"
-#include "common/wire/frame.h"
 
 namespace millrace::transport {
 
@@ -21,8 +20,6 @@ public:
     void end_append();
     void add(ByteBuffer frames);
     void add(Bytes part);
-    void add_frame(wire::FrameType type, Bytes payload);
-    void add_copy(wire::FrameType type, ByteView payload);
 
     // Bytes that done() has not yet reported as written.
     std::size_t bytes() const { return bytes_; }
@@ -44,7 +41,6 @@ private:
         ByteView view() const { return (shared.empty() ? own.view() : shared.view()).subspan(begin); }
     };
 
-    void append_frame(wire::FrameType type, std::size_t payload_bytes, ByteView copied);
     void seal();
 
     std::deque<Piece> pieces_;

@@ -12,6 +12,7 @@
 #include "common/runtime/gate.h"
 #include "common/transport/connection.h"
 #include "common/transport/hello.h"
+#include "common/transport/testing/peer.h"
 #include "common/transport/testing/run.h"
 #include "common/wire/testing/random_message.h"
 
@@ -68,7 +69,8 @@ TEST(Sockets, CarryTheHandshakeAndMessagesBothWays) {
                 (void)co_await pair.server->drained(1 << 20);
             }
         });
-        EXPECT_TRUE(co_await client_hello(*pair.client, Deadline::never()));
+        EXPECT_TRUE(
+            co_await testing::client_hello(*pair.client, Deadline::after(runtime.clock, std::chrono::minutes{1})));
 
         wire::testing::Dice dice{1};
         std::vector<wire::Message> sent;
@@ -151,12 +153,12 @@ TEST(Sockets, BringTheLastReplyAlthoughThePeerStillSends) {
             auto pair = co_await connected(runtime, {});
             // Send more than both socket buffers hold, so that the peer is still sending when the server closes.
             const Bytes request{ByteBuffer(100'000, std::byte{7})};
-            for (int i = 0; i < 100; ++i) pair.client->send_frame(wire::FrameType{7}, request);
+            for (int i = 0; i < 100; ++i) testing::send_frame(*pair.client, wire::FrameType{7}, request);
             EXPECT_TRUE(co_await pair.server->receive());
             bool closed = false;
             ByteBuffer last(300'000, std::byte{9});
             spawn(runtime.executor, [&pair, &last, &closed, runtime]() -> Task<void> {
-                pair.server->send_frame(wire::FrameType{61}, last.view());
+                testing::send_frame(*pair.server, wire::FrameType{61}, Bytes::copy_of(last.view()));
                 co_await pair.server->close_after_drain(Deadline::after(runtime.clock, std::chrono::seconds{30}));
                 closed = true;
             });

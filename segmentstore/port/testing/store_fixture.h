@@ -12,7 +12,7 @@
 
 #include "common/runtime/runtime.h"
 #include "common/transport/connection.h"
-#include "common/transport/hello.h"
+#include "common/transport/testing/peer.h"
 #include "common/wire/messages.h"
 
 namespace millrace::segmentstore {
@@ -36,7 +36,8 @@ public:
         client->connection = std::make_unique<transport::Connection>(
             runtime, std::move(stream).value(),
             transport::ConnectionOptions{.write_limit = std::chrono::nanoseconds{0}});
-        const auto hello = co_await transport::client_hello(*client->connection, Deadline::after(runtime.clock, 10s));
+        const auto hello =
+            co_await transport::testing::client_hello(*client->connection, Deadline::after(runtime.clock, 10s));
         if (!hello) {
             co_await client->connection->close();
             co_return nullptr;
