@@ -25,8 +25,6 @@ constexpr std::uint32_t kFormatVersion = 3;
 constexpr std::uint32_t kSecondFormatVersion = 2;
 // Version 1 also lacks the list of streams with retention.
 constexpr std::uint32_t kFirstFormatVersion = 1;
-// Limits the cache of epoch records, measured by the number of segments that they list.
-constexpr std::size_t kCachedEntriesMax = 200'000;
 
 // Otherwise the last scale could begin but never finish.
 static_assert(static_cast<std::size_t>(stream::kMaxEpoch) <= kEpochsPerChunk * metadata::kMaxChildren);
@@ -341,25 +339,6 @@ Task<Result<void>> StreamStore::advance_epoch(StreamName name, StoredStream was,
 
 // ---- History ----
 
-std::shared_ptr<const records::EpochRecord> StreamStore::cached(const EpochKey& key) {
-    const auto found = epochs_by_key_.find(key);
-    if (found == epochs_by_key_.end()) return nullptr;
-    epochs_.splice(epochs_.begin(), epochs_, found->second);
-    return found->second->record;
-}
-
-void StreamStore::remember(const EpochKey& key, std::shared_ptr<const records::EpochRecord> record) {
-    if (epochs_by_key_.contains(key)) return;
-    cached_entries_ += weight_of(*record);
-    epochs_.push_front({key, std::move(record)});
-    epochs_by_key_.emplace(key, epochs_.begin());
-    while (cached_entries_ > kCachedEntriesMax && epochs_.size() > 1) {
-        cached_entries_ -= weight_of(*epochs_.back().record);
-        epochs_by_key_.erase(epochs_.back().key);
-        epochs_.pop_back();
-    }
-}
-
 Task<Result<std::shared_ptr<const records::EpochRecord>>> StreamStore::epoch_record(
     StreamName name, std::shared_ptr<const StoredStream> stream, std::int32_t epoch) {
     const auto current = static_cast<std::int32_t>(stream->record.current().epoch());
@@ -371,7 +350,7 @@ Task<Result<std::shared_ptr<const records::EpochRecord>>> StreamStore::epoch_rec
         co_return std::shared_ptr<const records::EpochRecord>{stream, &stream->record.current()};
     }
     const EpochKey key{stream->record.nonce(), epoch};
-    if (auto record = cached(key)) co_return record;
+    if (const auto* const known = epochs_.find(key)) co_return *known;
     const std::string path = epoch_path(name, epoch).node;
     MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path));
     // A slow controller that mistook a new stream's history for the deleted stream's would delete the wrong segments.
@@ -385,7 +364,7 @@ Task<Result<std::shared_ptr<const records::EpochRecord>>> StreamStore::epoch_rec
                         "the record at " + path + " is of epoch " + std::to_string(parsed_record.epoch())};
     }
     auto record = std::make_shared<const records::EpochRecord>(std::move(parsed_record));
-    remember(key, record);
+    epochs_.put(key, record, weight_of(*record));
     co_return record;
 }
 

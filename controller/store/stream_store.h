@@ -10,14 +10,13 @@
 #pragma once
 
 #include <cstdint>
-#include <list>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "common/base/recent.h"
 #include "common/metadata/metadata_store.h"
 #include "common/metadata/settled_store.h"
 #include "common/model/segment_name.h"
@@ -200,12 +199,10 @@ private:
     // Past epochs never change. The key includes the stream's nonce, so a recreated stream never gets its predecessor's
     // epochs.
     using EpochKey = std::pair<std::uint64_t, std::int32_t>;
-    struct CachedEpoch {
-        EpochKey key;
-        std::shared_ptr<const records::EpochRecord> record;
-    };
-    std::shared_ptr<const records::EpochRecord> cached(const EpochKey& key);
-    void remember(const EpochKey& key, std::shared_ptr<const records::EpochRecord> record);
+    static constexpr std::size_t kCachedEntriesMax = 200'000;
+    // With the most segments, a record takes about 1 MiB of memory and an epoch 240 KB.
+    static constexpr std::size_t kLargeStreamsMax = 4;
+    static constexpr std::size_t kLargeEpochsMax = 16;
 
     Task<Result<metadata::Node>> stream_node(StreamName name);
     static Result<StoredStream> to_stream(const StreamName& name, const metadata::Node& node);
@@ -217,12 +214,10 @@ private:
     metadata::SettledStore metadata_;
     std::shared_ptr<const Subscribers> subscribers_;  // the cached result; null before the first read
     Permits reading_subscribers_{1};
-    std::list<CachedEpoch> epochs_;  // most recently used first
-    std::map<EpochKey, std::list<CachedEpoch>::iterator> epochs_by_key_;
-    std::size_t cached_entries_ = 0;  // total segments in the cached epochs
-    // Clients ask about each segment of a stream, so no answer may cost a pass over all of them. Newest first.
-    std::list<ParsedStream> large_streams_;
-    std::list<std::pair<EpochKey, std::shared_ptr<const stream::Epoch>>> large_epochs_;
+    Recent<EpochKey, std::shared_ptr<const records::EpochRecord>> epochs_{kCachedEntriesMax};  // weighed by segments
+    // Clients ask about each segment of a stream, so no answer may cost a pass over all of them.
+    Recent<std::pair<metadata::ChangeId, metadata::Version>, ParsedStream> large_streams_{kLargeStreamsMax};
+    Recent<EpochKey, std::shared_ptr<const stream::Epoch>> large_epochs_{kLargeEpochsMax};
 };
 
 }  // namespace millrace::controller::store
