@@ -15,7 +15,6 @@ namespace {
 
 // The approximate limit on stream names held in memory.
 constexpr std::size_t kNamesAtOnce = 4096;
-constexpr std::chrono::minutes kBetweenWarnings{1};
 // The longest interval between samples of the age clock.
 constexpr std::chrono::minutes kPauseBetweenChecks{5};
 // A controller that has just started asks the leader for the age clock this often.
@@ -111,9 +110,7 @@ Task<void> Retention::keep_some(std::vector<StreamName> streams, std::shared_ptr
 
 void Retention::tell(const Tally& tally, const Result<void>& listed) {
     if (listed && tally.failed == 0) return;
-    const MonotonicTime now = runtime_.clock.now();
-    if (now < quiet_until_) return;
-    quiet_until_ = now + kBetweenWarnings;
+    if (!warnings_.line(runtime_.clock.now())) return;
     if (!listed) {
         MR_LOG_WARN("streams with retention cannot be listed", {"reason", listed.error().to_string()});
         return;

@@ -13,6 +13,7 @@
 
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
+#include "common/telemetry/rate_limit.h"
 #include "controller/retention/keeper.h"
 #include "controller/workflow/share.h"
 
@@ -61,7 +62,7 @@ private:
     AgeClock age_clock_;
     Keeper keeper_;
     RetentionMetrics metrics_;
-    MonotonicTime quiet_until_{};  // suppresses warnings until then
+    RateLimit warnings_{std::chrono::minutes{1}};
     std::set<StreamName> warned_kept_;
     bool stopped_ = false;
     Signal stopping_;

@@ -169,8 +169,7 @@ Task<void> Scaler::for_streams(std::vector<std::string> names, Step step) {
             watched.retry_at = runtime_.clock.now() + kRetryStreamAfter;
             co_return std::move(result).error().while_doing("stream " + text);
         });
-    if (done || gate_.closed() || runtime_.clock.now() < quiet_until_) co_return;
-    quiet_until_ = runtime_.clock.now() + std::chrono::minutes{1};
+    if (done || gate_.closed() || !warnings_.line(runtime_.clock.now())) co_return;
     MR_LOG_WARN("automatic scaling is held up", {"reason", done.error().to_string()});
 }
 

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/load/rates.h"
+#include "common/telemetry/rate_limit.h"
 #include "controller/scaling/scaling_metrics.h"
 #include "controller/scaling/stream_load.h"
 #include "controller/workflow/engine.h"
@@ -73,7 +74,7 @@ private:
     std::vector<Group> groups_;
     // Set while end_round() runs. The reports that arrive meanwhile belong to the next round.
     std::optional<std::vector<cluster::LoadReport>> held_reports_;
-    MonotonicTime quiet_until_;  // suppresses warnings until then
+    RateLimit warnings_{std::chrono::minutes{1}};
     Signal reported_;
     Gate gate_;
 };

@@ -6,6 +6,7 @@
 
 #include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
+#include "common/telemetry/rate_limit.h"
 #include "controller/store/records.h"
 #include "controller/time/mark_log.h"
 
@@ -25,14 +26,13 @@ constexpr int kDefaultTimeoutPeriods = 3;
 void Watermarks::start(std::chrono::nanoseconds period) {
     default_timeout_ = std::chrono::floor<std::chrono::milliseconds>(kDefaultTimeoutPeriods * period);
     gate_.spawn(runtime_.executor, [this, period]() -> Task<void> {
-        MonotonicTime quiet_until = runtime_.clock.now();
+        RateLimit warnings{std::chrono::minutes{1}};
         while (!gate_.closed()) {
             // Wait first: after an outage, writers need time to report again before they count as silent.
             co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + period);
             if (gate_.closed()) co_return;
             const Result<void> done = co_await round();
-            if (done || gate_.closed() || runtime_.clock.now() < quiet_until) continue;
-            quiet_until = runtime_.clock.now() + std::chrono::minutes{1};
+            if (done || gate_.closed() || !warnings.line(runtime_.clock.now())) continue;
             MR_LOG_WARN("watermarks are held up", {"reason", done.error().to_string()});
         }
     });

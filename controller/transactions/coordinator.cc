@@ -247,8 +247,7 @@ Task<void> Coordinator::roll() {
 // ---- Housekeeping ----
 
 void Coordinator::note_failure(const Error& error) {
-    if (is_stopped() || clock_.now() < quiet_until_) return;
-    quiet_until_ = clock_.now() + std::chrono::minutes{1};
+    if (is_stopped() || !warnings_.line(clock_.now())) return;
     MR_LOG_WARN("transactions are held up", {"stream", name_.to_string()}, {"reason", error.to_string()});
 }
 

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "common/runtime/backoff.h"
+#include "common/telemetry/rate_limit.h"
 #include "controller/transactions/leases.h"
 #include "controller/transactions/segment_work.h"
 #include "controller/transactions/transaction_metrics.h"
@@ -95,7 +96,7 @@ private:
     Backoff polls_{kFirstPause, kLongestPause};  // grows while commits wait for a workflow
     int shown_open_ = 0;
     int shown_committing_ = 0;
-    MonotonicTime quiet_until_;
+    RateLimit warnings_{std::chrono::minutes{1}};
     bool woken_ = false;
     Signal work_;
     Signal stopping_;
