@@ -7,6 +7,7 @@
 
 #include "client/access/loopback.h"
 #include "common/base/base64.h"
+#include "common/base/lines.h"
 #include "common/runtime/permits.h"
 
 namespace millrace::client {
@@ -17,9 +18,7 @@ constexpr std::chrono::seconds kBearerKeptFor{1};
 
 // Accepts a token as people save it. Errors never quote it.
 Result<std::string> bearer_header(std::string_view text) {
-    if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
-    text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
-    text = text.substr(0, text.find_last_not_of(" \t\r\n") + 1);
+    text = trimmed(without_byte_order_mark(text));
     if (text.starts_with("Bearer ")) text.remove_prefix(7);
     if (text.empty()) return Error{ErrorCode::kUnauthenticated, "the token is empty"};
     if (!std::ranges::all_of(text, [](char c) { return c > ' ' && c < 0x7f; })) {

@@ -4,15 +4,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/text.h"
+
 namespace millrace::client {
 
 namespace {
-
-std::string_view without_blanks(std::string_view text) {
-    const std::size_t first = text.find_first_not_of(" \t");
-    if (first == std::string_view::npos) return {};
-    return text.substr(first, text.find_last_not_of(" \t") + 1 - first);
-}
 
 // `entry` may contain any bytes, and the message goes to a terminal.
 Error bad_controller(std::string_view entry, std::string_view advice) {
@@ -54,7 +50,7 @@ Result<std::vector<Endpoint>> parse_controllers(std::string_view text) {
     std::vector<Endpoint> controllers;
     while (!text.empty()) {
         const std::size_t comma = text.find(',');
-        const std::string_view entry = without_blanks(text.substr(0, comma));
+        const std::string_view entry = trimmed(text.substr(0, comma), " \t");
         text.remove_prefix(comma == std::string_view::npos ? text.size() : comma + 1);
         if (entry.empty()) continue;
         MR_TRY(Endpoint controller, parse_controller(entry, tls));

@@ -3,6 +3,7 @@
 #include <cctype>
 
 #include "common/base/binary.h"
+#include "common/base/text.h"
 #include "millrace/transaction.h"
 
 namespace millrace {
@@ -14,14 +15,9 @@ constexpr std::string_view kUuidShape = "00000000-0000-0000-0000-000000000000";
 }  // namespace
 
 std::string TransactionId::to_string() const {
-    std::string text{kUuidShape};
-    std::size_t digits = 0;
-    for (char& c : text) {
-        if (c == '-') continue;
-        const auto half = static_cast<std::uint64_t>(digits < 16 ? high : low);
-        c = "0123456789abcdef"[(half >> (60 - 4 * (digits % 16))) & 0xf];
-        ++digits;
-    }
+    std::string text =
+        hex_digits(static_cast<std::uint64_t>(high), 16) + hex_digits(static_cast<std::uint64_t>(low), 16);
+    for (const std::size_t dash : {8u, 13u, 18u, 23u}) text.insert(dash, "-");
     return text;
 }
 

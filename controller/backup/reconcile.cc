@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "common/base/text.h"
 #include "controller/backup/stream_history.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
@@ -20,10 +21,6 @@ namespace {
 
 constexpr std::string_view kTableSuffix = "_kvtable";
 constexpr std::string_view kTransactionMark = "#transaction.";
-
-std::string counted(std::size_t count, const std::string& what) {
-    return std::to_string(count) + " " + what + (count == 1 ? "" : "s");
-}
 
 // Also for the partitions of tables. Empty for a name that no controller would give.
 std::optional<ParsedSegmentName> parse_owned_name(std::string name, bool is_table) {

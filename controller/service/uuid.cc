@@ -3,19 +3,13 @@
 
 #include "common/base/bytes.h"
 #include "common/base/check.h"
+#include "common/base/text.h"
 
 namespace millrace::controller::service {
 
 namespace {
 
 bool is_dash_place(std::size_t at) { return at == 8 || at == 13 || at == 18 || at == 23; }
-
-int hex_value(char c) {
-    if (c >= '0' && c <= '9') return c - '0';
-    if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-    if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-    return -1;
-}
 
 }  // namespace
 

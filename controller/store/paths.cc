@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/store/paths.h"
 
+#include "common/base/text.h"
 #include "common/model/routing_hash.h"
 
 namespace millrace::controller::store {
@@ -10,13 +11,7 @@ namespace {
 // Names can be "." or "..", which a path cannot hold.
 constexpr char kNameMark = '+';
 
-std::string hex_digits(std::uint64_t value, int digits) {
-    std::string text;
-    for (int i = digits - 1; i >= 0; --i) text.push_back("0123456789abcdef"[(value >> (4 * i)) & 0xF]);
-    return text;
-}
-
-std::string bucket_of(std::string_view name, int digits) {
+std::string bucket_of(std::string_view name, std::size_t digits) {
     return hex_digits(murmur3_x64_128(as_bytes(name), 0), digits);
 }
 

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string>
 
+#include "common/base/text.h"
 #include "common/model/segment_name.h"
 
 namespace millrace::controller::transactions {
@@ -27,11 +28,7 @@ struct Id {
 
 // Names the segment that holds the transaction's events for the keys of `parent`.
 inline std::string segment_of(const StreamName& stream, SegmentId parent, Id id) {
-    std::string name = segment_name(stream, parent) + "#transaction.";
-    for (const std::uint64_t half : {id.high, id.low}) {
-        for (int shift = 60; shift >= 0; shift -= 4) name.push_back("0123456789abcdef"[half >> shift & 0xf]);
-    }
-    return name;
+    return segment_name(stream, parent) + "#transaction." + hex_digits(id.high, 16) + hex_digits(id.low, 16);
 }
 
 }  // namespace millrace::controller::transactions
