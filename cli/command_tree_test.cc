@@ -91,7 +91,7 @@ TEST_F(CommandTree, KnowsWhatAnOptionTakes) {
     EXPECT_TRUE(is_path(*positionals_of(*root.get_subcommand("write"))[1]));
 }
 
-// tests/system/completion_test.py runs the scripts in real shells.
+// tests/system/cli/completion_test.py runs the scripts in real shells.
 TEST_F(CommandTree, IsInTheScriptOfEveryShell) {
     for (const std::string& script : {bash_completion(root), zsh_completion(root), fish_completion(root)}) {
         EXPECT_NE(script.find("completion"), std::string::npos);

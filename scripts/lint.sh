@@ -9,9 +9,9 @@ cd "$root"
 shopt -s globstar nullglob
 
 typed=({cli,client,cmake,common,controller,docker,proto,scripts,segmentstore,server}/**/*.py
-    tests/system/{cluster_script,compose}_test.py)
+    tests/system/{cluster/cluster_script,packaging/compose}_test.py)
 # The other tests and benchmarks need no type annotations.
-untyped=(tests/**/*.py)
+mapfile -t untyped < <(find tests -name '*.py')
 shell=({scripts,docker,tests}/**/*.sh)
 # The programs in tests/released stay as they were released.
 mapfile -t cpp < <(find cli client cmake common controller proto segmentstore server tests \

@@ -56,9 +56,9 @@ night_loops() {
     scripts/build.sh tsan millrace
     export MILLRACE_EVENT_LOOPS=3 MILLRACE_MAIN_LOOP_CONNECTIONS=0 MILLRACE_MAIN_LOOP_LOAD_PERCENT=0
     ctest --test-dir build/release --output-on-failure -j "$(nproc)" -R '^system\.' -E 'embedding'
-    python3 -B "$system/raw_kill_loop.py" 50
+    python3 -B "$system/server/raw_kill_loop.py" 50
     MILLRACE=$root/build/tsan/bin/millrace TSAN_OPTIONS="halt_on_error=1 ignore_noninstrumented_modules=1 suppressions=$root/cmake/tsan.supp" \
-        /usr/bin/python3 -B "$system/loops_test.py" LoopsTest
+        /usr/bin/python3 -B "$system/server/loops_test.py" LoopsTest
 }
 night_seeds() {
     scripts/seeds.sh 2000
@@ -69,22 +69,22 @@ night_fuzz() { scripts/fuzz.sh 2; }
 night_arm() { scripts/test_arm.sh; }
 night_kills() {
     scripts/build.sh release millrace_tests
-    python3 -B "$system/kill_loop.py" 30
-    python3 -B "$system/raw_kill_loop.py" 200
-    REPAIR_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so python3 -B "$system/repair_test.py"
-    TABLE_KILLS=200 python3 -B "$system/table_recovery_test.py" -k kills
+    python3 -B "$system/server/kill_loop.py" 30
+    python3 -B "$system/server/raw_kill_loop.py" 200
+    REPAIR_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so python3 -B "$system/cluster/repair_test.py"
+    TABLE_KILLS=200 python3 -B "$system/server/table_recovery_test.py" -k kills
     CONTROLLER_KILLS=200 build/release/tests/system/millrace_controller_kills_test
 }
 night_cluster() {
     scripts/build.sh release millrace millrace_check_history
-    python3 -B "$system/cluster_kill_loop.py" 50
-    CLUSTER_LOG=bookkeeper python3 -B "$system/cluster_kill_loop.py" 20
-    CLUSTER_LOG=bookkeeper python3 -B "$system/cluster_test.py"
+    python3 -B "$system/cluster/cluster_kill_loop.py" 50
+    CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_kill_loop.py" 20
+    CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_test.py"
 }
 night_partitions() {
     scripts/build.sh release millrace millrace_check_history millrace_shifted_clock
-    python3 -B "$system/cluster_partitions.py" --rounds 2
-    python3 -B "$system/cluster_partitions.py" --session 4 --hurry
+    python3 -B "$system/cluster/cluster_partitions.py" --rounds 2
+    python3 -B "$system/cluster/cluster_partitions.py" --session 4 --hurry
 }
 night_soak() {
     scripts/build.sh release millrace millrace_check_history
@@ -92,29 +92,29 @@ night_soak() {
 }
 night_large() {
     scripts/build.sh release millrace
-    MERGE_LARGEST=1 python3 -B "$system/merge_test.py"
-    ATOMIC_LONG=1 python3 -B "$system/atomic_write_test.py"
+    MERGE_LARGEST=1 python3 -B "$system/server/merge_test.py"
+    ATOMIC_LONG=1 python3 -B "$system/cli/atomic_write_test.py"
 }
 night_java() {
     scripts/build.sh release millrace millrace_check_history
     export CHECK_HISTORY=$root/build/release/tests/history/millrace_check_history JAVA_CASES_BUILD=$root/build/release/java
-    JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 python3 -B "$system/java_test.py"
-    python3 -B "$system/cluster_clients_test.py"
+    JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 python3 -B "$system/clients/java_test.py"
+    python3 -B "$system/clients/cluster_clients_test.py"
 }
 night_s3() {
     scripts/build.sh release millrace
-    for server in swift moto; do S3_SERVER=$server S3_MIB=256 python3 -B "$system/s3_test.py"; done
+    for server in swift moto; do S3_SERVER=$server S3_MIB=256 python3 -B "$system/server/s3_test.py"; done
 }
 night_security() {
     scripts/build.sh release millrace
     export SECURITY_LONG=1 JAVA_CASES_BUILD=$root/build/release/java
-    python3 -B "$system/secure_clients_test.py"
-    /usr/bin/python3 -B "$system/compose_local_test.py"
-    python3 -B "$system/cluster_script_test.py" -k security
+    python3 -B "$system/security/secure_clients_test.py"
+    /usr/bin/python3 -B "$system/packaging/compose_local_test.py"
+    python3 -B "$system/cluster/cluster_script_test.py" -k security
 }
 night_console() {
     scripts/build.sh release millrace
-    CONSOLE_LONG=1 /usr/bin/python3 -B "$system/console_test.py"
+    CONSOLE_LONG=1 /usr/bin/python3 -B "$system/server/console_test.py"
 }
 night_upgrade() {
     local commit=a318d55
@@ -126,19 +126,19 @@ night_upgrade() {
         git archive "$commit" | tar -x -C "$older"
         "$older/scripts/build.sh" release millrace
     fi
-    OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/moves_test.py" RollingUpgradeTest
+    OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/cluster/moves_test.py" RollingUpgradeTest
 }
-night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/compose_test.py" -v; }
+night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/packaging/compose_test.py" -v; }
 night_kubernetes() {
     install_packages "packages that isolate pods" install-kubernetes.log bubblewrap
     scripts/build.sh release millrace
-    /usr/bin/python3 -B "$system/kubernetes_pods_test.py" -v
+    /usr/bin/python3 -B "$system/packaging/kubernetes_pods_test.py" -v
 }
 night_machines() {
     install_packages "packages that make machines" install-machines.log debootstrap systemd-container
-    "$system/fresh_machine.sh" bookworm
-    "$system/fresh_machine.sh" trixie
-    "$system/debian_packages.sh"
+    "$system/packaging/fresh_machine.sh" bookworm
+    "$system/packaging/fresh_machine.sh" trixie
+    "$system/packaging/debian_packages.sh"
 }
 
 failed=()

@@ -12,7 +12,7 @@ struct Route {
     Answer (*handle)(Call&);
 };
 
-// tests/system/rest_test.py compares this table with openapi.yaml.
+// tests/system/server/rest_test.py compares this table with openapi.yaml.
 constexpr Route kRoutes[] = {
     {"GET", "/v1/scopes", list_scopes},
     {"POST", "/v1/scopes", create_scope},

@@ -5,10 +5,8 @@ import json
 import os
 import platform
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system"))
-from harness import MILLRACE, Server, run
+from lib.harness import MILLRACE, Server, run
 
 COMMAND_S = 1800
 STORE_BENCH = os.environ.get(

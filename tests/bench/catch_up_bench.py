@@ -19,8 +19,9 @@ import threading
 
 from bench_server import BenchServer, limits, measured
 from figures import Figures
-from harness import spawn, wait_for
 from process import drop_from_page_cache
+
+from lib.harness import spawn, wait_for
 
 EVENT_BYTES = 10_000
 WRITE_EVENT_BYTES = 1_000

@@ -20,9 +20,10 @@ import time
 
 from bench_server import BenchServer, measured, new_stream
 from figures import Figures
-from harness import wait_for
-from nodes import NUMBERS, Nodes, ensemble_for
 from process import cpu_seconds
+
+from lib.harness import wait_for
+from lib.nodes import NUMBERS, Nodes, ensemble_for
 
 LOGS = ("built-in", "bookkeeper")
 # Keep all data in the logs: these limits are too high to start tiering.

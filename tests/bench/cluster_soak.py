@@ -20,11 +20,11 @@ import statistics
 import sys
 import time
 
-import bench_server  # noqa: F401 (it puts tests/system on the path)
 import process
-from history_load import HistoryLoad
-from nodes import NUMBERS, Nodes, run_seeded
 from soak import slope
+
+from lib.history_load import HistoryLoad
+from lib.nodes import NUMBERS, Nodes, run_seeded
 
 MIB = 1024**2
 SAMPLE_S = 5

@@ -16,12 +16,12 @@ import subprocess
 import tempfile
 import time
 
-import bench_server  # noqa: F401 (it puts tests/system on the path)
-import maven
 from figures import Figures
-from harness import spawn
 from java_bench import BUILD, HERE
-from nodes import NUMBERS, Nodes, cluster_status, succeed
+
+from lib import maven
+from lib.harness import spawn, succeed
+from lib.nodes import NUMBERS, Nodes, cluster_status
 
 JAVA_KEEPS_ADDRESSES_S = 20
 

@@ -14,9 +14,10 @@ import subprocess
 import tempfile
 
 from bench_server import MILLRACE, BenchServer, NullServer, limits
-import maven  # bench_server must come first: it sets the module path
 from figures import Figures
 from process import cpu_seconds
+
+from lib import maven
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get("JAVA_BENCH_BUILD", os.path.join(os.path.dirname(os.path.abspath(MILLRACE)), "..", "java-bench"))

@@ -9,16 +9,13 @@ import argparse
 import json
 import os
 import subprocess
-import sys
 import tempfile
 from contextlib import closing
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system"))
-import java_cases
 from figures import Figures
 
-import maven
-from harness import Server
+from lib import java_cases, maven
+from lib.harness import Server
 
 GOAL_MS = 250
 
@@ -39,7 +36,7 @@ def main():
     parser.add_argument("--rates", type=int, nargs="+", default=[250, 1000], help="low loads; 250 events/s per segment")
     parser.add_argument("--json", metavar="FILE", help="append each figure to this file")
     arguments = parser.parse_args()
-    classpath = maven.build(os.path.join(java_cases.HERE, "java"), java_cases.BUILD)
+    classpath = maven.build(java_cases.PROJECT, java_cases.BUILD)
     figures = Figures(arguments.json)
     for rate in arguments.rates:
         for phase in measure(classpath, arguments.directory, rate):

@@ -10,7 +10,7 @@ import sys
 
 from figures import Figures
 
-SYSTEM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system")
+SYSTEM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system", "server")
 COUNTED = re.compile(r"\b(?:lost|doubled|reordered|damaged)=(\d+)")
 
 

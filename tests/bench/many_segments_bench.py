@@ -22,7 +22,8 @@ import plots
 import process
 from bench_server import BenchServer, measured
 from figures import Figures
-from harness import wait_for
+
+from lib.harness import wait_for
 
 STREAM_SEGMENTS_MAX = 10_000
 # With this many random events for each segment, the writer has met 99 % of the segments before the measurement.

@@ -21,13 +21,13 @@ import tempfile
 import threading
 import time
 
-import bench_server  # noqa: F401 (it puts tests/system on the path)
-import maven
 from failover_bench import JAVA_KEEPS_ADDRESSES_S, java_writer
 from figures import Figures
-from harness import spawn, wait_for
 from java_bench import BUILD, HERE
-from nodes import NUMBERS, Nodes, succeed
+
+from lib import maven
+from lib.harness import spawn, succeed, wait_for
+from lib.nodes import NUMBERS, Nodes
 
 STREAM = "s/t"
 # More than any run reaches; the benchmark ends the writer.

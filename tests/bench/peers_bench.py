@@ -21,18 +21,17 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from bench_server import MILLRACE, machine, measured, version
-
-# bench_server must come first: it sets the module path.
-import maven
-import namespaces
 import peers_page
+from bench_server import MILLRACE, machine, measured, version
 from figures import Figures
-from harness import wait_for
-from local_cluster import ClusterError
 from peers_loads import CPP, JAVA, KAFKA_DEFAULT, KAFKA_SYNCED, LOADS, NULL, OURS, PRAVEGA
 from peers_servers import BUILD, PROJECTS, JavaProcesses, Kafka, Millrace, Null, Pravega, jars, properties
 from process import cpu_seconds, machine_cpu_seconds, machine_written_bytes, status
+
+from lib import maven, namespaces
+from lib.harness import wait_for
+
+from local_cluster import ClusterError
 
 KEYS = 1_000_000
 CLASSPATH = "PEERS_CLIENT_CLASSPATH"

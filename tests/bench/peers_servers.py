@@ -14,10 +14,9 @@ from pathlib import Path
 
 from bench_server import MILLRACE, BenchServer, NullServer, measured
 
-# bench_server must come first: it sets the module path. maven then adds the path of local_cluster.
-import maven  # noqa: F401
-import namespaces
-from harness import reserve_port, run, wait_for
+from lib import namespaces
+from lib.harness import reserve_port, run, wait_for
+
 from local_cluster import apache
 from local_cluster.maven import libraries
 

@@ -6,8 +6,7 @@ import socket
 import struct
 import time
 
-import bench_server  # noqa: F401 (puts tests/system on the path)
-from raw_calls import DATA, END_HEADERS, END_STREAM, HEADERS, Http2, literal
+from lib.raw_calls import DATA, END_HEADERS, END_STREAM, HEADERS, Http2, literal
 
 SERVICE = "/io.pravega.controller.stream.api.grpc.v1.ControllerService/"
 WINDOW_UPDATE = 8

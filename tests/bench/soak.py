@@ -26,10 +26,11 @@ import tempfile
 import threading
 import time
 
-from bench_server import BenchServer, measured
 import plots
 import process
-from harness import spawn
+from bench_server import BenchServer, measured
+
+from lib.harness import spawn
 
 EVENT_BYTES = 1_000
 SEGMENTS = 4

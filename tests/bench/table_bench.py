@@ -20,7 +20,8 @@ import urllib.request
 import process
 from bench_server import MILLRACE, BenchServer, measured
 from figures import Figures
-from harness import reserve_port, wait_for
+
+from lib.harness import reserve_port, wait_for
 
 GENERATOR = os.path.join(os.path.dirname(MILLRACE), "..", "tests", "bench", "millrace_table_puts_bench")
 IN_FLIGHT = 64

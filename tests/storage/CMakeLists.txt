@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# tests/storage: long-term storage on real S3 servers, which tests/system/storage_servers.py starts around the program.
+# tests/storage: long-term storage on real S3 servers, which tests/storage/with_servers.py starts around the program.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_executable(millrace_storage_servers conformance_test.cc faults_test.cc)
 target_link_libraries(millrace_storage_servers PRIVATE millrace_storage_open GTest::gmock GTest::gtest GTest::gtest_main)
 target_compile_options(millrace_storage_servers PRIVATE -fpch-instantiate-templates)
 target_precompile_headers(millrace_storage_servers REUSE_FROM millrace_pch)
 millrace_made_in(asan millrace_storage_servers)
-add_test(NAME program.storage_servers COMMAND ${Python3_EXECUTABLE} -B ${PROJECT_SOURCE_DIR}/tests/system/storage_servers.py
+add_test(NAME program.storage_servers COMMAND ${Python3_EXECUTABLE} -B ${PROJECT_SOURCE_DIR}/tests/storage/with_servers.py
   $<TARGET_FILE:millrace_storage_servers> --gtest_brief=1)
 set_tests_properties(program.storage_servers PROPERTIES TIMEOUT 900)
 if(MILLRACE_BUILD_KIND STREQUAL "asan")

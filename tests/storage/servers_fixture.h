@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A test fixture that opens a storage on the servers started by tests/system/storage_servers.py, and controls their
+// A test fixture that opens a storage on the servers started by tests/storage/with_servers.py, and controls their
 // proxies. Each case has a prefix of its own, and sees only the AWS variables that it sets.
 #pragma once
 
@@ -158,7 +158,7 @@ protected:
 private:
     // Without an endpoint, a client would use AWS's.
     [[noreturn]] static void exit_without_servers() {
-        std::fprintf(stderr, "Run this program through tests/system/storage_servers.py.\n");
+        std::fprintf(stderr, "Run this program through tests/storage/with_servers.py.\n");
         std::_Exit(2);
     }
     std::string control(const std::string& path) {

@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Holds the REST API against the OpenAPI file of a release. released_test.py has the tests."""
+
+import math
+
+from lib.rest_client import Rest, operations
+
+
+def types_of(schema):
+    named = schema.get("type", [])
+    return {named} if isinstance(named, str) else set(named)
+
+
+def schema_breaks(was, now, where, is_request):
+    """A request may accept more than it did, and a reply may contain more than it did."""
+    sent, understood = (was, now) if is_request else (now, was)
+    if types_of(understood) and not (types_of(sent) and types_of(sent) <= types_of(understood)):
+        yield f"{where}: another type"
+    if not set(understood.get("required", ())) <= set(sent.get("required", ())):
+        yield f"{where}: other required fields"
+    if "enum" in now and not set(was.get("enum", ["any value"])) <= set(now["enum"]):
+        yield f"{where}: fewer values"
+    if was.get("default") != now.get("default"):
+        yield f"{where}: another default"
+    for low, high in (("minimum", "maximum"), ("minItems", "maxItems"), ("minLength", "maxLength")):
+        is_higher = now.get(low, -math.inf) > was.get(low, -math.inf)
+        if is_request and (is_higher or now.get(high, math.inf) < was.get(high, math.inf)):
+            yield f"{where}: narrower limits"
+    for name, field in was.get("properties", {}).items():
+        if name in now.get("properties", {}):
+            yield from schema_breaks(field, now["properties"][name], f"{where}.{name}", is_request)
+        else:
+            yield f"{where}.{name}: gone"
+    for inner in ("items", "additionalProperties"):
+        if isinstance(was.get(inner), dict):
+            yield from schema_breaks(was[inner], now.get(inner) or {}, f"{where}[]", is_request)
+
+
+def content_breaks(was, now, where, is_request):
+    for kind, content in was.get("content", {}).items():
+        if kind in now.get("content", {}):
+            yield from schema_breaks(content["schema"], now["content"][kind]["schema"], where, is_request)
+        else:
+            yield f"{where}: no {kind}"
+
+
+def operation_breaks(was, now, route):
+    old, new = ({(each["in"], each["name"]): each for each in one.get("parameters", ())} for one in (was, now))
+    for key, parameter in old.items():
+        if key in new:
+            yield from schema_breaks(parameter["schema"], new[key]["schema"], f"{route} {key[1]}", is_request=True)
+        else:
+            yield f"{route} {key[1]}: gone"
+    for key, parameter in new.items():
+        if parameter.get("required") and not old.get(key, {}).get("required"):
+            yield f"{route} {key[1]}: now required"
+    old_body, new_body = was.get("requestBody", {}), now.get("requestBody", {})
+    if new_body.get("required") and not old_body.get("required"):
+        yield f"{route} request: now required"
+    yield from content_breaks(old_body, new_body, f"{route} request", is_request=True)
+    for status, reply in was["responses"].items():
+        if status in now["responses"]:
+            yield from content_breaks(reply, now["responses"][status], f"{route} {status}", is_request=False)
+        else:
+            yield f"{route} {status}: gone"
+
+
+def breaks_between(released, current):
+    """Lists the changes between two OpenAPI files that could break a client of the first."""
+    now = operations(current, strict=False)
+    breaks = []
+    for name, was in operations(released, strict=False).items():
+        route = f"{was.method} {was.path}"
+        # Generated clients name their functions after the operations.
+        if name in now and (now[name].method, now[name].path) == (was.method, was.path):
+            breaks += operation_breaks(was.definition, now[name].definition, route)
+        else:
+            breaks.append(f"{route}: gone or renamed")
+    return breaks
+
+
+def call_every_route(released, address):
+    """Checks each reply against the released file, and returns the operations that it did not call.
+
+    The server must hold the release's stream old/keyed and its reader group old/indexer.
+    """
+    rest = Rest(address, described=operations(released, strict=False))
+    names = {"scope": "old", "stream": "keyed", "group": "indexer"}
+    for name, (method, path, _) in rest.described.items():
+        if method == "GET":
+            query = {"from": 0, "to": 2**42} if name == "getScalingEvents" else {}
+            rest(name, status=200, **{key: value for key, value in names.items() if f"{{{key}}}" in path}, **query)
+    rest("deleteReaderGroup", status=204, scope="old", group="indexer")
+
+    stream = {"scope": "new", "stream": "s"}
+    policy = {"scalingPolicy": {"type": "FIXED_NUM_SEGMENTS", "minSegments": 1}}
+    rest("createScope", {"scopeName": "new"}, 201)
+    rest("createStream", {"streamName": "s"} | policy, 201, scope="new")
+    rest("updateStream", {"streamTags": ["tag"]} | policy, 200, **stream)
+    rest("scaleStream", {"seal": [0], "ranges": [[0, 0.5], [0.5, 1]]}, 204, **stream)
+    rest("truncateStream", {"at": "tail"}, 200, **stream)
+    rest("updateStreamState", {"streamState": "SEALED"}, 200, **stream)
+    rest("deleteStream", status=204, **stream)
+    rest("deleteScope", status=204, scope="new")
+    return set(rest.described) - rest.succeeded

@@ -1,0 +1,146 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`millrace write --atomic` and `millrace transaction`. ATOMIC_LONG=1 adds the tests that take a minute."""
+
+import json
+import os
+import signal
+import subprocess
+import unittest
+
+from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
+
+LONG = bool(os.environ.get("ATOMIC_LONG"))
+
+
+def lines(first, end, padding=200):
+    return b"".join(b"key%d %d %s\n" % (i % 23, i, b"x" * padding) for i in range(first, end))
+
+
+def by_key(text):
+    return sorted(text.splitlines(), key=lambda line: line.partition(b" ")[0])
+
+
+class AtomicWriteTest(SystemTest):
+    def setUp(self):
+        super().setUp()
+        self.store = self.server()
+        self.done(self.cli("scope", "create", "s"))
+        self.done(self.cli("stream", "create", "s/t", "--segments", "2"))
+
+    def cli(self, *arguments, **options):
+        return run(*arguments, controller=self.store.controller, **options)
+
+    def expect(self, text, *options):
+        got = self.done(self.cli("read", "s/t", *options)).out
+        self.assertTrue(by_key(got) == by_key(text), f"read {len(got)} bytes, expected {len(text)}")
+
+    def status(self, transaction):
+        return self.done(self.cli("transaction", "status", "s/t", transaction)).out.decode().strip()
+
+    def begin(self, text, *options):
+        """Starts a write whose input stays open. Returns the process and the transaction's id."""
+        command = ("write", "s/t", "--atomic", "--key-field", "1", *options)
+        writer = spawn(*command, controller=self.store.controller, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+        self.enterContext(writer)
+        self.addCleanup(writer.kill)
+        label, transaction = writer.stderr.readline().decode().split(maxsplit=1)
+        self.assertEqual(label, "transaction", transaction)
+        writer.stdin.write(text)
+        writer.stdin.flush()
+        return writer, transaction.strip()
+
+    def finish(self, writer, text, code, message):
+        said = writer.communicate(text, timeout=PATIENCE_S)[1].decode()
+        self.assertEqual(writer.returncode, code, said)
+        self.assertIn(message, said)
+
+    def test_empty_and_whole_input(self):
+        for count in (0, 3000):
+            result = self.cli("write", "s/t", "--atomic", "--key-field", "1", "--output", "json", stdin=lines(0, count))
+            report = json.loads(self.done(result).out)
+            self.expect(lines(0, count))
+            self.assertEqual((report["acknowledged_events"], report["status"]), (count, "committed"))
+        listed = json.loads(self.done(self.cli("transaction", "list", "s/t", "--output", "json")).out)
+        self.assertIn({"transaction": report["transaction"], "status": "committed"}, listed["transactions"])
+        self.refused(self.cli("transaction", "abort", "s/t", report["transaction"]), 1, "already committed")
+
+    def test_a_failed_report_does_not_hide_the_commit(self):
+        result = self.cli("write", "s/t", "--atomic", "--output", "json", stdin=b"one\n", redirections=">/dev/full")
+        self.refused(result, 1, "Do not write it again")
+        self.expect(b"one\n")
+
+    def test_a_stream_with_too_many_segments_is_refused(self):
+        self.done(self.cli("stream", "create", "s/wide", "--segments", "4097", "--timeout", str(PATIENCE_S)))
+        self.refused(self.cli("write", "s/wide", "--atomic", stdin=b"one\n"), 1, "more than 4096 segments")
+
+    def test_bad_line_in_the_middle(self):
+        result = self.cli(
+            "write", "s/t", "--atomic", "--key-regex", r"^key\d+", stdin=lines(0, 3000) + b"bad\n" + lines(0, 9)
+        )
+        self.refused(result, 1, "line 3001 ", "nothing was written", "acknowledged 0 events")
+        self.assertIn(self.status(result.err.split()[1]), ("aborting", "aborted"))
+        self.expect(b"")
+
+    def test_interrupt_that_also_ends_the_input(self):
+        writer, transaction = self.begin(lines(0, 3000))
+        writer.send_signal(signal.SIGINT)
+        self.finish(writer, b"", 1, "nothing was written")
+        self.assertIn(self.status(transaction), ("aborting", "aborted"))
+        self.expect(b"")
+
+    def test_abort_by_an_operator(self):
+        writer, transaction = self.begin(lines(0, 3000))
+        self.done(self.cli("transaction", "abort", "s/t", transaction))
+        self.finish(writer, lines(0, 9), 1, "nothing was written")
+        self.expect(b"")
+
+    def test_killed_client_then_scale_and_killed_server(self):
+        self.begin(lines(0, 3000))[0].kill()
+        text = lines(0, 400_000, 1000) if LONG else lines(0, 5000)
+        half = len(text) // 2
+        writer, transaction = self.begin(text[:half], "--lease", "10m")
+        self.store.kill()
+        self.store.start()
+        self.done(self.cli("stream", "scale", "s/t", "--seal", "0", "--ranges", "0-0.25,0.25-0.5"))
+        self.assertEqual(self.status(transaction), "open")
+        self.expect(b"")
+        self.finish(writer, text[half:], 0, "acknowledged")
+        self.expect(text)
+        self.expect(text, "--group", "g")
+
+    def test_unanswered_commit_is_reported_as_unknown(self):
+        writer, transaction = self.begin(b"", "--timeout", "5s", "--retry-timeout", "1s")
+        self.store.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.store.process.pid, os.WUNTRACED)
+        self.finish(writer, b"", 1, f"'millrace transaction abort s/t {transaction}'")
+
+    def test_refusals(self):
+        unknown = "00000000-0000-0000-0000-00000000002a"
+        self.refused(self.cli("write", "s/t", "--lease", "20s"), 2, "--atomic")
+        self.refused(self.cli("write", "s/t", "--atomic", "--lease", "1s"), 2, "at least 10s")
+        self.refused(self.cli("write", "s/t", "--atomic", "--lease", "23h"), 1, "lease")
+        self.refused(self.cli("write", "s/none", "--atomic"), 1, "s/none does not exist")
+        self.refused(self.cli("transaction", "list", "s/none"), 1, "s/none")
+        self.refused(self.cli("transaction", "status", "s/t", "17"), 2, "not a transaction id")
+        self.refused(self.cli("transaction", "abort", "s/t", unknown), 1, "has no transaction " + unknown)
+        self.done(self.cli("stream", "seal", "s/t"))
+        self.refused(self.cli("write", "s/t", "--atomic"), 1, "is sealed")
+
+    @unittest.skipUnless(LONG, "waits for a lease")
+    def test_slow_pipe_outlives_the_lease_of_a_killed_client(self):
+        slow, _ = self.begin(lines(0, 10), "--lease", "10s")
+        killed, transaction = self.begin(lines(0, 3000), "--lease", "15s")
+        killed.kill()
+        wait_for(lambda: self.status(transaction) == "aborted", "the lease to expire", pause_s=1)
+        self.finish(slow, lines(10, 20), 0, "acknowledged 20 events")
+        self.expect(lines(0, 20))
+
+    @unittest.skipUnless(LONG, "needs 6 GB of memory")
+    def test_largest_event(self):
+        text = b"before\n" + os.urandom(1 << 20).replace(b"\n", b"x") * 1024 + b"\nafter\n"
+        self.done(self.cli("write", "s/t", "--atomic", "--key", "k", stdin=text, timeout=600))
+        self.assertTrue(self.done(self.cli("read", "s/t", timeout=600)).out == text)
+
+
+if __name__ == "__main__":
+    unittest.main()

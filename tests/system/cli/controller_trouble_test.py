@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests the CLI's messages when the controller is missing, has another version, or is some other program."""
+
+import socket
+import unittest
+
+from lib.harness import SystemTest, run, wait_for
+from lib.strange_controllers import DiesInACall, Mute, OtherVersion, Web
+
+HOW_TO_GO_ON = "'millrace standalone --data-dir DIR' starts a server"
+
+
+class ControllerTroubleTest(SystemTest):
+    def strange(self, controller):
+        self.addCleanup(controller.close)
+        return controller.address
+
+    def commands_fail(self, address, *parts):
+        for command in (
+            ["scope", "list"],
+            ["scope", "create", "s"],
+            ["stream", "describe", "s/t"],
+            ["read", "s/t"],
+            ["write", "s/t"],
+        ):
+            self.refused(run(*command, "--controller", address, "--timeout", "1"), 1, address, *parts)
+
+    def test_closed_port(self):
+        with socket.socket() as taken:  # bound but not listening, so the port stays reserved
+            taken.bind(("127.0.0.1", 0))
+            self.commands_fail(f"127.0.0.1:{taken.getsockname()[1]}", "nothing listens at", HOW_TO_GO_ON)
+
+    def test_name_that_nobody_knows(self):
+        self.commands_fail(
+            "no-such-machine.invalid:9090", "cannot resolve host 'no-such-machine.invalid'", HOW_TO_GO_ON
+        )
+
+    def test_web_server(self):
+        self.commands_fail(self.strange(Web()), "does not speak gRPC", HOW_TO_GO_ON)
+
+    def test_our_own_other_ports(self):
+        server = self.server()
+        self.commands_fail(server.http, "does not speak gRPC")
+        self.commands_fail(server.segmentstore, "is the port wrong?")
+
+    def test_port_that_says_nothing(self):
+        address = self.strange(Mute())
+        self.commands_fail(address, HOW_TO_GO_ON)
+        # A timeout longer than gRPC's own yields a more specific message.
+        self.refused(
+            run("scope", "list", "--controller", address, "--timeout", "5"),
+            1,
+            address,
+            "accepts connections but does not respond",
+        )
+
+    def test_list_with_bad_controllers_first(self):
+        with socket.socket() as taken:
+            taken.bind(("127.0.0.1", 0))
+            bad = [f"127.0.0.1:{taken.getsockname()[1]}", self.strange(Mute())]
+            self.refused(run("scope", "list", "--controller", ",".join(bad), "--timeout", "1"), 1, *bad, HOW_TO_GO_ON)
+            good = self.server().controller
+            self.done(run("scope", "create", "s", "--controller", f"tcp://{bad[0]}, {bad[1]}, {good},"))
+            self.assertEqual(self.done(run("scope", "list", controller=f"{bad[0]},{good}")).out, b"s\n")
+            with open(self.path("client.conf"), "w", encoding="utf-8") as file:
+                file.write(f"controller = {bad[0]}, {good}\n")
+            self.assertEqual(self.done(run("scope", "list", "--config", self.path("client.conf"))).out, b"s\n")
+
+    def test_another_version(self):
+        self.commands_fail(self.strange(OtherVersion()), "does not offer", "of a compatible version")
+
+    def test_death_in_the_middle_of_a_call(self):
+        server = self.server()
+        address = self.strange(DiesInACall(server.controller))
+        result = run("scope", "create", "s", "--controller", address, "--timeout", "1")
+        self.refused(result, 1, address, "it may have taken effect anyway")
+        # The call did take effect, or soon will.
+        wait_for(
+            lambda: self.done(run("scope", "list", controller=server.controller)).out == b"s\n", "the scope is there"
+        )
+        # The error of a read-only call does not claim that it may have taken effect.
+        address = self.strange(DiesInACall(server.controller))
+        result = run("scope", "list", "--controller", address, "--timeout", "1")
+        self.refused(result, 1, address)
+        self.assertNotIn("taken effect", result.err)
+
+
+if __name__ == "__main__":
+    unittest.main()

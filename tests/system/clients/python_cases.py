@@ -1,0 +1,190 @@
+# SPDX-License-Identifier: Apache-2.0
+"""python_cases.py CONTROLLER CASE: runs one case with Pravega's unmodified Python client.
+
+Each case is a process of its own, because a call that hangs in the client's Rust code cannot be interrupted.
+"""
+
+import asyncio
+import faulthandler
+import os
+import random
+import sys
+import unittest
+
+import pravega_client
+
+from lib.crashes import crash
+from lib.harness import run, wait_for
+from lib.python_client import CASE_S, read, read_slice
+
+KEYS = 20
+
+
+def write(writer, label, count=100):
+    events = [f"key-{number % KEYS} {label} {number}" for number in range(count)]
+    for event in events:
+        writer.write_event(event, routing_key=event.split()[0])
+    return [event.encode() for event in events]
+
+
+def by_key(events):
+    """The sort is stable, so it keeps the order within each key."""
+    return sorted(events, key=lambda event: event.split()[0])
+
+
+class Cases(unittest.TestCase):
+    def __init__(self, controller, case):
+        super().__init__()
+        self.controller = controller
+        self.scope = "python-" + case.replace("_", "-")
+        self.stream = (self.scope, "stream")
+        self.managers = []
+        self.connect()
+        self.assertTrue(self.manager.create_scope(self.scope))
+
+    def connect(self):
+        """Starts with an empty pool. After a crash, the client backs off for up to 10 s for each pooled connection."""
+        self.manager = pravega_client.StreamManager(f"tcp://{self.controller}")
+        # A manager must outlive its writers and readers.
+        self.managers.append(self.manager)
+
+    def millrace(self, command, *options, stdin=b""):
+        arguments = [*command.split(), "/".join(self.stream), *options, "--timeout", "60"]
+        done = run(*arguments, controller=self.controller, stdin=stdin)
+        self.assertEqual(done.code, 0, done)
+        return done.out
+
+    def group(self):
+        return self.manager.create_reader_group("group", *self.stream)
+
+    async def streams(self):
+        manager = self.manager
+        self.assertFalse(manager.create_scope(self.scope))
+        self.assertIn(self.scope, manager.list_scope())
+        self.assertTrue(manager.create_stream_with_policy(*self.stream, tags=["blue", "green"]))
+        self.assertFalse(manager.create_stream(*self.stream, 1))
+        self.assertEqual(len(manager.list_stream(self.scope)), 1)
+        self.assertCountEqual(manager.get_stream_tags(*self.stream), ["blue", "green"])
+
+        writer = manager.create_writer(*self.stream)
+        first = write(writer, "old")[0]
+        writer.flush()
+        retention = pravega_client.StreamRetentionPolicy.by_size(1000)
+        self.assertTrue(manager.update_stream_with_policy(*self.stream, retention_policy=retention, tags=["red"]))
+        self.assertEqual(manager.get_stream_tags(*self.stream), ["red"])
+
+        def is_truncated():
+            write(writer, "new")
+            writer.flush()
+            # A read that meets the truncation may fail.
+            kept = run("read", "/".join(self.stream), controller=self.controller)
+            return kept.code == 0 and first not in kept.out.splitlines()
+
+        wait_for(is_truncated, "retention", pause_s=0.2)
+        self.assertTrue(manager.seal_stream(*self.stream))
+        self.assertTrue(manager.delete_stream(*self.stream))
+        self.assertTrue(manager.delete_scope(self.scope))
+        self.assertNotIn(self.scope, manager.list_scope())
+
+    async def two_readers(self):
+        self.manager.create_stream(*self.stream, 4)
+        writer = self.manager.create_writer(*self.stream)
+        group = self.group()
+        first, second = group.create_reader("first"), group.create_reader("second")
+        written, found, served = [], [], set()
+        # The first reader takes all segments, and passes some on after 10 s.
+        while len(served) < 2:
+            written += write(writer, len(written))
+            writer.flush()
+            for reader in (first, second):
+                if events := await read_slice(reader):
+                    served.add(reader)
+                    found += events
+        first.reader_offline()
+        second.reader_offline()
+        found += await read(group.create_reader("third"), len(written) - len(found))
+        self.assertEqual(by_key(found), by_key(written))
+
+    async def positions(self):
+        self.manager.create_stream(*self.stream, 4)
+        writer = self.manager.create_writer(*self.stream)
+        before = write(writer, "before")
+        writer.flush()
+        reader = self.group().create_reader("first")
+        self.assertEqual(by_key(await read(reader, len(before))), by_key(before))
+        reader.reader_offline()
+
+        self.connect()
+        writer = self.manager.create_writer(*self.stream)
+        reader = self.group().create_reader("second")
+        after = write(writer, "unflushed")
+        crash()
+        self.millrace("stream scale", "--seal", "0,1", "--ranges", "0-0.1,0.1-0.5")
+        after += write(writer, "scaled")
+        writer.flush()
+        self.assertEqual(by_key(await read(reader, len(after))), by_key(after))
+        reader.reader_offline()
+
+        self.manager.delete_reader_group("group", self.scope)
+        again = await read(self.group().create_reader("third"), len(before + after))
+        self.assertEqual(by_key(again), by_key(before + after))
+
+    async def transactions(self):
+        self.manager.create_stream(*self.stream, 4)
+        writer = self.manager.create_transaction_writer(*self.stream, 1)
+        late, early, aborted = writer.begin_txn(), writer.begin_txn(), writer.begin_txn()
+        expected = write(early, "early") + write(late, "before the crash")
+        write(aborted, "aborted")
+        self.assertEqual(self.millrace("read"), b"")
+        early.commit()
+        aborted.abort()
+        crash()
+        self.assertEqual([each.is_open() for each in (late, early, aborted)], [True, False, False])
+        with self.assertRaises(pravega_client.TxnFailedException):
+            writer.get_txn(aborted.get_txn_id()).commit()
+        expected += write(late, "after the crash")
+        late.commit()
+        self.assertEqual(by_key(await read(self.group().create_reader("reader"), len(expected))), by_key(expected))
+        self.assertEqual(by_key(self.millrace("read").splitlines()), by_key(expected))
+
+    async def byte_stream(self):
+        self.manager.create_stream(*self.stream, 1)
+        data = random.Random(1).randbytes(300_000)
+        stream = self.manager.create_byte_stream(*self.stream)
+        self.assertEqual(stream.write(data), len(data))
+        stream.flush()
+        stream.truncate(1000)
+        crash()
+        stream = self.manager.create_byte_stream(*self.stream)
+        self.assertEqual((stream.current_head_offset(), stream.current_tail_offset()), (1000, len(data)))
+        stream.seek(1000, 0)
+        found, buffer = b"", bytearray(65536)
+        while stream.tell() < len(data):
+            count = stream.readinto(buffer)
+            found += buffer[:count]
+        self.assertEqual(found, data[1000:])
+
+    async def large_event(self):
+        self.manager.create_stream(*self.stream, 1)
+        events = [b"before", random.Random(2).randbytes(15 << 20), b"after"]
+        writer = self.manager.create_writer(*self.stream)
+        for event in events:
+            writer.write_event_bytes(event, routing_key="key")
+        writer.flush()
+        # The client cannot serialize an event of 16 MiB or more, but it can read one.
+        events.append(random.Random(3).randbytes(20 << 20))
+        with self.assertRaisesRegex(ValueError, "SizeLimit"):
+            self.manager.create_writer(*self.stream).write_event_bytes(events[-1])
+        self.millrace("write", "--framing", "length", stdin=len(events[-1]).to_bytes(4, "big") + events[-1])
+        crash()
+        found = await read(self.group().create_reader("reader"), len(events))
+        self.assertTrue(found == events, [len(event) for event in found])
+        self.assertTrue(self.millrace("read") == b"\n".join(events) + b"\n", "C++ reads the same events")
+
+
+if __name__ == "__main__":
+    faulthandler.dump_traceback_later(CASE_S, exit=True)
+    address, name = sys.argv[1:]
+    asyncio.run(getattr(Cases(address, name), name)())
+    # The client's threads can crash an interpreter that shuts down.
+    os._exit(0)

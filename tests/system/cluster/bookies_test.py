@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the bookie conformance suite (real_bookies.cc) on Apache's bookies, and kills them when the suite asks."""
+
+import os
+import subprocess
+import unittest
+
+from lib.bookies import CAN_RUN, Ensemble
+from lib.harness import SystemTest
+
+REAL_BOOKIES = os.environ.get("REAL_BOOKIES")
+
+
+@unittest.skipUnless(CAN_RUN, "needs Java and Maven")
+class BookiesTest(SystemTest):
+    def test_apaches_bookies_do_what_the_suite_says(self):
+        ensemble = Ensemble(self.path("ensemble"))
+        self.addCleanup(ensemble.close)
+        ensemble.start()
+
+        def kill_and_start(name):
+            ensemble.bookies[name].stop()
+            ensemble.start_bookie(name)
+
+        commands = {
+            "kill_and_start": kill_and_start,
+            "make_read_only": lambda name: ensemble.set_read_only(name, True),
+            "make_writable": lambda name: ensemble.set_read_only(name, False),
+        }
+        answers_in, answers_out = os.pipe()
+        commands_in, commands_out = os.pipe()
+        environment = {
+            **os.environ,
+            "BOOKIES_ZOOKEEPER": ensemble.zookeeper_at,
+            "BOOKIES_CONTROL": f"{answers_in},{commands_out}",
+        }
+        with open(self.path("suite.log"), "w+") as log:
+            with subprocess.Popen(
+                [REAL_BOOKIES, "--gtest_brief=1"],
+                stdout=log,
+                stderr=log,
+                env=environment,
+                pass_fds=(answers_in, commands_out),
+            ) as suite:
+                os.close(answers_in)
+                os.close(commands_out)
+                with os.fdopen(commands_in) as lines:
+                    for line in lines:
+                        command, name = line.split()
+                        commands[command](name)
+                        os.write(answers_out, b"ok\n")
+                os.close(answers_out)
+            log.seek(0)
+            said = log.read()
+            self.assertEqual(suite.returncode, 0, said[-5000:])
+            self.assertIn("[  PASSED  ]", said)
+            self.assertNotIn("SKIPPED", said)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,187 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The commands, variables and health checks of the Compose files, run as local processes where no engine runs.
+
+Volumes become directories, and all services share 127.0.0.1. compose_test.py covers the image and the network.
+"""
+
+import importlib.util
+import os
+import re
+import subprocess
+import unittest
+from pathlib import Path
+
+from lib import ROOT
+from lib.harness import MILLRACE, PATIENCE_S, Result, SystemTest, reserve_port, wait_for
+from lib.monitoring import HAS_PROMETHEUS, Prometheus
+from lib.nodes import ensemble_for, needs_apache_bookies, needs_zookeeper
+from lib.secure import only_long, write_private
+from lib.storage_servers import KEYS, S3Server, isolate_from_aws
+
+DOCKER = ROOT / "docker"
+NODES = ("node1", "node2", "node3")
+
+
+@needs_zookeeper
+@unittest.skipUnless(importlib.util.find_spec("yaml"), "needs Debian's package python3-yaml")
+class LocalComposeTest(SystemTest):
+    def load(self, files, variables):
+        """Returns the services. Later files add only variables to the nodes."""
+        import yaml
+
+        services = {}
+        for file in files:
+            text = re.sub(r"\$\{(\w+):-([^}]*)\}", lambda m: variables.get(m[1], m[2]), (DOCKER / file).read_text())
+            for name, service in yaml.safe_load(text.replace("$$", "$"))["services"].items():
+                services.setdefault(name, service).setdefault("environment", {}).update(service.get("environment", {}))
+        return services
+
+    def process(self, name, command):
+        """Popen's arguments for a command inside a service. It sees only the volumes that the service mounts."""
+        service = self.services[name]
+        volumes = (each.split(":")[:2] for each in service["volumes"])
+        mounts = {inside: str(DOCKER / name) if "/" in name else self.path(name) for name, inside in volumes}
+        for directory in mounts.values():
+            os.makedirs(directory, mode=0o700, exist_ok=True)
+
+        def local(text):
+            # YAML 1.1 reads on and off as truth values. Compose substitutes after parsing, so it keeps the words.
+            text = {"True": "on", "False": "off"}.get(str(text), str(text))
+            text = re.sub(
+                r"(?<![\w/])/(data|storage|secrets|monitoring|prometheus|grafana)[\w-]*", lambda m: mounts[m[0]], text
+            )
+            text = re.sub(r"^node\d:", "127.0.0.1:", text)
+            return text.replace("zookeeper:2181", self.ensemble.zookeeper_at)
+
+        environment = {key: local(value) for key, value in service["environment"].items()}
+        environment |= {"PATH": f"{self.path('bin')}:{os.environ['PATH']}", "HOME": self.directory}
+        return {"args": [local(word) for word in command], "env": environment}
+
+    def up(self, *files, log="built-in", node_variables=(), **variables):
+        os.mkdir(self.path("bin"))
+        os.symlink(os.path.abspath(MILLRACE), self.path("bin/millrace"))
+        for kind in ("CONTROLLER", "SEGMENTSTORE", "HTTP"):
+            variables |= {f"{node.upper()}_{kind}_PORT": str(reserve_port()) for node in NODES}
+        self.services = self.load(("compose.yml", *files), {"CLUSTER_SESSION_SECONDS": "4", **variables})
+        published = {name for name, service in self.services.items() if "ports" in service}
+        self.assertEqual(published, {*NODES, "prometheus", "grafana"})
+        self.ensemble = ensemble_for(log, self.directory)
+        self.addCleanup(self.ensemble.close)
+        self.ensemble.start()
+        self.processes = {}
+        for name in NODES:
+            self.services[name]["environment"] |= dict(node_variables) | {
+                "MILLRACE_BIND": "127.0.0.1",
+                "MILLRACE_ADVERTISE_INSIDE": "127.0.0.1",
+                "MILLRACE_LEDGER_PORT": reserve_port(),
+            }
+            with open(self.path(f"{name}.log"), "wb") as log_file:
+                arguments = self.process(name, self.services[name]["command"])
+                self.processes[name] = subprocess.Popen(**arguments, stdout=log_file, stderr=log_file)
+            self.addCleanup(self.processes[name].wait)
+            self.addCleanup(self.processes[name].kill)
+        for name in NODES:
+            wait_for(lambda: self.is_healthy(name) or self.assert_runs(name), f"{name} to be healthy", pause_s=0.3)
+
+    def assert_runs(self, name):
+        self.assertIsNone(self.processes[name].poll(), Path(self.path(f"{name}.log")).read_text()[-2000:])
+
+    def execute(self, name, *command, stdin=b""):
+        done = subprocess.run(**self.process(name, command), input=stdin, capture_output=True, timeout=PATIENCE_S)
+        return Result(done.returncode, done.stdout, done.stderr.decode())
+
+    def is_healthy(self, name):
+        kind, script = self.services[name]["healthcheck"]["test"]
+        self.assertEqual(kind, "CMD-SHELL")
+        return self.execute(name, "sh", "-c", script).code == 0
+
+    def cli(self, *arguments, stdin=b""):
+        return self.execute("cli", *self.services["cli"]["entrypoint"], *arguments, stdin=stdin)
+
+    def without_credentials(self):
+        return self.execute("cli", "millrace", "scope", "list", "--timeout", "2")
+
+    def start_monitoring(self):
+        """Runs the setup twice, as two `up` commands do. Returns Prometheus, or None if it is not installed."""
+        grafana = self.process("grafana", ())["env"]
+        passwords = set()
+        for _ in range(2):
+            self.done(self.execute("monitoring-setup", *self.services["monitoring-setup"]["command"]))
+            passwords.add(Path(grafana["GF_SECURITY_ADMIN_PASSWORD__FILE"]).read_text().strip())
+        self.assertEqual([len(password) for password in passwords], [24])
+        provider = Path(grafana["GF_PATHS_PROVISIONING"], "dashboards/millrace.yml").read_text()
+        (dashboards,) = self.process("grafana", re.findall(r"path: (.*)", provider))["args"]
+        self.assertEqual(list(Path(dashboards).iterdir()), [Path(grafana["GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH"])])
+        if not HAS_PROMETHEUS:
+            return None
+        settings = Path(self.path("prometheus-config/prometheus.yml"))
+        settings.write_text(settings.read_text().replace("scrape_interval: 15s", "scrape_interval: 2s"))
+        return Prometheus(self, *self.process("prometheus", self.services["prometheus"]["command"])["args"])
+
+    def survive_a_kill(self):
+        prometheus = self.start_monitoring()
+        patient = ("--timeout", "100")
+        self.done(self.cli("scope", "create", "a", *patient))
+        self.done(self.cli("stream", "create", "a/b", "--segments", "16", *patient))
+        lines = [b"%d\n" % number for number in range(1000)]
+        self.done(self.cli("write", "a/b", "--key-field", "1", *patient, stdin=b"".join(lines)))
+        if prometheus:
+            prometheus.wait_for_targets(3)
+            self.assertTrue(prometheus.get("rules")["groups"])
+        self.processes["node1"].kill()
+        self.processes["node1"].wait()
+        self.assertFalse(self.is_healthy("node1"))
+        self.assertCountEqual(self.done(self.cli("read", "a/b", *patient)).out.splitlines(keepends=True), lines)
+        if prometheus:
+            wait_for(lambda: prometheus.query("up == 0"), "Prometheus to miss the node", pause_s=0.3)
+
+    def test_monitoring_stays_on_loopback(self):
+        services = self.load(["compose.yml"], {"CLUSTER_BIND": "0.0.0.0"})
+        for name in ("prometheus", "grafana"):
+            self.assertEqual([port.split(":")[0] for port in services[name]["ports"]], ["127.0.0.1"])
+
+    def test_tls_and_users_are_on(self):
+        self.up()
+        self.survive_a_kill()
+        self.refused(self.without_credentials(), 1)
+        scraper = write_private(self.path("scraper"), Path(self.path("prometheus-config/password")).read_text())
+        as_scraper = ("--tls-ca", "/secrets/ca.pem", "--user", "compose-prometheus", "--password-file", scraper)
+        self.refused(self.execute("cli", "millrace", "read", "a/b", *as_scraper), 1, "READ")
+        password = self.done(self.cli("user", "add", "shop", "--write", "a", "--generate")).out.decode()
+        login = ("--user", "shop", "--password-file", write_private(self.path("shop.password"), password))
+        as_shop = ("millrace", "stream", "describe", "a/b", "--tls-ca", "/secrets/ca.pem", *login)
+        wait_for(lambda: self.execute("cli", *as_shop).code == 0, "the nodes to know the new user", pause_s=0.5)
+
+        # The page's way to give credentials to a client on the host.
+        (copy,) = re.findall(r"--entrypoint (tar) cli (.*?) \|", (DOCKER.parent / "docs/operate/docker.md").read_text())
+        os.mkdir(self.path("host"))
+        archive = self.done(self.execute("cli", *" ".join(copy).split())).out
+        subprocess.run(["tar", "-x", "-C", self.path("host")], input=archive, check=True)
+        self.assertNotIn("ca.key", os.listdir(self.path("host")))
+        listed = self.execute("cli", "millrace", "scope", "list", "--profile", self.path("host/admin.profile"))
+        self.assertEqual(self.done(listed).out, b"a\n")
+
+    @only_long
+    def test_one_variable_turns_them_off(self):
+        self.up(CLUSTER_SECURITY="off")
+        self.survive_a_kill()
+        self.done(self.without_credentials())
+
+    @only_long
+    @needs_apache_bookies
+    def test_apaches_bookies(self):
+        self.up("compose.bookkeeper.yml", log="bookkeeper")
+        self.survive_a_kill()
+
+    @only_long
+    def test_s3(self):
+        isolate_from_aws()
+        s3 = S3Server("swift", self.directory)
+        self.addCleanup(s3.close)
+        endpoint = f"http://127.0.0.1:{s3.wait_until_ready().port}"
+        self.up("compose.s3.yml", node_variables={**KEYS, "AWS_ENDPOINT_URL": endpoint})
+        self.survive_a_kill()
+
+
+if __name__ == "__main__":
+    unittest.main()

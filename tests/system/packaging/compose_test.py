@@ -1,0 +1,137 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Compose files on a real engine, with a project name, an image name and ports of its own.
+
+The image takes the executable that MILLRACE names; with IMAGE_FROM_SOURCE=1 it compiles one.
+COMPOSE_COMMAND chooses between "docker compose" and "docker-compose" where both exist.
+"""
+
+import functools
+import json
+import os
+import platform
+import shlex
+import shutil
+import subprocess
+import unittest
+from pathlib import Path
+
+from lib import ROOT
+from lib.harness import MILLRACE, SystemTest, wait_for
+
+from local_cluster.ports import free_block
+
+
+def succeeds(*command: str) -> bool:
+    return bool(shutil.which(command[0])) and subprocess.run(command, capture_output=True).returncode == 0
+
+
+@functools.cache
+def compose_command() -> list[str]:
+    default = "docker compose" if succeeds("docker", "compose", "version") else "docker-compose"
+    return shlex.split(os.environ.get("COMPOSE_COMMAND", default))
+
+
+class ComposeTest(SystemTest):
+    def setUp(self) -> None:
+        super().setUp()
+        self.require(succeeds("docker", "info"), "no Docker engine runs")
+        self.require(succeeds(*compose_command(), "version"), "Docker Compose is not installed")
+        port = free_block()
+        self.files = ["-f", "docker/compose.yml"]
+        self.project = f"millrace-test-{os.getpid()}-{port}"
+        self.variables = {"CLUSTER_IMAGE": self.project, "CLUSTER_BIND": "127.0.0.1", "CLUSTER_SESSION_SECONDS": "4"}
+        for node in (1, 2, 3):
+            self.variables[f"NODE{node}_HOST"] = "127.0.0.1"
+            for index, name in enumerate(("CONTROLLER", "SEGMENTSTORE", "HTTP")):
+                self.variables[f"NODE{node}_{name}_PORT"] = str(port + 3 * index + node)
+        # An executable of this machine needs the libraries of the same Debian release.
+        base = f"debian:{platform.freedesktop_os_release().get('VERSION_CODENAME')}-slim"
+        self.require(
+            succeeds("docker", "image", "inspect", base) or succeeds("docker", "pull", base),
+            f"the engine cannot pull {base}; docker/base-image.sh makes it",
+        )
+        self.variables["CLUSTER_BASE"] = base
+        self.context = ROOT if os.environ.get("IMAGE_FROM_SOURCE") else self.context_with_executable()
+        # The layers stay, so the next run downloads nothing.
+        self.addCleanup(succeeds, "docker", "image", "rm", "--no-prune", self.project)
+        self.addCleanup(self.compose, "down", "--volumes", "--timeout", "1")
+
+    def require(self, condition: bool, otherwise: str) -> None:
+        if not condition:
+            # CTest looks for these words.
+            print(f"compose_test.py: skipped: {otherwise}")
+            self.skipTest(otherwise)
+
+    def context_with_executable(self) -> Path:
+        context = Path(self.directory)
+        for name in ("docker", "scripts"):
+            shutil.copytree(ROOT / name, context / name)
+        shutil.copy(ROOT / ".dockerignore", context)
+        shutil.copy(MILLRACE, context / "docker" / "millrace")
+        self.variables["CLUSTER_EXECUTABLE"] = "docker/millrace"
+        return context
+
+    def compose(self, *arguments: str, stdin: str = "") -> str:
+        command = [*compose_command(), *self.files, "-p", self.project, *arguments]
+        environment = {**os.environ, **self.variables}
+        done = subprocess.run(command, cwd=self.context, env=environment, input=stdin, capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, f"{shlex.join(command)}\n{done.stdout[-3000:]}{done.stderr[-3000:]}")
+        return done.stdout
+
+    def millrace(self, *arguments: str, stdin: str = "") -> str:
+        return self.compose("run", "--rm", "-T", "cli", *arguments, "--timeout", "2m", stdin=stdin)
+
+    def inspect(self, field: str, *services: str) -> list[str]:
+        containers = self.compose("ps", "-a", "-q", *services).split()
+        return subprocess.check_output(["docker", "inspect", "-f", "{{" + field + "}}", *containers], text=True).split()
+
+    def up(self, services: int) -> None:
+        self.compose("up", "-d")
+        wait_for(lambda: self.inspect(".State.Health.Status") == ["healthy"] * services, f"{services} healthy services")
+
+    def shares(self) -> list[int]:
+        nodes = json.loads(self.millrace("cluster", "status", "--output", "json"))["nodes"]
+        return sorted(node["containers"] for node in nodes if node["state"] == "serving")
+
+    def write(self, lines: list[str]) -> None:
+        self.millrace("write", "a/b", "--key-field", "1", "--retry-timeout", "2m", stdin="\n".join(lines))
+
+    def test_built_in_bookies(self) -> None:
+        self.survive_kills_and_down(services=4, machine=["node1"])
+
+    def test_apaches_bookies(self) -> None:
+        self.files += ["-f", "docker/compose.bookkeeper.yml"]
+        self.survive_kills_and_down(services=7, machine=["node1", "bookie1"])
+
+    def test_s3(self) -> None:
+        self.files += ["-f", "docker/compose.s3.yml"]
+        self.addCleanup(succeeds, "docker", "image", "rm", "--no-prune", f"{self.project}-s3")
+        self.survive_kills_and_down(services=5, machine=["node1"])
+
+    def survive_kills_and_down(self, services: int, machine: list[str]) -> None:
+        lines = [f"key{number % 100} {number}" for number in range(3000)]
+        self.up(services)
+        self.assertEqual(set(self.inspect(".Config.User")), {"10001:10001"})
+        wait_for(lambda: self.shares() == [5, 5, 6], "three nodes that share the containers")
+        self.millrace("scope", "create", "a")
+        self.millrace("stream", "create", "a/b", "--segments", "16")
+        self.write(lines[:1000])
+        self.assertIn("admin", self.compose("run", "--rm", "-T", "cli", "user", "list"))
+
+        self.compose("kill", *machine)
+        self.write(lines[1000:2000])
+        wait_for(lambda: self.shares() == [8, 8], "two nodes that share the containers")
+
+        self.compose("down")
+        self.up(services)
+        self.write(lines[2000:])
+
+        def by_key(events: list[str]) -> list[str]:
+            # The sort is stable, so it keeps the order within a key.
+            return sorted(events, key=lambda event: event.split()[0])
+
+        self.assertEqual(by_key(self.millrace("read", "a/b").splitlines()), by_key(lines))
+
+
+if __name__ == "__main__":
+    unittest.main()

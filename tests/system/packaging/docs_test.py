@@ -1,0 +1,176 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Checks the pages: the messages and tests that they quote exist in the source, and their links resolve."""
+
+import os
+import re
+import unittest
+
+from lib import ROOT
+
+DOCS = os.path.join(ROOT, "docs")
+
+
+def text_of(*path):
+    with open(os.path.join(ROOT, *path), encoding="utf-8") as file:
+        return file.read()
+
+
+def source_strings():
+    """The source of the program, with adjacent string literals joined."""
+    joined = []
+    for room in ("common", "segmentstore", "controller", "client", "server", "cli"):
+        for at, _, names in os.walk(os.path.join(ROOT, room)):
+            for name in names:
+                if name.endswith(".cc") and not name.endswith("_test.cc"):
+                    source = text_of(os.path.relpath(os.path.join(at, name), ROOT))
+                    joined.append(re.sub(r'"\s*\n\s*"', "", source))
+    return "\n".join(joined)
+
+
+def fragments(message):
+    """The fixed parts of a message: the longer pieces between placeholders, numbers and quotes."""
+    parts = re.split(r"\b[A-Z]+(?:/[A-Z]+)?\b|\b\d{3,}\b|'|--[a-z-]+port", message)
+    return [part.strip(" ,;:(") for part in parts if len(part.strip(" ,;:(")) >= 9]
+
+
+class MessagesTest(unittest.TestCase):
+    def test_troubleshooting_quotes_what_the_program_says(self):
+        sources = source_strings()
+        # Skip MILLRACE_ variables, and quoted words that are not messages.
+        quoted = [
+            m
+            for line in text_of("docs", "troubleshooting.md").splitlines()
+            if line.startswith("### ")
+            for m in re.findall(r"`([^`]+)`", line)
+        ]
+        messages = [m for m in quoted if " " in m and not m.startswith("millrace ")]
+        self.assertGreater(len(messages), 20)
+        for message in messages:
+            pieces = fragments(message)
+            self.assertTrue(pieces, message)
+            for piece in pieces:
+                self.assertTrue(piece in sources, f"{piece!r} of {message!r} is nowhere in the source")
+
+    def test_a_message_that_nobody_prints_is_noticed(self):
+        self.assertFalse(fragments("controller ADDRESS has gone fishing")[-1] in source_strings())
+
+
+def tests_of_the_source():
+    """Returns the names of all tests as the pages write them: Suite.Test."""
+    names = set()
+    for room in ("common", "segmentstore", "controller", "client", "server", "cli", "proto", "tests"):
+        for at, _, files in os.walk(os.path.join(ROOT, room)):
+            for name in files:
+                if name.endswith("_test.cc"):
+                    source = text_of(os.path.relpath(os.path.join(at, name), ROOT))
+                    names.update(
+                        ".".join(test)
+                        for test in re.findall(r"^TEST(?:_F|_P)?\((\w+),\s*(\w+)\)", source, re.MULTILINE)
+                    )
+                elif name.endswith("_test.py"):
+                    suites = re.split(
+                        r"^class (\w+)\(.*\):$",
+                        text_of(os.path.relpath(os.path.join(at, name), ROOT)),
+                        flags=re.MULTILINE,
+                    )[1:]
+                    for suite, body in zip(suites[::2], suites[1::2], strict=True):
+                        names.update(
+                            f"{suite}.{test}" for test in re.findall(r"^    def (test_\w+)\(", body, re.MULTILINE)
+                        )
+    return names
+
+
+class LessonsTest(unittest.TestCase):
+    """docs/protocol/java-client.md lists each habit of the client with the test that covers it."""
+
+    NOT_OURS = "That is the client's doing"
+
+    def test_every_lesson_has_a_test_that_exists(self):
+        tests = tests_of_the_source()
+        self.assertIn("LessonsTest.test_every_lesson_has_a_test_that_exists", tests)
+        rows = [
+            re.split(r" \| ", row.strip("| \n"))
+            for row in text_of("docs", "protocol", "java-client.md").splitlines()
+            if row.startswith("| ") and not row.startswith("| What the client does ")
+        ]
+        self.assertGreater(len(rows), 30)
+        for lesson, kept_by in rows:
+            named = re.findall(r"`([^`]+)`", kept_by)
+            self.assertEqual(kept_by == "-", lesson.endswith(self.NOT_OURS), lesson)
+            self.assertTrue(named or kept_by == "-", lesson)
+            for test in named:
+                self.assertIn(test, tests, lesson)
+
+    def test_every_conversation_is_a_lesson(self):
+        page = text_of("docs", "protocol", "java-client.md")
+        for test in tests_of_the_source():
+            if re.match(r"(Conversations|ConversationsTest|ScaleConversationTest)\.", test):
+                self.assertIn(f"`{test}`", page)
+
+
+class WireTest(unittest.TestCase):
+    """docs/protocol/wire.md says which requests the server serves. common/wire/page_test.cc checks the layouts."""
+
+    def test_requests_that_are_not_served_have_their_own_section(self):
+        requests = re.findall(r"X\((\w+), -?\d+, kClient\)", text_of("common", "wire", "catalogue.h"))
+        self.assertGreater(len(requests), 25)
+        port = os.path.join("segmentstore", "port")
+        headers = "".join(text_of(port, name) for name in os.listdir(os.path.join(ROOT, port)) if name.endswith(".h"))
+        served = set(re.findall(r" on\(wire::(\w+) ", headers))
+        served.update(re.findall(r"wire::(\w+)", text_of("segmentstore", "tables", "request.h")))
+        self.assertIn("ReadSegment", served)
+        page, not_served = text_of("docs", "protocol", "wire.md").split("\n## Requests that are not served\n")
+        for name in requests:
+            self.assertIn(f"\n| {name} |", page if name in served else not_served)
+
+
+def anchors_of(page):
+    """Returns the anchors that GitHub and most other renderers derive from the headings."""
+    headings = re.findall(r"^#+ (.*)$", page, re.MULTILINE)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+class LinksTest(unittest.TestCase):
+    def test_links_between_pages_lead_somewhere(self):
+        pages = ["README.md"]
+        pages += sorted(
+            os.path.relpath(os.path.join(at, name), ROOT)
+            for at, _, names in os.walk(DOCS)
+            for name in names
+            if name.endswith(".md")
+        )
+        checked = 0
+        for page in pages:
+            text = text_of(page)
+            for target in re.findall(r"\]\(([^)\s]+)\)", text):
+                if re.match(r"[a-z]+:", target):
+                    continue
+                path, _, anchor = target.partition("#")
+                file = (
+                    os.path.normpath(os.path.join(ROOT, os.path.dirname(page), path))
+                    if path
+                    else os.path.join(ROOT, page)
+                )
+                self.assertTrue(os.path.exists(file), f"{page}: {target}")
+                if anchor:
+                    with open(file, encoding="utf-8") as other:
+                        self.assertIn(anchor, anchors_of(other.read()), f"{page}: {target}")
+                checked += 1
+        self.assertGreater(checked, 100)
+
+    def test_the_index_has_every_page(self):
+        listed = {
+            os.path.normpath(target.partition("#")[0])
+            for target in re.findall(r"\]\(([^)\s]+)\)", text_of("docs", "README.md"))
+        }
+        folders = {target for target in listed if os.path.isdir(os.path.join(DOCS, target))}
+        for at, _, names in os.walk(DOCS):
+            for page in (os.path.relpath(os.path.join(at, name), DOCS) for name in names if name.endswith(".md")):
+                self.assertTrue(
+                    page == "README.md" or page in listed or os.path.dirname(page) in folders,
+                    f"docs/README.md lacks {page}",
+                )
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The manifests in docker/kubernetes and the overlays of their page, without running them.
+
+kubernetes_pods_test.py runs them.
+"""
+
+import re
+import subprocess
+import unittest
+from pathlib import Path
+
+from lib import ROOT
+from lib.harness import SystemTest, run
+from lib.manifests import (
+    FOUR_NODES,
+    MANIFESTS,
+    ON_S3,
+    ON_VOLUME,
+    ONE_MACHINE,
+    environment_of,
+    needs_kustomize,
+    objects_in,
+    render,
+    render_overlay,
+    selects,
+)
+
+VALIDATE = ROOT / "build/kubernetes-validate/bin/kubernetes-validate"
+needs_validate = unittest.skipUnless(VALIDATE.exists(), "needs kubernetes-validate; see scripts/install-tests.sh")
+# The oldest version that the page promises, and the newest that kubernetes-validate knows.
+OLDEST, NEWEST = "1.31", "1.34"
+
+
+class ManifestsTest(SystemTest):
+    def validate(self, version, *texts):
+        Path(self.path("all.yaml")).write_text("\n---\n".join(texts))
+        command = [VALIDATE, "--strict", "--kubernetes-version", version, self.path("all.yaml")]
+        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        # It only warns about an object whose kind or version it does not know.
+        self.assertEqual((done.returncode, "WARN" in done.stdout), (0, False), done.stdout)
+
+    @needs_validate
+    def test_the_plain_files_fit_the_schemas(self):
+        files = [file for file in (MANIFESTS / "base").iterdir() if file.name != "kustomization.yaml"]
+        self.validate(OLDEST, *map(Path.read_text, files))
+        misspelled = (MANIFESTS / "base/nodes.yaml").read_text().replace("minReadySeconds", "minReadySecond")
+        with self.assertRaisesRegex(AssertionError, "minReadySecond"):
+            self.validate(OLDEST, misspelled)
+
+    @needs_validate
+    @needs_kustomize
+    def test_the_overlays_fit_the_schemas(self):
+        texts = [render(MANIFESTS / "base"), render(MANIFESTS / "s3"), render_overlay(self.directory, ON_S3)]
+        trial = render_overlay(self.directory, ON_VOLUME + ONE_MACHINE + FOUR_NODES)
+        # Most objects are the same in all of them.
+        self.validate(NEWEST, *{each.strip() for text in (*texts, trial) for each in text.split("\n---\n")})
+        self.assertNotIn("affinity", trial)
+        self.assertIn("storageClassName: nfs", trial)
+        self.assertEqual(objects_in(trial)["StatefulSet", "millrace"]["spec"]["replicas"], 4)
+        self.assertEqual(re.findall(r"image: (.*)", texts[2]), ["registry.example.org/millrace-cluster:1"] * 2)
+        self.assertNotIn("millrace-storage", texts[2])
+
+    @needs_kustomize
+    def test_names_and_selectors_lead_somewhere(self):
+        for overlay in ("base", "s3"):
+            objects = objects_in(render(MANIFESTS / overlay))
+            for name in ("millrace", "zookeeper"):
+                spec = objects["StatefulSet", name]["spec"]
+                pod, labels = spec["template"]["spec"], spec["template"]["metadata"]["labels"]
+                (container,) = pod["containers"]
+                volumes = pod["volumes"] + [claim["metadata"] for claim in spec["volumeClaimTemplates"]]
+                self.assertCountEqual(
+                    *([each["name"] for each in part] for part in (container["volumeMounts"], volumes))
+                )
+                service = objects["Service", spec["serviceName"]]["spec"]
+                self.assertTrue(service["publishNotReadyAddresses"])
+                ports = {port["containerPort"] for port in container["ports"]}
+                policy = objects["NetworkPolicy", name]["spec"]
+                self.assertEqual({port["port"] for port in service["ports"]}, ports)
+                self.assertEqual({port["port"] for rule in policy["ingress"] for port in rule["ports"]}, ports)
+                for selector in (objects["PodDisruptionBudget", name]["spec"]["selector"], policy["podSelector"]):
+                    self.assertTrue(selects(selector["matchLabels"], labels))
+                self.assertTrue(selects(service["selector"], labels))
+
+    @needs_kustomize
+    def test_the_server_accepts_the_settings(self):
+        for overlay, storage in ((ON_VOLUME, "file:/storage/millrace"), (ON_S3, "s3://my-bucket/millrace")):
+            environment = environment_of(objects_in(render_overlay(self.directory, overlay)), "millrace", 2)
+            settings = self.done(run("node", "--print-settings", environment=environment)).out.decode()
+            name = "millrace-2.millrace-nodes.millrace.svc"
+            for setting, value in {"security": "on", "node-id": "2", "advertise": name, "storage": storage}.items():
+                self.assertRegex(settings, rf"(?m)^{setting}\W+{re.escape(value)}\s")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,458 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The interfaces of released versions still work, and their data still opens. See tests/released/README.md."""
+
+import glob
+import hashlib
+import http.client
+import json
+import os
+import re
+import struct
+import subprocess
+import tarfile
+import tempfile
+import unittest
+
+from lib import ROOT
+from lib.bookies import HAS_ZOOKEEPER
+from lib.harness import MILLRACE, PATIENCE_S, Result, Server, SystemTest, run, wait_for
+from lib.releases import FIRST_RELEASE, RELEASES, is_part_of, split_events
+
+CLUSTER_ARCHIVE = "cluster.tar.xz"
+NEW_EVENTS = [b"written by today's version %d" % number for number in range(100)]
+
+
+def text_of(release, name):
+    with open(os.path.join(release, name), encoding="utf-8") as file:
+        return file.read()
+
+
+def files_of_releases(pattern):
+    found = [path for release in RELEASES for path in sorted(glob.glob(release + pattern))]
+    assert found, pattern
+    return found
+
+
+def rows_of(page):
+    """The cells of each table row whose first cell is quoted; `\\|` inside a cell is a plain stroke."""
+    for line in page.splitlines():
+        if line.startswith("| `"):
+            first, *others = [cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", line)[1:-1]]
+            yield first.strip("`"), *others
+
+
+class Command:
+    """One command's entry on the reference page."""
+
+    def __init__(self, section):
+        usage = re.search(r"^    millrace (.*)$", section, re.MULTILINE).group(1)
+        self.required = re.sub(r"\[.*?\]", "", usage).split()
+        # A link to a part of the settings page stands for all settings of that part.
+        self.groups_of_settings = set(re.findall(r"\(settings\.md#([a-z-]+)\)", section))
+        settings = re.search(r"^\[Settings\]\(.*?\): (.*)$", section, re.MULTILINE)
+        self.settings = set(re.findall(r"`(--[a-z-]+)`", settings.group(1))) if settings else set()
+        self.options = {}
+        for name, description in rows_of(section):
+            name, _, value = name.partition(" ")
+            default = re.search(r" \(([^()]*)\)$", description) if value or not name.startswith("--") else None
+            self.options[name] = {
+                "choices": set(re.findall(r"\b[a-z]+\b", value)),
+                "takes_value": bool(value),
+                "default": default.group(1) if default else None,
+            }
+
+
+def commands_of(page):
+    return {section.splitlines()[0]: Command(section) for section in re.split(r"^## ", page, flags=re.MULTILINE)[1:]}
+
+
+def settings_of(page):
+    """By heading, 'server', 'node' or 'client': name -> (default, values)."""
+    parts = re.split(r"^## (\w+)$", page, flags=re.MULTILINE)[1:]
+    return {
+        heading.lower(): {name: (default.strip("`"), values) for name, default, values, _ in rows_of(body)}
+        for heading, body in zip(parts[::2], parts[1::2], strict=True)
+    }
+
+
+def value_of(default):
+    return "" if default == "required" else default
+
+
+def edges_of(values):
+    """Returns the limits in a cell such as 'bytes, 1MiB to 64GiB', or each word of 'table, json'."""
+    bounds = re.search(r"(?:, (\S+) to|, at most) (\S+)$", values)
+    if bounds:
+        return [bounds.group(1) or "0", bounds.group(2)]
+    return values.split(", ") if re.fullmatch(r"[a-z]+(, [a-z]+)+", values) else []
+
+
+class InterfaceTest(SystemTest):
+    def test_commands_options_and_settings(self):
+        commands = commands_of(self.done(run("help", "--markdown")).out.decode())
+        settings = {
+            part: {row["name"]: row["value"] for row in rows}
+            for part, rows in json.loads(self.done(run("settings", "--output", "json")).out).items()
+        }
+        settings["client"]["output"] = "table"  # this call has just overridden it
+        # The JSON leaves out the settings that only a node has.
+        of_node = settings_of(self.done(run("settings", "--markdown")).out.decode())["node"]
+        settings["node"] = {name: value_of(default) for name, (default, _) in of_node.items()}
+        for release in RELEASES:
+            changed = {}  # defaults
+
+            def compare(what, released, now):
+                if released != now:
+                    changed[what] = {"released": released, "now": now}
+
+            released_commands = commands_of(text_of(release, "cli-reference.md"))
+            self.assertGreater(len(released_commands), 30)
+            for name, released in released_commands.items():
+                self.assertIn(name, commands)
+                now = commands[name]
+                still_required = [
+                    word for word in released.required if word in now.required or not word.startswith("--")
+                ]
+                self.assertEqual(
+                    now.required, still_required, f"{name}: a call of the release has all that is required"
+                )
+                self.assertLessEqual(released.groups_of_settings, now.groups_of_settings, name)
+                self.assertLessEqual(released.settings, now.settings, name)
+                for option, was in released.options.items():
+                    self.assertIn(option, now.options, name)
+                    became = now.options[option]
+                    self.assertEqual(became["takes_value"], was["takes_value"], f"{name} {option}")
+                    self.assertLessEqual(was["choices"], became["choices"], f"{name} {option}")
+                    compare(f"{name} {option}", was["default"], became["default"])
+            for part, released in settings_of(text_of(release, "settings.md")).items():
+                self.assertGreater(len(released), 4)
+                for name, (default, _) in released.items():
+                    self.assertIn(name, settings[part])
+                    compare(f"setting {name}", value_of(default), settings[part][name])
+
+            corrected = json.loads(text_of(release, "corrected.json"))
+            for what, correction in corrected.items():
+                self.assertGreater(len(correction.pop("reason")), 20, f"{what}: why was it corrected?")
+            self.assertEqual(changed, corrected, "defaults changed; a correction needs a reason in corrected.json")
+
+    def test_every_value_that_a_setting_took(self):
+        """Each setting still accepts its released limits and words, as a flag, as a variable and in a file."""
+        commands = {
+            "server": ["standalone", "--print-settings", "--data-dir", "/d"],
+            # `bookkeeper-tls = on` needs TLS.
+            "node": ["node", "--print-settings", "--data-dir", "/d", "--security", "on", "--secrets-dir", "/s"],
+            "client": ["settings"],
+        }
+        for release in RELEASES:
+            for part, released in settings_of(text_of(release, "settings.md")).items():
+                command = commands[part]
+                # No two ports may be the same.
+                accepted = {
+                    name: edges
+                    for name, (_, values) in released.items()
+                    if (edges := edges_of(values)) and not name.endswith("-port")
+                }
+                for edge in range(max(map(len, accepted.values()))):
+                    chosen = {name: edges[min(edge, len(edges) - 1)] for name, edges in accepted.items()}
+                    variables = {"MILLRACE_" + name.upper().replace("-", "_"): value for name, value in chosen.items()}
+                    self.done(run(*command, environment=variables))
+                    with open(self.path("settings.conf"), "w", encoding="utf-8") as file:
+                        file.writelines(f"{name} = {value}\n" for name, value in chosen.items())
+                    self.done(run(*command, "--config", self.path("settings.conf")))
+                    if part != "client":
+                        self.done(
+                            run(*command, *(word for name, value in chosen.items() for word in ("--" + name, value)))
+                        )
+
+    def test_metrics(self):
+        now = {
+            name: (kind, labels)
+            for name, kind, labels, _ in rows_of(self.done(run("metrics", "--markdown")).out.decode())
+        }
+        for release in RELEASES:
+            released = list(rows_of(text_of(release, "metrics.md")))
+            self.assertGreater(len(released), 50)
+            for name, kind, labels, _ in released:
+                self.assertEqual(now.get(name), (kind, labels), name)
+
+    def test_ready_lines_routes_and_exit_codes(self):
+        """The patterns are those of release 06a9192, because the harness's own patterns may change."""
+        ports = ["--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0"]
+        for command, line in (
+            (
+                ["standalone"],
+                r"ready controller=127\.0\.0\.1:\d+ segmentstore=127\.0\.0\.1:\d+ http=(127\.0\.0\.1:\d+)\n",
+            ),
+            (["segmentstore", "--standalone"], r"ready segmentstore=127\.0\.0\.1:\d+ http=(127\.0\.0\.1:\d+)\n"),
+        ):
+            data = self.path(command[0])
+            with open(self.path("log"), "ab") as log:
+                process = subprocess.Popen(
+                    [MILLRACE, *command, "--data-dir", data, *ports], stdout=subprocess.PIPE, stderr=log, text=True
+                )
+            self.addCleanup(process.stdout.close)
+            self.addCleanup(process.wait)
+            self.addCleanup(process.kill)
+            ready = process.stdout.readline()
+            self.assertRegex(ready, f"^{line}$")
+            address = re.search("http=(.*)", ready).group(1)
+            self.assertEqual(answer_of(address, "/health"), (200, "application/json", '{"status":"serving"}\n'))
+            for route in ("/metrics", "/prometheus"):
+                status, kind, body = answer_of(address, route)
+                self.assertEqual((status, kind), (200, "text/plain; version=0.0.4; charset=utf-8"))
+                self.assertIn("\n# TYPE millrace_log_journal_commit_seconds histogram\n", body)
+            self.assertEqual(answer_of(address, "/nothing")[0], 404)
+            self.refused(run(*command, "--data-dir", data, *ports), 1, str(process.pid))
+            self.refused(run(*command, "--data-dir", data, "--no-such-option"), 2, "--no-such-option")
+            process.terminate()
+            self.assertEqual(process.wait(timeout=PATIENCE_S), 0)
+
+
+def answer_of(address, path):
+    """Status, type and body of a GET."""
+    connection = http.client.HTTPConnection(address, timeout=PATIENCE_S)
+    try:
+        connection.request("GET", path)
+        reply = connection.getresponse()
+        return reply.status, reply.getheader("Content-Type"), reply.read().decode()
+    finally:
+        connection.close()
+
+
+def with_lengths(events):
+    return b"".join(struct.pack(">i", len(event)) + event for event in events)
+
+
+def expectations_of(archive):
+    """Reads either form of an archive's JSON file (see tests/released/README.md)."""
+    with open(archive.replace(".tar.xz", ".json"), encoding="utf-8") as file:
+        expected = json.load(file)
+    if "streams" in expected:
+        return {"commands": {}} | expected
+    # A plain read prints one line for each event, so it also describes its stream.
+    streams = {
+        command.split()[1]: {"events": output["lines"], "description": {"state": "active"}} | output
+        for command, output in expected.items()
+        if re.fullmatch(r"read \S+", command)
+    }
+    assert streams, archive
+    return {"streams": streams, "positions": [], "commands": expected}
+
+
+def count_and_digest(items):
+    return len(items), hashlib.sha256(b"\n".join(sorted(items))).hexdigest()
+
+
+class DataCase(SystemTest):
+    """The checks that a server's directory and a cluster's directory share."""
+
+    controller = None
+
+    def cli(self, *arguments, stdin=b""):
+        return self.done(run(*arguments, controller=self.controller, stdin=stdin)).out
+
+    def lines_of(self, command):
+        return self.cli(*command.split()).split(b"\n")[:-1]
+
+    def events_of(self, stream, *options):
+        return split_events(self.cli("read", stream, "--framing", "length", *options))
+
+    def description_of(self, stream):
+        return json.loads(self.cli("stream", "describe", stream, "--output", "json"))
+
+    def assert_holds(self, expected, events, what):
+        self.assertEqual(count_and_digest(events), (expected["events"], expected["sha256_of_sorted"]), what)
+
+    def assert_prints(self, expected, command):
+        printed = count_and_digest(self.lines_of(command))
+        self.assertEqual(printed, (expected["lines"], expected["sha256_of_sorted"]), command)
+
+    def unpack(self, archive):
+        """Returns the archive's only directory. Two releases may have archives of the same name."""
+        directory = tempfile.mkdtemp(dir=self.directory)
+        with tarfile.open(archive) as packed:
+            packed.extractall(directory)
+        (name,) = os.listdir(directory)
+        return os.path.join(directory, name)
+
+    def check_opens_whole_and_goes_on(self, archive, restart):
+        expected = expectations_of(archive)
+        for stream, content in expected["streams"].items():
+            # The new server finishes a change that was in progress when the released server died.
+            wait_for(
+                lambda: is_part_of(content["description"], self.description_of(stream)), f"{stream} is as described"
+            )
+            self.assert_holds(content, self.events_of(stream), stream)
+            # A seek must not skip events, even those of a release that kept no time index.
+            self.assert_holds(content, self.events_of(stream, "--from", "2020-01-01T00:00:00Z"), stream)
+        for position in expected["positions"]:
+            self.assert_holds(
+                position, self.events_of(position["stream"], "--from", position["text"]), position["text"]
+            )
+        for command, output in expected["commands"].items():
+            self.assert_prints(output, command)
+
+        active = [stream for stream in expected["streams"] if self.description_of(stream)["state"] == "active"]
+        for stream in active:
+            self.cli("write", stream, "--key", "new", "--framing", "length", stdin=with_lengths(NEW_EVENTS))
+        restart()
+        for stream, content in expected["streams"].items():
+            events = self.events_of(stream)
+            if stream in active:
+                self.assertEqual([event for event in events if event in NEW_EVENTS], NEW_EVENTS, stream)
+                events = [event for event in events if event not in NEW_EVENTS]
+            self.assert_holds(content, events, stream)
+        for command, output in expected["commands"].items():
+            if "--group" in command:
+                # The first run has moved the group to the end of the released events.
+                self.assertEqual(self.lines_of(command), NEW_EVENTS, command)
+            elif not command.startswith("read "):
+                self.assert_prints(output, command)
+
+
+class DataTest(DataCase):
+    def serve(self, data, *options):
+        self.server_ = Server(data, *options)
+        self.addCleanup(self.server_.close)
+        self.controller = self.server_.start().controller
+
+    def serve_as_released(self, archive, data):
+        settings = archive.replace(".tar.xz", ".conf")
+        self.serve(data, *(["--config", settings] if os.path.exists(settings) else []))
+
+    def crash_and_restart(self):
+        self.server_.kill()
+        self.server_.start()
+
+    def assert_clean(self, directory):
+        report = json.loads(self.done(run("admin", "verify", directory, "--output", "json")).out)
+        self.assertEqual(report["damage"], [])
+
+    def test_data_directories_open_whole_and_go_on(self):
+        archives = [path for path in files_of_releases("*.tar.xz") if os.path.basename(path) != CLUSTER_ARCHIVE]
+        self.assertEqual({os.path.dirname(path) + os.sep for path in archives}, set(RELEASES))
+        for archive in archives:
+            with self.subTest(archive=archive):
+                data = self.unpack(archive)
+                self.assert_clean(data)
+                self.serve_as_released(archive, data)
+                self.check_opens_whole_and_goes_on(archive, self.crash_and_restart)
+                self.assertEqual(self.server_.terminate(), 0)
+                self.assert_clean(data)
+
+    def test_rest_routes_keep_their_descriptions_and_answer(self):
+        # Other tests import this module, and must not need YAML for that.
+        from lib.released_rest import breaks_between, call_every_route
+
+        for path in files_of_releases("openapi.yaml"):
+            with self.subTest(path=path):
+                released = text_of(*os.path.split(path))
+                archive = os.path.join(os.path.dirname(path), "standalone.tar.xz")
+                self.serve_as_released(archive, self.unpack(archive))
+                self.assertEqual(breaks_between(released, self.server_.get("/api/v1/openapi.yaml")[1]), [])
+                self.assertEqual(call_every_route(released, self.server_.http), set(), "routes without a call")
+                self.assertEqual(self.server_.terminate(), 0)
+
+    def test_the_comparison_of_rest_routes_finds_breaks(self):
+        from lib.released_rest import breaks_between
+
+        released = text_of(*os.path.split(files_of_releases("openapi.yaml")[0]))
+        for old, new in (
+            ("  /ping:", "  /pong:"),
+            ("name: filter_value", "name: filter_text"),
+            ("name: since_ms, in: query", "name: since_ms, required: true, in: query"),
+            ("maximum: 500, default: 50", "maximum: 499, default: 50"),
+            ("maximum: 500, default: 50", "maximum: 500, default: 51"),
+            ("required: [at]", "required: [at, why]"),
+            ("required: [head]", "required: []"),
+            ("head: {type: string}", "head: {type: integer}"),
+            ("enum: [LIMITED_DAYS, LIMITED_SIZE_MB]", "enum: [LIMITED_DAYS]"),
+        ):
+            with self.subTest(new=new):
+                self.assertTrue(breaks_between(released, released.replace(old, new)))
+        extended = released.replace("head: {type: string}", "head: {type: string}, more: {type: string}")
+        self.assertEqual(breaks_between(released, extended.replace("maximum: 500,", "maximum: 501,")), [])
+
+    def test_released_scopes_take_transactions_and_tables_and_can_be_deleted(self):
+        data = self.unpack(FIRST_RELEASE + "changes.tar.xz")
+        self.serve(data)
+        cli = self.cli
+        before = self.events_of("more/bytes")
+        cli("write", "more/bytes", "--atomic", "--framing", "length", stdin=with_lengths(NEW_EVENTS))
+        cli("table", "create", "more/table")
+        cli("table", "put", "more/table", "key", "value")
+        self.crash_and_restart()
+        self.assertCountEqual(self.events_of("more/bytes"), before + NEW_EVENTS)
+        self.assertEqual(cli("table", "get", "more/table", "key"), b"value\n")
+        cli("scope", "delete", "more", "--recursive")
+        self.assertNotIn(b"more", cli("scope", "list").split())
+        self.assertEqual(self.server_.terminate(), 0)
+        self.assert_clean(data)
+
+    def test_a_stored_scaling_policy_takes_effect(self):
+        """The released server stored a target of 1,000 events per second, and never acted on it."""
+        self.serve(self.unpack(FIRST_RELEASE + "changes.tar.xz"), "--scaling-window-seconds", "1s")
+        lines = b"".join(b"%d\n" % number for number in range(20000))
+
+        def splits_under_load():
+            self.done(run("write", "more/bytes", "--key-field", "1", controller=self.server_.controller, stdin=lines))
+            return len(self.description_of("more/bytes")["segments"]) > 1
+
+        wait_for(splits_under_load, "a split")
+
+    def test_retention_goes_on_with_recorded_places(self):
+        """The stream keeps 20 KB and has 21,800 bytes. The released server recorded a cut after the first 7,200."""
+        self.serve(self.unpack(FIRST_RELEASE + "changes.tar.xz"), "--retention-period-seconds", "1s")
+        self.assertEqual(self.description_of("more/by-size")["segments"][0]["start_offset"], 64690)
+        self.done(
+            run(
+                "write",
+                "more/by-size",
+                "--key",
+                "k",
+                "--framing",
+                "length",
+                controller=self.server_.controller,
+                stdin=with_lengths([b"x" * 99] * 100),
+            )
+        )
+        wait_for(
+            lambda: self.description_of("more/by-size")["segments"][0]["start_offset"] == 71890,
+            "the stream is truncated there",
+        )
+
+
+@unittest.skipUnless(HAS_ZOOKEEPER, "needs Debian's package zookeeper")
+class ClusterDataTest(DataCase):
+    def script(self, command, directory):
+        done = subprocess.run(
+            [os.path.join(ROOT, "scripts", "cluster.sh"), command, directory],
+            env={**os.environ, "MILLRACE": os.path.abspath(MILLRACE)},
+            capture_output=True,
+            text=True,
+        )
+        return self.done(Result(done.returncode, done.stdout, done.stderr)).out
+
+    def start(self, directory):
+        """The cluster keeps the ports and the options that its cluster.json names."""
+        self.controller = self.script("start", directory).strip().removeprefix("ready controllers=")
+        self.cli("cluster", "wait-healthy", "--timeout-seconds", "100")
+
+    def test_cluster_directories_open_whole_and_go_on(self):
+        for archive in files_of_releases(CLUSTER_ARCHIVE):
+            with self.subTest(archive=archive):
+                directory = self.unpack(archive)
+
+                def restart():
+                    self.script("stop", directory)
+                    self.start(directory)
+
+                try:
+                    self.start(directory)
+                    self.check_opens_whole_and_goes_on(archive, restart)
+                finally:
+                    self.script("stop", directory)
+
+
+if __name__ == "__main__":
+    unittest.main()

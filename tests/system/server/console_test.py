@@ -1,0 +1,265 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The web console in a real browser. Run it with /usr/bin/python3, which has Debian's Selenium.
+
+CONSOLE_LONG=1 adds 10,000 streams, and takes a screenshot of a longer load: the one that docs/use/console.md shows.
+"""
+
+import os
+import random
+import re
+import subprocess
+import threading
+import time
+import unittest
+
+from selenium.webdriver import ActionChains, Keys
+
+from lib.browser import DESKTOP, PHONE, Browser
+from lib.raw_calls import OK, Http2, field
+from lib.secure import SecureTest
+from lib.shell_user import ShellTest
+
+IS_LONG = bool(os.environ.get("CONSOLE_LONG"))
+MARKUP = '<img src=x onerror="window.injected=1"><script>window.injected=1</script>'
+
+# Counts the tiles near the left and the right edge of the map's canvas, and reads the red of a pixel in the middle.
+READ_CANVAS = """
+const canvas = document.querySelector("canvas");
+return [50, canvas.width - 5].map((x) => {
+  const { data } = canvas.getContext("2d").getImageData(x, 0, 1, canvas.height - 26);
+  const tiles = data.filter((alpha, at) => at % 4 === 3 && alpha > 0 && data[at - 4] === 0).length;
+  return { tiles, red: data[4 * 100] };
+});
+"""
+IDLE_RED = 18
+
+browser = None
+
+
+def setUpModule():
+    global browser
+    browser = Browser()
+    unittest.addModuleCleanup(browser.driver.quit)
+
+
+class InBrowser:
+    def visit(self, url):
+        browser.resize(DESKTOP)
+        browser.driver.get(url)
+        self.addCleanup(browser.driver.get, "about:blank")
+        self.addCleanup(lambda: self.assertEqual(browser.script_errors(), []))
+
+    def check_accessibility(self):
+        self.assertEqual(browser.accessibility_problems(), [])
+
+    def check_phone(self, name):
+        browser.resize(PHONE)
+        fits = "const page = document.documentElement; return page.scrollWidth <= page.clientWidth"
+        browser.wait(lambda: browser.script(fits), "a page that fits a phone")
+        browser.screenshot(name)
+        browser.resize(DESKTOP)
+
+
+class Load(threading.Thread):
+    """Feeds a writer with about `rate` events per second. Some keys are busier than others."""
+
+    def __init__(self, writer, rate):
+        super().__init__()
+        self.writer, self.rate = writer, rate
+        self.ended = threading.Event()
+
+    def run(self):
+        numbers = random.Random(1)
+        while not self.ended.wait(0.1):
+            users = (int(400 * numbers.random() ** 2) for _ in range(self.rate // 10))
+            self.writer.stdin.write("".join(f'{{"user": {user}, "page": "/cart"}}\n' for user in users).encode())
+
+    def end(self):
+        self.ended.set()
+        self.join()
+
+
+class ConsoleTest(InBrowser, ShellTest):
+    SEGMENTS = 2
+
+    def server(self, *_):
+        return super().server(*(() if IS_LONG else ("--scaling-window-seconds", "1s")))
+
+    def visit(self, page=""):
+        super().visit(f"http://{self.running.http}/{page}")
+
+    def segments(self):
+        return self.json("stream", "describe", "s/t")["segments"]
+
+    def test_a_new_stream_splits_in_the_map(self):
+        self.visit()
+        browser.see("1 of 1", ".tiles")
+        browser.see("s/t")
+        self.check_accessibility()
+        browser.click("Streams")
+        browser.click("Create scope")
+        browser.fill(scope="shop")
+        browser.click("Create scope")
+        browser.see("No streams yet")
+        browser.click("Create stream")
+        browser.fill(stream="clicks", scaling="Automatic, by events per second", target="500")
+        self.check_accessibility()
+        browser.click("Create stream")
+        browser.see("No recent writes", ".plot")
+        self.assertEqual(self.json("stream", "describe", "shop/clicks")["scaling"]["target_rate"], 500)
+
+        load = Load(self.start("write", "shop/clicks", "--key-field", "2", stdin=subprocess.PIPE, bufsize=0), 300)
+        load.start()
+        self.addCleanup(load.end)
+        self.start("read", "shop/clicks", "--group", "billing", "--follow", stdout=subprocess.DEVNULL)
+
+        def tiles():
+            return browser.script(READ_CANVAS)[1]["tiles"]
+
+        browser.wait(lambda: browser.script(READ_CANVAS)[1]["red"] > IDLE_RED, "the colour of a busy segment")
+        for load.rate, segments in ((800, 2), (1800, 4), (3600, 8)) if IS_LONG else ((3000, 3),):
+            browser.wait(lambda: tiles() >= segments, f"{segments} segments in the map")
+        if IS_LONG:
+            most, load.rate = tiles(), 900
+            browser.wait(lambda: tiles() < most, "a merge in the map")
+            load.rate = 2400
+            fewest = tiles()
+            browser.wait(lambda: tiles() > fewest, "another split in the map")
+            end = browser.text("#map-summary")
+            for _ in range(4):
+                end = browser.wait(lambda: (now := browser.text("#map-summary")) != end and now, "a new column")
+        browser.see("worst of 1 group", ".tiles")
+        browser.see("99th percentile")
+        self.assertEqual(browser.script(READ_CANVAS)[0]["tiles"], 1)
+        self.assertRegex(browser.text("#map-summary"), r"^1 to \d+ segments")
+        ActionChains(browser.driver).move_to_element(browser.find("//canvas")).perform()
+        browser.see("% of the target", ".tip")
+        self.assertLess(browser.find("//*[@class='tip']").size["width"], PHONE[0])
+        browser.screenshot("console")
+        browser.click("Pause")
+        load.end()
+
+        # The keyboard reaches the same details: the first column has one segment, and the last has several.
+        browser.tab_to("Segment map")
+        browser.press(Keys.HOME)
+        browser.see("keys 0 \u2013 1.", "[aria-live]")
+        browser.press(Keys.END, Keys.ARROW_DOWN)
+        self.assertRegex(browser.text("[aria-live]"), r"keys 0\.\d+ \u2013 ")
+        browser.tab_to("Show the map as a table")
+        browser.press(Keys.ENTER)
+        browser.see("0 \u2013 1\t1\t", "details")
+        browser.tab_to("Segments")
+        browser.press(Keys.ARROW_RIGHT)
+        browser.see("shop/billing", "[role=tabpanel]")
+        self.check_accessibility()
+        browser.click("Dark mode")
+        self.check_accessibility()
+        browser.screenshot("console-dark")
+        self.check_phone("console-phone")
+
+    def test_events_stay_text_and_changes_need_a_confirmation(self):
+        events = [MARKUP.encode(), b'{"id":12345678901234567890,"a":"<b>,"}', b"\x00\xff<i>", "x\u202ey".encode()]
+        self.lines("write", "s/t", "--key", "k", stdin=b"\n".join(events))
+        self.visit("console/#/streams/s/t?tab=events")
+        for shown in (MARKUP, '{\n  "id": 12345678901234567890,\n  "a": "<b>,"\n}', "00 ff 3c 69 3e", "x\\u202ey"):
+            browser.see(shown, ".events")
+        self.assertEqual(browser.count(".events pre *"), 0)
+        self.assertIsNone(browser.script("return window.injected"))
+        browser.fill(format="Hex")
+        browser.see("3c 69 6d 67", ".events")
+
+        browser.click("Scale")
+        browser.fill(parts="3")
+        browser.click("Scale stream")
+        browser.see("Replaced 1 segment with 3.")
+        self.assertEqual([segment["max_key"] for segment in self.segments()], [0.5 / 3, 1 / 3, 0.5, 1])
+        browser.wait(lambda: browser.script(READ_CANVAS)[1]["tiles"] == 4, "the new segments in the map")
+
+        self.running.kill()
+        browser.see("The server does not answer", ".banner")
+        self.running.start()
+        browser.see("Live", "header")
+
+        browser.click("Truncate")
+        browser.fill(confirmation="s/other")
+        self.assertFalse(browser.control("Truncate stream").is_enabled())
+        browser.press(Keys.ENTER, Keys.ESCAPE)
+        browser.wait(lambda: browser.count("dialog") == 0, "the dialog to close")
+        self.assertEqual(browser.driver.switch_to.active_element.text, "Truncate")
+        self.assertEqual(self.cli("read", "s/t").out.count(b"\n"), len(events))
+        for action, report in (("Truncate", "No events"), ("Seal", "sealed"), ("Delete", "No streams yet")):
+            browser.click(action)
+            browser.fill(confirmation="s/t")
+            browser.press(Keys.ENTER)
+            browser.wait(lambda: browser.count("dialog") == 0, "the dialog to close")
+            browser.see(report, "main")
+        self.assertEqual(self.lines("stream", "list", "s"), [])
+
+        browser.press("/", "<b>")
+        browser.see("No stream matches")
+        self.check_phone("console-phone-streams")
+        browser.driver.back()
+        browser.see("The stream s/t does not exist")
+
+    def create_streams(self, segments_by_name):
+        calls = Http2(self.running.controller)
+        self.addCleanup(calls.close)
+        for name, segments in segments_by_name.items():
+            config = field(1, field(1, "s") + field(2, name)) + field(2, field(4, segments))
+            self.assertEqual(calls.call("createStream", config).status, OK)
+
+    @unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
+    def test_many_streams_and_segments(self):
+        def timed(what, action, text):
+            begin = time.monotonic()
+            action()
+            browser.see(text, "main")
+            print(f"{what}: {time.monotonic() - begin:.2f} s")
+            self.assertLess(browser.count("*"), 1000, "the page holds only one page of rows")
+
+        self.create_streams({"wide": 10_000} | {f"stream-{number:04}": 1 for number in range(9998)})
+        timed("overview", self.visit, "10,000")
+        timed("list", lambda: browser.click("Streams"), "1 \u2013 50 of 10,000")
+        timed("next page", lambda: browser.click("Next"), "s/stream-0099")
+        timed("search", lambda: browser.fill(search="WID"), "s/wide")
+        self.write(100_000, "s/wide")
+        timed("10,000 segments", lambda: browser.click("s/wide"), "1 \u2013 50 of 10,000")
+        browser.see("10,000 segments", "#map-summary")
+        browser.screenshot("console-wide")
+        browser.click("Scale")
+        browser.see("go from 1 segment to 2", "dialog")
+
+
+class LoginTest(InBrowser, SecureTest):
+    def test_a_user_may_do_only_what_its_rules_allow(self):
+        self.secrets.add_user("viewer", "prn::/scope:s,READ;prn::/scope:s/*,READ")
+        server = self.secure_server()
+        for command in (("scope", "create", "s"), ("stream", "create", "s/t")):
+            self.done(self.secrets.run(server.controller, *command))
+        self.visit(f"https://{server.http}/console/#/streams/s/t")
+        browser.fill(user="viewer", password="wrong" + Keys.ENTER)
+        browser.see("The user or the password is wrong.")
+        self.check_accessibility()
+        browser.fill(password=self.secrets.passwords["viewer"] + Keys.ENTER)
+        browser.see("Segment map")
+        browser.see("You have no permission to see this")
+
+        browser.click("Seal")
+        browser.fill(confirmation="s/t" + Keys.ENTER)
+        browser.wait(lambda: re.search("READ_UPDATE|permission", browser.text("dialog [role=alert]")), "a refusal")
+        self.assertIn(b"active", self.done(self.secrets.run(server.controller, "stream", "describe", "s/t")).out)
+        browser.click("Cancel")
+        self.assertEqual(
+            browser.script("return [localStorage.length, sessionStorage.length, document.cookie]"), [0, 0, ""]
+        )
+        self.assertRegex(browser.driver.current_url, r"//[\d.:]+/console/#/streams/s/t$")
+
+        browser.click("Log out viewer")
+        browser.wait(lambda: browser.find("//input[@name='by-token']").click() or True, "the login form")
+        browser.fill(token=self.secrets.bearer("admin") + Keys.ENTER)
+        browser.click("Overview")
+        browser.see("1 of 1", ".tiles")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,204 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A disk filled by events or by other files: operations that free space work, and the rest resume afterwards."""
+
+import json
+import os
+import shutil
+import subprocess
+import tarfile
+import time
+import unittest
+
+from lib import ROOT
+from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
+from lib.raw_frames import DATA_APPENDED, Connection, append_block, event
+
+KIB, MIB = 1 << 10, 1 << 20
+RELEASED = os.path.join(ROOT, "tests", "released", "06a9192", "streams.tar.xz")
+SMALL = ("--journal-file-bytes", "4MiB", "--journal-keep-free-bytes", "8MiB", "--retention-period-seconds", "1s")
+
+
+@unittest.skipUnless(os.geteuid() == 0 and shutil.which("mount"), "needs root to mount file systems of its own")
+class FullDiskTest(SystemTest):
+    def disk(self, size):
+        path = self.path("disk")
+        os.mkdir(path)
+        done = subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", path], capture_output=True, text=True
+        )
+        if done.returncode != 0:
+            self.skipTest(f"no file system can be mounted here: {done.stderr.strip()}")
+        self.addCleanup(subprocess.run, ["umount", "-l", path], check=True)
+        return path
+
+    def cli(self, *arguments, stdin=b""):
+        return self.done(run(*arguments, controller=self.at.controller, stdin=stdin))
+
+    def quickly_refused(self, *arguments):
+        """Checks that the command fails quickly, and names the cause and the remedy."""
+        began = time.monotonic()
+        self.refused(run(*arguments, controller=self.at.controller), 1, "the disk is full", "free some space")
+        self.assertLess(time.monotonic() - began, 3)
+
+    def fill_up(self, leave=0):
+        """Fills the disk with other files, leaving `leave` bytes free."""
+        with open(self.path("disk/others"), "ab", buffering=0) as others:
+            free = os.statvfs(self.path("disk")).f_bavail * 4096
+            try:
+                while free > leave:
+                    free -= others.write(bytes(min(MIB, free - leave)))
+            except OSError:
+                pass
+
+    def health(self):
+        return json.loads(self.at.get("/health")[1])
+
+    def degraded(self, part):
+        return wait_for(
+            lambda: any(reason.startswith(part) for reason in self.health().get("reasons", [])), f"trouble of {part}"
+        )
+
+    def serving_again(self):
+        wait_for(lambda: self.health()["status"] == "serving", "health says that all is well")
+
+    def test_a_transaction_from_before_a_scale_still_commits(self):
+        self.disk("96m")
+        self.at = self.server(*SMALL, name="disk/data")
+        self.cli("scope", "create", "s")
+        self.cli("stream", "create", "s/t")
+        writer = self.enterContext(
+            spawn(
+                "write", "s/t", "--atomic", controller=self.at.controller, stdin=subprocess.PIPE, stderr=subprocess.PIPE
+            )
+        )
+        self.addCleanup(writer.kill)
+        self.assertIn(b"transaction", writer.stderr.readline())
+        self.cli("stream", "scale", "s/t", "--seal", "0", "--ranges", "0-0.5,0.5-1")
+        self.fill_up()
+        self.degraded("metadata store: ")
+        said = writer.communicate(timeout=PATIENCE_S)[1]
+        self.assertEqual(writer.returncode, 0, said)
+
+    def test_of_others_files(self):
+        self.disk("96m")
+        self.at = self.server(*SMALL, name="disk/data")
+        self.cli("scope", "create", "s")
+        for stream in "abcde":
+            self.cli("stream", "create", f"s/{stream}")
+            self.cli("write", f"s/{stream}", stdin=b"x\n")
+        self.cli("stream", "seal", "s/b")
+        self.fill_up(leave=10_000_000)
+        self.cli("stream", "truncate", "s/a", "--at", "tail")
+        self.assertEqual(self.health()["status"], "degraded", "known at once")
+        self.cli("stream", "seal", "s/a")
+        self.cli("stream", "delete", "s/b")
+        self.quickly_refused("stream", "create", "s/f")
+        # Not a byte is left.
+        self.fill_up()
+        self.cli("stream", "truncate", "s/c", "--at", "tail")
+        self.cli("stream", "seal", "s/c")
+        self.cli("stream", "delete", "s/c")
+        self.quickly_refused("scope", "create", "t")
+        self.degraded("metadata store: ")
+        self.degraded("long-term storage: ")
+        # The server dies, and comes back to the same disk.
+        for end in (self.at.kill, self.at.terminate, self.at.kill):
+            end()
+            self.at.start()
+            self.assertEqual(self.cli("read", "s/d").out, b"x\n")
+            self.cli("stream", "update", "s/e", "--retention", "time", "--keep-at-least", "1s")
+        wait_for(lambda: self.cli("read", "s/e").out == b"", "retention to go on")
+        for stream in "ade":
+            self.cli("stream", "seal", f"s/{stream}")
+            self.cli("stream", "delete", f"s/{stream}")
+        self.cli("scope", "delete", "s")
+        os.remove(self.path("disk/others"))
+        self.serving_again()
+        self.cli("scope", "create", "s")
+        self.cli("stream", "create", "s/a")
+        self.cli("write", "s/a", stdin=b"y\n")
+        self.assertEqual(self.cli("read", "s/a").out, b"y\n")
+        for part, size in (("journal", 6), ("metadata", 16), ("storage", 6)):
+            reserve = os.path.join(self.at.directory, part, "reserve")
+            wait_for(
+                lambda reserve=reserve, size=size: os.path.getsize(reserve) == size * MIB,
+                f"{reserve} to be whole again",
+            )
+        self.assertEqual(self.at.terminate(), 0)
+
+    def test_without_reserves(self):
+        """An older version without reserves left a nearly full disk. Later the other files are removed."""
+        self.disk("96m")
+        with tarfile.open(RELEASED) as packed:
+            packed.extractall(self.path("disk"))
+        self.fill_up(leave=10_000_000)
+        self.at = self.server(*SMALL, name="disk/data")
+        self.cli("stream", "delete", "old/sealed")
+        self.at.kill()
+        for part in ("journal", "metadata", "storage"):
+            os.remove(os.path.join(self.at.directory, part, "reserve"))
+        self.fill_up(leave=10_000_000)
+        self.at.start()
+        for stream in ("old/cut", "old/late"):
+            self.cli("stream", "truncate", stream, "--at", "tail")
+            self.cli("stream", "seal", stream)
+            self.cli("stream", "delete", stream)
+        os.remove(self.path("disk/others"))
+        self.serving_again()
+        self.assertEqual(self.at.terminate(), 0)
+
+    def test_truncations_without_end(self):
+        """Each truncation uses a little journal space. Together they use several times the size of the disk."""
+        self.disk("96m")
+        self.at = self.server(*SMALL, "--cache-bytes", "8MiB", name="disk/data")
+        connection = Connection(self.at.segmentstore)
+        self.addCleanup(connection.close)
+        segments = [f"a/b/{number}.#epoch.0" for number in range(8)]
+        whole, count = event(b"x" * 92), 1250
+        for number, segment in enumerate(segments):
+            writer = bytes([number]) * 16
+            connection.create(segment)
+            connection.set_up(segment, writer)
+            connection.socket.sendall(append_block(writer, whole * count, count, count))
+            connection.receive(DATA_APPENDED)
+        self.fill_up()
+        for number in range(1, count + 1):
+            for segment in segments:
+                connection.truncate(segment, number * len(whole))
+        os.remove(self.path("disk/others"))
+        self.serving_again()
+        self.assertEqual(self.at.terminate(), 0)
+        self.done(run("admin", "verify", self.at.directory))
+
+    def test_of_events(self):
+        """One stream, default settings, a disk of 400 MB: writers wait, and resume after a truncation."""
+        self.disk("400m")
+        self.at = self.server(name="disk/data")
+        self.cli("scope", "create", "s")
+        self.cli("stream", "create", "s/t")
+        lines = self.path("lines")
+        with open(lines, "wb") as out:
+            for number in range(1000):
+                out.write(b"%06d %s\n" % (number, b"x" * 500_000))
+        writer = spawn("write", "s/t", lines, "--key", "k", controller=self.at.controller, stderr=subprocess.DEVNULL)
+        self.addCleanup(writer.wait)
+        self.addCleanup(writer.kill)
+        wait_for(lambda: self.health()["status"] == "degraded", "the disk is full")
+
+        def make_room():
+            # Health recovers about a second after a truncation, so the number of these calls says nothing.
+            if self.health()["status"] == "degraded":
+                self.cli("stream", "truncate", "s/t", "--at", "tail")
+            return writer.poll() is not None
+
+        wait_for(make_room, "the writer to finish")
+        self.assertEqual(writer.wait(timeout=PATIENCE_S), 0)
+        self.cli("stream", "truncate", "s/t", "--at", "tail")
+        self.serving_again()
+        self.cli("stream", "seal", "s/t")
+        self.cli("stream", "delete", "s/t")
+        self.assertEqual(self.at.terminate(), 0)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,439 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The REST API against its OpenAPI file, against the command line, and with bad input. access_test.py has the users."""
+
+import base64
+import json
+import random
+import re
+import signal
+import struct
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+from lib.harness import StoreNode, SystemTest, connect, run, wait_for
+from lib.nodes import needs_zookeeper
+from lib.raw_frames import Connection
+from lib.rest_client import OPENAPI, OPERATIONS, Rest
+from lib.secure import SecureTest, owner_of
+
+FIXED = {"type": "FIXED_NUM_SEGMENTS", "minSegments": 1}
+ORDERS = {"scope": "shop", "stream": "orders"}
+EPOCH = 1 << 32
+WRITER = bytes(range(16))
+BROWSER = {"User-Agent": "Mozilla/5.0", "Accept-Language": "en"}
+
+
+def data_of(sample):
+    return [base64.b64decode(event["data"]) for event in sample["events"]]
+
+
+def update(kind, fields=b""):
+    """An update in a reader group's log (docs/formats/reader-group.md)."""
+    body = struct.pack(">BBBBBI", 0, kind, 0, 1, 0, len(fields)) + fields
+    return struct.pack(">I", len(body)) + body
+
+
+def named(kind, prefix, count, more=b""):
+    names = (f"{prefix}{number}".encode() for number in range(count))
+    return [update(kind, struct.pack(">H", len(name)) + name + more) for name in names]
+
+
+def record(*updates):
+    return struct.pack(">I", 2) + b"".join(updates)
+
+
+class RestCase(SystemTest):
+    def start(self, *options):
+        self.running = self.server(*options)
+        self.rest = Rest(self.running.http)
+        self.assertEqual(self.rest("createScope", {"scopeName": "shop"}, 201), {"scopeName": "shop"})
+        self.create("orders")
+
+    def create(self, stream, scope="shop", **fields):
+        return self.rest("createStream", {"streamName": stream, "scalingPolicy": FIXED} | fields, 201, scope=scope)
+
+    def cli(self, *arguments, stdin=b""):
+        return self.done(run(*arguments, controller=self.running.controller, stdin=stdin)).out
+
+    def json(self, *arguments):
+        return json.loads(self.cli(*arguments, "--output", "json"))
+
+    def write(self, events, stream="orders"):
+        self.cli("write", f"shop/{stream}", "--key", "k", stdin=b"\n".join(events) + b"\n")
+
+    def refusal(self, status, name, body=None, **values):
+        return self.rest(name, body, status, **values)["message"]
+
+
+class OperationsTest(RestCase):
+    def test_every_operation(self):
+        self.start()
+        self.check_the_file()
+        self.check_configurations()
+        self.check_history()
+        self.check_load()
+        self.check_groups()
+        self.check_the_end()
+        self.assertEqual(self.rest.succeeded, set(OPERATIONS))
+        self.assertEqual(self.running.terminate(), 0)
+
+    def check_the_file(self):
+        self.assertEqual(self.rest("getOpenApi"), OPENAPI.read_text())
+        routes = re.findall(r'\{"([A-Z]+)", "(/\S+)", \w+\}', Path(OPENAPI.parent, "routes.cc").read_text())
+        pages = self.rest.send("GET", "/nothing").body.decode().partition("served here:")[2].split()
+        described = {(each.method, each.path): name for name, each in OPERATIONS.items()}
+        self.assertCountEqual(routes + [("GET", page) for page in pages], described)
+        for page in pages:
+            self.rest(described["GET", page])
+        self.assertLessEqual({"user": None, "security": False}.items(), self.rest("whoAmI").items())
+        self.assertEqual(self.rest("getCluster"), self.json("cluster", "status"))
+
+    def check_configurations(self):
+        rest = self.rest
+        self.refusal(409, "createScope", {"scopeName": "shop"})
+        self.refusal(404, "getScope", scope="none")
+        self.assertEqual(rest("getScope", scope="shop"), {"scopeName": "shop"})
+        self.assertEqual(rest("listScopes"), {"scopes": [{"scopeName": "shop"}]})
+        self.refusal(409, "createStream", {"streamName": "orders", "scalingPolicy": FIXED}, scope="shop")
+        self.refusal(404, "createStream", {"streamName": "orders", "scalingPolicy": FIXED}, scope="none")
+
+        by_rate = {"type": "BY_RATE_IN_EVENTS_PER_SEC", "targetRate": 500, "scaleFactor": 3, "minSegments": 2}
+        period = {"type": "LIMITED_DAYS", "value": 0, "timeBasedRetention": {"days": 1, "hours": 2, "minutes": 3}}
+        same = {"scalingPolicy": by_rate, "timestampAggregationTimeout": 7000, "rolloverSizeBytes": 4096}
+        made = self.create("Clicks", retentionPolicy=period | {"maxValue": 2}, streamTags=["a b", "<é>"], **same)
+        shown = {"scopeName": "shop", "streamName": "Clicks", "retentionPolicy": period, "tags": ["a b", "<é>"]}
+        self.assertEqual(made, shown | same)
+        self.assertEqual(rest("getStream", scope="shop", stream="Clicks"), made)
+        kept = {"type": "time", "keep_at_least_ms": (26 * 60 + 3) * 60_000, "keep_at_most_ms": 48 * 3_600_000}
+        self.assertEqual(self.json("stream", "describe", "shop/Clicks")["retention"], kept)
+        self.assertEqual(rest("listStreams", scope="shop")["streams"], [made, rest("getStream", **ORDERS)])
+        self.assertEqual(rest("listStreams", scope="shop", filter_type="tag", filter_value="a b")["streams"], [made])
+
+        update = {"scalingPolicy": FIXED, "retentionPolicy": {"type": "LIMITED_SIZE_MB", "value": 5}}
+        updated = rest("updateStream", update, scope="shop", stream="Clicks")
+        self.assertEqual(rest("getStream", scope="shop", stream="Clicks"), updated)
+        self.assertEqual((updated["scalingPolicy"], updated["tags"]), (FIXED, []))
+        self.assertEqual(self.json("stream", "describe", "shop/Clicks")["retention"]["keep_at_least_bytes"], 5 << 20)
+        self.refusal(404, "updateStream", update, scope="shop", stream="none")
+
+    def check_history(self):
+        rest = self.rest
+        self.write([b"first"])
+        self.refusal(400, "scaleStream", {"seal": [0], "ranges": [[0, 0.5]]}, **ORDERS)
+        rest("scaleStream", {"seal": [0], "ranges": [[0, 0.25], [0.25, 0.5], [0.5, 1]]}, **ORDERS)
+        self.write([b"second"])
+        rest("scaleStream", {"seal": [EPOCH + 1, EPOCH + 2], "ranges": [[0, 0.5]]}, **ORDERS)
+        self.refusal(412, "scaleStream", {"seal": [0], "ranges": [[0, 1]]}, **ORDERS)
+        self.assertEqual(rest("describeStream", **ORDERS), self.json("stream", "describe", "shop/orders"))
+        self.assertEqual(data_of(rest("getNewestEvents", **ORDERS)), [b"second", b"first"])
+
+        def scales(start, end):
+            return rest("getScalingEvents", **ORDERS, **{"from": start, "to": end})
+
+        events = scales(0, 2**63 - 1)
+        self.assertEqual([(each["splits"], each["merges"]) for each in events], [(0, 0), (1, 0), (0, 1)])
+        made, split, merged = (each["timestamp"] for each in events)
+        last = [(each["number"], each["epoch"], each["start"], each["keyEnd"]) for each in events[2]["segments"]]
+        self.assertEqual(last, [(4, 2, merged, 0.5), (3, 1, split, 1)])
+        self.assertEqual(scales(split, split), events[:2])
+        self.assertEqual([each["timestamp"] for each in scales(merged + 1, merged + 2)], [merged])
+        self.assertEqual(scales(0, made - 1), [])
+        for query in ({"from": 1}, {"from": -1, "to": 1}, {"from": 2, "to": 1}):
+            self.refusal(400, "getScalingEvents", **ORDERS, **query)
+
+        history = rest("getHistory", **ORDERS)
+        lives = [(each["created_ms"], each["sealed_ms"]) for each in history["segments"]]
+        self.assertEqual(lives, [(made, split), (split, merged), (split, merged), (split, None), (merged, None)])
+        newest = rest("getHistory", **ORDERS, epochs=1)
+        self.assertEqual((history["complete"], newest["complete"]), (True, False))
+        self.assertEqual(newest["segments"], history["segments"][3:])
+
+    def check_load(self):
+        rest = self.rest
+        rest("createScope", {"scopeName": "shop2"})
+        self.create("clicks", scope="shop2")
+
+        def found(**query):
+            page = rest("searchStreams", **query)
+            return page["total"], [f"{each['scope']}/{each['stream']}" for each in page["streams"]]
+
+        self.assertEqual(found(), (3, ["shop/Clicks", "shop/orders", "shop2/clicks"]))
+        self.assertEqual(found(search="CLI", offset=1, limit=5), (2, ["shop2/clicks"]))
+        self.assertEqual(found(scope="shop", offset=9), (2, []))
+        self.refusal(404, "searchStreams", scope="none")
+
+        def busiest():
+            self.write([b"event"] * 100)
+            first = rest("searchStreams", sort="rate", limit=1)["streams"][0]
+            return first["events_per_second"] > 0 and first
+
+        first = wait_for(busiest, "a rate", pause_s=0.2)
+        self.assertEqual((first["stream"], first["state"], first["segment_count"]), ("orders", "active", 2))
+        self.assertTrue(rest("getHeatmap", **ORDERS)["columns"])
+        self.assertEqual(rest("getHeatmap", **ORDERS, since_ms=2**62)["columns"], [])
+        self.assertGreater(sum(rest("getNodeLatency")["counts"]), 0)
+
+    def check_groups(self):
+        rest = self.rest
+        self.cli("group", "create", "shop/billing", "orders", "--from", "tail")
+        self.cli("group", "create", "shop2/other", "clicks")
+        self.write([b"unread"])
+        self.assertEqual(rest("listReaderGroups", scope="shop"), {"readerGroups": [{"readerGroupName": "billing"}]})
+        self.assertEqual(rest("getReaderGroup", scope="shop", group="billing")["streamList"], ["shop/orders"])
+        internal = rest("listStreams", scope="shop", filter_type="showInternalStreams")["streams"]
+        self.assertEqual([each["streamName"] for each in internal], ["_RGbilling"])
+        self.assertEqual(rest("searchGroups", limit=0), {"total": 2, "groups": [], "failed": []})
+        groups = rest("searchGroups", stream="shop/orders")["groups"]
+        self.assertEqual(groups, [self.json("group", "describe", "shop/billing")])
+        self.assertEqual(groups[0]["unread_bytes"], len(b"unread") + 8)
+        rest("deleteReaderGroup", scope="shop", group="billing")
+        for name in ("getReaderGroup", "deleteReaderGroup"):
+            self.refusal(404, name, scope="shop", group="billing")
+
+    def check_the_end(self):
+        rest = self.rest
+        head = rest("truncateStream", {"at": "tail"}, **ORDERS)["head"]
+        self.assertEqual(rest("getNewestEvents", **ORDERS), {"events": [], "skipped_segments": 0})
+        # Unlike the command line, the server must not take this for a file.
+        Path(self.path("position")).write_text(head)
+        self.refusal(400, "truncateStream", {"at": "@" + self.path("position")}, **ORDERS)
+        self.refusal(400, "truncateStream", {"at": head}, scope="shop", stream="Clicks")
+        self.write([b"last"])
+        rest("truncateStream", {"at": head}, **ORDERS)
+
+        self.assertIn("not sealed", self.refusal(412, "deleteStream", **ORDERS))
+        self.refusal(400, "updateStreamState", {"streamState": "ACTIVE"}, **ORDERS)
+        rest("updateStreamState", {"streamState": "SEALED"}, **ORDERS)
+        self.refusal(412, "updateStream", {"scalingPolicy": FIXED}, **ORDERS)
+        self.assertEqual(rest("searchStreams", search="orders")["streams"][0]["state"], "sealed")
+        self.assertEqual(data_of(rest("getNewestEvents", **ORDERS)), [b"last"])
+        rest("deleteStream", **ORDERS)
+        for name in ("getStream", "deleteStream", "describeStream", "getHistory", "getHeatmap", "getNewestEvents"):
+            self.refusal(404, name, **ORDERS)
+        self.create("orders")
+        self.assertEqual(rest("getNewestEvents", **ORDERS)["events"], [])
+        self.assertEqual(len(rest("getHistory", **ORDERS)["segments"]), 1)
+
+        self.refusal(412, "deleteScope", scope="shop")
+        rest("createScope", {"scopeName": "empty"})
+        rest("deleteScope", scope="empty")
+        self.refusal(404, "deleteScope", scope="empty")
+
+    def test_the_newest_events_of_long_segments(self):
+        self.start()
+        chance = random.Random(1)
+        kinds = {
+            "text": [b"line %d" % number for number in range(20_000)],
+            # Zeros look like empty events, and small 64-bit numbers like headers.
+            "zeros": [bytes(chance.randrange(1, 9000)) for _ in range(200)],
+            "numbers": [struct.pack(">40q", *(chance.randrange(11, 256) for _ in range(40))) for _ in range(2000)],
+            "large": [bytes([65 + number]) * 100_000 for number in range(8)],
+        }
+        for stream, events in kinds.items():
+            with self.subTest(stream):
+                self.create(stream)
+                self.write(events, stream)
+                sample = self.rest("getNewestEvents", scope="shop", stream=stream, limit=3, max_bytes=300)
+                newest = events[:-4:-1]
+                self.assertEqual(data_of(sample), [event[:300] for event in newest])
+                shown = [(each["size"], each["inferred"]) for each in sample["events"]]
+                self.assertEqual(shown, [(len(event), True) for event in newest])
+
+
+class RefusalsTest(RestCase):
+    def test_pages_of_other_origins_get_nothing(self):
+        self.start()
+        rest, own = self.rest, self.running.http
+        rebound = {"Host": "rebound.example.org:10080"}
+        for headers in (
+            {"Origin": "http://other.example.org"},
+            {"Origin": "null"},
+            {"Origin": "http://127.0.0.1:1"},
+            {"Sec-Fetch-Site": "cross-site"},
+            {"Sec-Fetch-Site": "same-site", "Origin": f"http://{own}"},
+            BROWSER | rebound,
+            rebound | {"User-Agent": "curl/8", "Accept-Language": ""},
+            rebound | {"Origin": "http://rebound.example.org:10080"},
+        ):
+            with self.subTest(headers):
+                self.refusal(403, "getNewestEvents", headers=headers, **ORDERS)
+                self.refusal(403, "createScope", {"scopeName": "planted"}, headers=headers)
+        for headers in (
+            BROWSER | {"Origin": f"http://{own}"},
+            BROWSER | {"Sec-Fetch-Site": "none", "Host": "localhost:1"},
+            BROWSER | {"Host": "[::1]:10080"},
+            {"Host": "millrace.example.org", "User-Agent": "curl/8"},
+        ):
+            rest("listScopes", headers=headers)
+        for kind in ("text/plain", "application/x-www-form-urlencoded", "text/plain; application/json"):
+            self.refusal(415, "createScope", {"scopeName": "planted"}, headers={"Content-Type": kind})
+        self.refusal(404, "getScope", scope="planted")
+
+        preflight = rest.send("OPTIONS", "/v1/scopes", headers={"Access-Control-Request-Method": "POST"})
+        self.assertEqual((preflight.status, preflight.headers["Allow"]), (405, "GET, HEAD, POST"))
+        for reply in (preflight, rest.ask("listScopes"), rest.send("GET", "/console/")):
+            self.assertEqual(reply.headers["X-Content-Type-Options"], "nosniff")
+            self.assertNotIn("access-control", str(reply.headers).lower())
+
+    def test_bad_input(self):
+        self.start()
+        rest = self.rest
+        for body, cause in (
+            (b"", "not JSON"),
+            (b'{"streamName": "\xff"}', "not JSON"),
+            (b'{"streamName": 1e999}', "not JSON"),
+            (b"[]", "must be a JSON object"),
+            (b"[" * 100_000, "deeper than 16"),
+            ({"streamName": 5}, "streamName"),
+            ({"streamName": "_RGx", "scalingPolicy": FIXED}, "_RGx"),
+            ({"streamName": "x"}, "scalingPolicy"),
+            ({"streamName": "x", "scalingPolicy": FIXED | {"minSegments": 2**32 + 1}}, "minSegments"),
+            ({"streamName": "x", "scalingPolicy": FIXED | {"type": "BY_RATE_IN_EVENTS_PER_SEC"}}, "targetRate"),
+            ({"streamName": "x", "scalingPolicy": FIXED, "retentionPolicy": {"type": "LIMITED_SIZE_MB"}}, "value"),
+            ({"streamName": "x", "scalingPolicy": FIXED, "streamTags": "one"}, "streamTags"),
+            ({"streamName": "x", "scalingPolicy": FIXED, "streamTags": ["t" * 256]}, "at most 255"),
+        ):
+            self.assertIn(cause, self.refusal(400, "createStream", body, scope="shop"))
+        self.assertIn("262144", self.refusal(413, "createScope", b" " * 262_145))
+        self.assertIn("limit", self.refusal(400, "searchStreams", limit=501))
+        self.refusal(400, "getScope", scope="../\xff\r\n")
+        for target in ("/v1/scopes/%", "/v1/scopes/%-1", "/v1/scopes//streams", "/api/v1/streams?search=%f"):
+            self.assertEqual(rest.send("GET", target).status, 400, target)
+        for target in ("/v1/scopesx", "/api/", "/v1/scopes/shop/streams/orders/state/x"):
+            self.assertEqual(rest.send("GET", target).status, 404, target)
+
+        # Other ways to send the same request.
+        self.assertEqual(rest.send("HEAD", "/v1/scopes/%73hop/")[::2], (200, b""))
+        rest("createScope", b'\xef\xbb\xbf{\r\n"scopeName": "saved"}\r\n'.ljust(262_144))
+        self.assertEqual(rest.send("POST", "/v1/scopes", iter([b'{"scopeName"', b':"chunks"}'])).status, 201)
+        self.assertEqual(rest.send("POST", "/v1/scopes", iter([b" " * 1000] * 300)).status, 413)
+        head = b"POST /v1/scopes HTTP/1.1\r\nContent-Type: application/json\r\n"
+        with connect(self.running.http) as connection, connection.makefile("rb") as replies:
+            connection.sendall(head + b"Expect: 100-continue\r\nContent-Length: 17\r\n\r\n")
+            self.assertEqual(replies.read(25), b"HTTP/1.1 100 Continue\r\n\r\n")
+            connection.sendall(b'{"scopeName":"c"}')
+            self.assertEqual(replies.read(12), b"HTTP/1.1 201")
+        with connect(self.running.http) as connection, connection.makefile("rb") as replies:
+            connection.sendall(head + b"Transfer-Encoding: chunked\r\n\r\nno size\r\n")
+            self.assertEqual(replies.read(12), b"HTTP/1.1 400")
+
+        chance = random.Random(2)
+        values = (None, True, -1, 0, 1, 0.5, 2**31, 2**63, 1e300, "", "1", "tail", "SEALED?", [], [[]], [0, 1], {})
+
+        def mutated(node):
+            if chance.random() < 0.15:
+                return chance.choice(values)
+            if isinstance(node, dict):
+                return {key: mutated(value) for key, value in node.items()}
+            return [mutated(item) for item in node] if isinstance(node, list) else node
+
+        retention = {"type": "LIMITED_DAYS", "value": 0, "maxValue": 9, "timeBasedRetention": {"days": 1}}
+        for _ in range(60):
+            for name, body in (
+                ("updateStream", {"scalingPolicy": FIXED, "retentionPolicy": retention, "streamTags": ["t"]}),
+                ("scaleStream", {"seal": [0], "ranges": [[0, 0.5], [0.5, 1]]}),
+            ):
+                data = json.dumps(mutated(body)).encode()
+                self.assertIn(rest.ask(name, data, **ORDERS).status, (200, 204, 400, 412), data)
+        self.assertEqual(self.running.terminate(), 0)
+
+    def test_a_costly_group_is_refused_and_hides_no_other(self):
+        self.start()
+        join, leave, begin, cancel = 2, 3, 9, 13
+        logs = {
+            "huge": [bytes(900_000)] * 24,
+            "copies": [record(*named(join, "r", 2000), *named(begin, "c", 2000))],
+            "cancels": [record(*named(begin, "c", 3000), *[update(cancel)] * 3000)],
+            "leaves": [record(*named(join, "r", 1), *named(begin, "c", 3000), *named(leave, "r", 1, b"\0"))],
+            "usual": [record(*named(join, "r", 3), *named(begin, "c", 2))],
+        }
+        for group, events in logs.items():
+            self.cli("group", "create", f"shop/{group}", "orders")
+            with closing(Connection(self.running.segmentstore)) as store:
+                store.set_up(f"shop/_RG{group}/0.#epoch.0", WRITER)
+                for number, event in enumerate(events, 1):
+                    store.append(WRITER, number, event)
+        page = self.rest("searchGroups")
+        self.assertEqual(page["groups"], [self.json("group", "describe", "shop/usual")])
+        self.assertEqual(page["groups"][0]["pending_checkpoints"], ["c0", "c1"])
+        self.assertCountEqual([each["group"] for each in page["failed"]], logs.keys() - {"usual"})
+        for each in page["failed"]:
+            self.assertIn("over 4 MiB" if each["group"] == "huge" else "more memory or work", each["message"])
+            self.assertIn(each["message"], self.refusal(400, "getReaderGroup", scope="shop", group=each["group"]))
+        self.assertEqual(self.running.terminate(), 0)
+
+    def test_the_api_and_the_console_can_be_turned_off(self):
+        rest = Rest(self.server("--http-api", "off").http)
+        for path in ("/v1/scopes", "/api/v1/streams", "/console/"):
+            self.assertEqual(rest.send("GET", path).status, 404, path)
+        self.assertEqual(rest.send("DELETE", "/v1/scopes/shop").status, 405)
+        for path in ("/health", "/v1/health/liveness", "/metrics"):
+            self.assertEqual(rest.send("GET", path).status, 200, path)
+
+    def test_a_throttled_tenant_gets_an_answer_and_blocks_nothing(self):
+        Path(self.path("limits")).write_text("slow read=1KB/s\n")
+        options = ("--http-connections-max", "8", "--http-request-timeout-seconds", "3")
+        self.running = self.server("--limits-file", self.path("limits"), *options)
+        self.cli("scope", "create", "slow")
+        self.cli("stream", "create", "slow/big")
+        self.cli("write", "slow/big", "--key", "k", stdin=(b"x" * 100_000 + b"\n") * 10)
+        rest = Rest(self.running.http)
+        with ThreadPoolExecutor(4) as pool:
+            reads = [pool.submit(rest.ask, "getNewestEvents", scope="slow", stream="big") for _ in range(4)]
+            self.assertEqual(rest("getHealth"), {"status": "serving"})
+        self.assertEqual({read.result().status for read in reads}, {429, 504})
+        wait_for(lambda: rest.ask("listScopes").status == 200, "a free place")
+
+        # An idle connection yields to the probe, although the slow request is older.
+        with ExitStack() as stack:
+            slow = stack.enter_context(connect(self.running.http))
+            slow.sendall(b"GET /api/v1/streams/slow/big/events HTTP/1.1\r\n\r\n")
+            for _ in range(7):
+                stack.enter_context(connect(self.running.http))
+            self.assertEqual(rest("getHealth"), {"status": "serving"})
+            self.assertEqual(stack.enter_context(slow.makefile("rb")).read(12), b"HTTP/1.1 504")
+        wait_for(lambda: rest.ask("listScopes").status == 200, "a free place")
+
+        with connect(self.running.http) as connection:
+            connection.sendall(b"GET /api/v1/streams/slow/big/events HTTP/1.1\r\n\r\n")
+            rest("listScopes")
+            self.assertEqual(self.running.terminate(signal.SIGINT), 0)
+
+
+@needs_zookeeper
+class ClusterTest(SecureTest):
+    def test_every_node_shows_the_whole_cluster(self):
+        secrets = self.secrets
+        secrets.add_user("owner", owner_of("shop"))
+        nodes = self.secure_cluster(count=2)
+        store = nodes.add(3, kind=StoreNode).start()
+        first, second = (Rest(nodes[number].http, secrets.tls(), secrets.basic("owner")) for number in (1, 2))
+        admin = Rest(nodes[1].http, secrets.tls(), secrets.basic("admin"))
+        nodes.wait_until_shared_by(1, 2, 3)
+        admin("createScope", {"scopeName": "shop"})
+        self.assertEqual([node["id"] for node in admin("getCluster")["nodes"]], [1, 2, 3])
+        refusal = Rest(store.http, secrets.tls(), secrets.basic("admin"))("listScopes", status=503)
+        self.assertIn("ask a node that has a controller", refusal["message"])
+
+        # A browser begins with six requests, which all wait for the first check of the password.
+        with ThreadPoolExecutor(6) as pool:
+            self.assertEqual(list(pool.map(lambda _: second.ask("whoAmI").status, range(6))), [200] * 6)
+
+        first("createStream", {"streamName": "orders", "scalingPolicy": FIXED | {"minSegments": 6}}, scope="shop")
+        # One controller gets the stream's load, and the other must ask it.
+        for rest in (first, second):
+
+            def has_rate(rest=rest):
+                self.done(nodes.run("write", "shop/orders", "--key", "k", stdin=b"event\n"))
+                page = rest("searchStreams")
+                return page["rates_complete"] and page["bytes_per_second"] > 0
+
+            wait_for(has_rate, "the stream's rate", pause_s=0.2)
+            self.assertEqual(data_of(rest("getNewestEvents", **ORDERS, limit=1)), [b"event"])
+            self.assertEqual(len(rest("describeStream", **ORDERS)["segments"]), 6)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,220 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Servers whose long-term storage is an S3 server: Swift, or with S3_SERVER=moto that one.
+
+S3_MIB sets how much the test of an outage writes. Only StandaloneTest is part of every test run.
+"""
+
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import unittest
+import urllib.parse
+
+from lib.harness import PATIENCE_S, Server, SystemTest, bytes_below, run, spawn, wait_for
+from lib.nodes import ClusterCase
+from lib.storage_servers import BUCKET, KEYS, Proxy, S3Server, isolate_from_aws
+
+MIB = 1024 * 1024
+SMALL_JOURNAL = ("--journal-file-bytes", "4MiB", "--journal-total-bytes-max", "16MiB", "--cache-bytes", "8MiB")
+SMALL_WINDOWS = ("--tiering-window-bytes", "64KiB", "--tiering-age-max-seconds", "1")
+KIND = os.environ.get("S3_SERVER", "swift")
+
+
+def setUpModule():
+    global s3
+    isolate_from_aws()
+    directory = unittest.enterModuleContext(tempfile.TemporaryDirectory(prefix="millrace-test-"))
+    s3 = S3Server(KIND, directory)
+    unittest.addModuleCleanup(s3.close)
+    s3.wait_until_ready()
+
+
+def troubles(server):
+    return "; ".join(json.loads(server.get("/health")[1]).get("reasons", []))
+
+
+def metric(server, name):
+    rows = (line.split() for line in server.get("/metrics")[1].splitlines() if line.startswith(name))
+    return sum(float(row[-1]) for row in rows)
+
+
+class OnS3(SystemTest):
+    def setUp(self):
+        super().setUp()
+        self.use(Proxy(s3.port))
+        self.place = f"s3://{BUCKET}/{os.path.basename(self.directory)}"
+
+    def use(self, proxy):
+        self.proxy = proxy
+        self.addCleanup(proxy.close)
+        os.environ.update(KEYS, AWS_ENDPOINT_URL=proxy.url)
+
+
+class OneServer(OnS3):
+    def start(self, *options, name="data", **environment):
+        server = Server(self.path(name), "--storage", self.place, "--containers", "2", *options)
+        self.addCleanup(server.close)
+        server.environment = environment
+        return server.start()
+
+    def refusal(self, name="data", **environment):
+        with self.assertRaises(AssertionError) as refused:
+            self.start(name=name, **environment)
+        return str(refused.exception)
+
+    def make_stream(self, server, mib):
+        """Returns a file of lines for the new stream s/t."""
+        self.done(run("scope", "create", "s", controller=server.controller))
+        self.done(run("stream", "create", "s/t", controller=server.controller))
+        self.lines = b"".join(b"%07d %s\n" % (number, b"x" * 1015) for number in range(mib * 1024))
+        with open(self.path("lines"), "wb") as out:
+            out.write(self.lines)
+        return out.name
+
+    def check_stream(self, server):
+        read = self.done(run("read", "s/t", controller=server.controller)).out
+        self.assertTrue(read == self.lines, f"read {len(read)} bytes, wrote {len(self.lines)}")
+
+
+class StandaloneTest(OneServer):
+    def test_more_than_the_journal_holds_survives_an_outage_and_a_kill(self):
+        server = self.start(*SMALL_JOURNAL)
+        file = self.make_stream(server, int(os.environ.get("S3_MIB", "24")))
+        self.proxy.add_fault("lose-request")
+        writer = self.enterContext(spawn("write", "s/t", file, "--key", "k", controller=server.controller))
+        self.addCleanup(writer.kill)
+        wait_for(lambda: self.place in troubles(server), "/health to name the storage")
+        self.assertIsNone(writer.poll())
+        self.proxy.clear()
+        self.assertEqual(writer.wait(timeout=10 * PATIENCE_S), 0)
+        wait_for(lambda: not troubles(server), "/health to recover")
+        self.assertGreater(metric(server, "millrace_storage_s3_retries_total"), 0)
+        self.assertLessEqual(bytes_below(server.directory), 20 * MIB)
+
+        server.kill()
+        server.start()
+        # The oldest events are only in S3 now. Their reader outlasts more failures than one call retries.
+        self.proxy.add_fault("lose-request", "GET range=", times=4 * 6)
+        self.check_stream(server)
+        self.assertGreater(metric(server, "millrace_storage_s3_received_bytes_total"), len(self.lines) - 16 * MIB)
+        self.assertEqual(server.terminate(), 0)
+        self.done(run("admin", "verify", server.directory, "--storage", self.place))
+        self.assertNotIn(KEYS["AWS_SECRET_ACCESS_KEY"], server.log_tail())
+
+    def test_appends_and_a_shutdown_do_not_wait_for_a_server_that_hangs(self):
+        server = self.start(*SMALL_WINDOWS)
+        file = self.make_stream(server, 1)
+        self.proxy.clear()
+        self.proxy.add_fault("hang", "PUT")
+        self.done(run("write", "s/t", file, "--key", "k", controller=server.controller))
+        wait_for(lambda: any(line.startswith("PUT") for line in self.proxy.seen), "an upload")
+        self.check_stream(server)
+        self.assertEqual(server.terminate(), 0)
+        self.assertNotIn("no answer for", server.log_tail(), "the shutdown waited for a time-out")
+        self.proxy.clear()
+        self.check_stream(server.start())
+
+    def test_a_prefix_has_one_server(self):
+        server = self.start()
+        server.process.send_signal(signal.SIGSTOP)
+        shutil.copytree(server.directory, self.path("copy"))
+        server.process.send_signal(signal.SIGCONT)
+        for name in ("new", "copy"):
+            self.assertIn(f"the server with '{server.directory}' on ", self.refusal(name))
+        self.place += "-mistyped"
+        server.kill()
+        self.assertIn("Check the prefix", self.refusal())
+
+    def test_tls_needs_a_trusted_certificate(self):
+        certificate, key = self.path("certificate"), self.path("key")
+        request = "openssl req -x509 -noenc -newkey ed25519 -subj /CN=s3 -addext subjectAltName=IP:127.0.0.1"
+        subprocess.run([*request.split(), "-out", certificate, "-keyout", key], check=True, capture_output=True)
+        self.use(Proxy(s3.port, tls=(certificate, key)))
+        self.assertIn("AWS_CA_BUNDLE", self.refusal())
+        self.start(AWS_CA_BUNDLE=certificate)
+
+    @unittest.skipUnless(KIND == "swift" and "SHIFTED_CLOCK" in os.environ, "needs a server that checks the time")
+    def test_a_wrong_clock_is_named_and_survived(self):
+        with open(self.path("shift"), "w") as shift:
+            shift.write("-86400")
+        server = self.start(LD_PRELOAD=os.environ["SHIFTED_CLOCK"], WALL_SHIFT=shift.name)
+        self.assertRegex(server.log_tail(), r"this machine's clock is 86\d\d\d s behind the S3 server's")
+
+    def test_a_wrong_place_is_a_usage_error(self):
+        for options, said in (
+            (("--storage", "/mnt"), "file:DIR or s3://BUCKET/PREFIX"),
+            (("--storage", "s3://host:9000/bucket"), "AWS_ENDPOINT_URL"),
+            (("--storage-dir", self.place), "with --storage"),
+            (("--storage", self.place, "--storage-dir", self.path("lts")), "only one"),
+        ):
+            self.refused(run("standalone", "--data-dir", self.path("data"), *options), 2, said)
+        self.server("--storage", f"file:{self.path('lts')}").terminate()
+        self.server("--storage-dir", self.path("lts"))
+
+
+class LargeTest(OneServer):
+    def test_an_upload_that_a_kill_interrupts_is_cleaned_up(self):
+        server = self.start("--tiering-window-bytes", "20MiB", "--tiering-age-max-seconds", "5")
+        file = self.make_stream(server, 64)
+        self.proxy.add_fault("hang", "partNumber=2")
+        self.done(run("write", "s/t", file, "--key", "k", controller=server.controller))
+        part = wait_for(lambda: next((line for line in self.proxy.seen if "partNumber=2" in line), None), "a part")
+        upload = re.search(r"uploadId=\S+", part)[0]
+        server.kill()
+        self.proxy.clear()
+        server.start()
+        wait_for(lambda: any(line.startswith("DELETE") and upload in line for line in self.proxy.seen), "its abort")
+        wait_for(lambda: metric(server, "millrace_segmentstore_untiered_bytes") < MIB, "tiering to catch up")
+        server.kill()
+        self.check_stream(server.start())
+
+    def test_a_storage_directory_can_move_to_s3(self):
+        server = self.server("--containers", "2", *SMALL_JOURNAL)
+        self.done(run("write", "s/t", self.make_stream(server, 24), "--key", "k", controller=server.controller))
+        self.assertEqual(server.terminate(), 0)
+        storage = pathlib.Path(server.directory, "storage")
+        curl = ["curl", "-fsS", "--aws-sigv4", "aws:amz:us-east-1:s3", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+        # Curl decodes a user's name only in a URL, and this one has a colon.
+        url = self.proxy.url.replace("//", "//" + ":".join(map(urllib.parse.quote, KEYS.values())) + "@")
+        for file in storage.rglob("*"):
+            if file.is_file() and file.name not in ("reserve", "OWNER"):
+                key = f"{self.place.removeprefix('s3://')}/{file.relative_to(storage)}"
+                subprocess.run([*curl, "-T", file, f"{url}/{key}"], check=True)
+        shutil.rmtree(storage)
+        self.check_stream(self.start())
+
+
+class ClusterTest(OnS3, ClusterCase):
+    def test_a_cluster_survives_an_outage_and_a_kill(self):
+        nodes = self.cluster("--containers", "3", *SMALL_WINDOWS, storage=self.place).start()
+        load = self.load(nodes.controllers)
+        wait_for(lambda: nodes.metric(1, "millrace_segmentstore_tiered_bytes_total") > 0, "node 1 to use S3")
+        self.proxy.add_fault("lose-request")
+        wait_for(lambda: self.place in troubles(nodes[2]), "/health to name the storage")
+        load.wait_for_every_key()
+        self.proxy.clear()
+        nodes.kill(1)
+        load.wait_for_every_key()
+        load.finish(nodes.controllers)
+
+        other = self.cluster(name="other", count=1, storage=self.place, ensemble=nodes.ensemble)
+        with self.assertRaisesRegex(AssertionError, "storage of another cluster or server"):
+            other[1].start()
+
+        # A node that starts while S3 hangs still obeys a signal.
+        self.proxy.clear()
+        self.proxy.add_fault("hang", "millrace:late")
+        late = nodes.add(4, environment={"AWS_ACCESS_KEY_ID": "millrace:late"})
+        late.launch()
+        wait_for(lambda: any("millrace:late" in line for line in self.proxy.seen), "node 4 to ask S3")
+        self.assertEqual(late.terminate(), 0)
+        self.assertIn("stopped while starting", late.log_tail())
+
+
+if __name__ == "__main__":
+    unittest.main()
