@@ -4,9 +4,10 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include <cctype>
 #include <cstdlib>
 #include <string>
+
+#include "common/base/text.h"
 
 namespace millrace::cli {
 
@@ -32,8 +33,7 @@ bool locale_is_utf8() {
     for (const char* name : {"LC_ALL", "LC_CTYPE", "LANG"}) {
         const char* text = std::getenv(name);
         if (text == nullptr || *text == '\0') continue;
-        std::string locale{text};
-        for (char& c : locale) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+        const std::string locale = lower_case(text);
         return locale.find("utf-8") != std::string::npos || locale.find("utf8") != std::string::npos;
     }
     return false;

@@ -10,6 +10,7 @@
 #include <optional>
 #include <utility>
 
+#include "common/base/text.h"
 #include "server/os/clocks.h"
 
 namespace millrace::cli {
@@ -131,9 +132,7 @@ Result<ParsedTime> resolve_parts(std::string_view text, const TimeParts& parts, 
 Instant instant_now() { return Instant{chrono::milliseconds{unix_now_ms()}}; }
 
 Result<ParsedTime> parse_time(std::string_view text, Instant now) {
-    constexpr std::string_view kBlanks = " \t\r\n";
-    text.remove_prefix(std::min(text.find_first_not_of(kBlanks), text.size()));
-    text = text.substr(0, text.find_last_not_of(kBlanks) + 1);
+    text = trimmed(text);
     if (text == "now") return ParsedTime{now};
     if (text == "today" || text == "yesterday") {
         const auto today = chrono::floor<chrono::days>(now + local_offset(now));

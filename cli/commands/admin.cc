@@ -305,9 +305,8 @@ Task<int> verify(Runtime runtime, const CommandLine& line, const AdminArguments&
     }
     if (!printed) co_return kFailed;
     if (!report.clean()) {
-        const std::size_t places = report.damage.size();
         co_return fail(line, {ErrorCode::kCorrupt, "'" + place.data_directory + "' is damaged in " +
-                                                       std::to_string(places) + (places == 1 ? " place" : " places")});
+                                                       counted(report.damage.size(), "place")});
     }
     if (report.unchecked.empty()) co_return kDone;
     co_return fail(line, {ErrorCode::kPermissionDenied,

@@ -90,7 +90,7 @@ public:
     Result<int> load() {
         MR_TRY_VOID(open());
         MR_TRY(const std::uint64_t count, load_table_lines(*table_, format_, arguments_.file.value_or("-")));
-        return confirm("stored", count, with_commas(count) + (count == 1 ? " entry" : " entries") + " stored");
+        return confirm("stored", count, with_commas(count) + " " + plural(count, "entry", "entries") + " stored");
     }
 
     Result<int> describe() {

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "common/base/lines.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
@@ -89,8 +90,7 @@ Result<Position> parse_position(const std::string& text, const std::optional<Str
     std::string spelled = text;
     if (text.starts_with('@')) {
         MR_TRY(spelled, read_small_file(text.substr(1)));
-        spelled.erase(std::min(spelled.find_first_of("\r\n"), spelled.size()));
-        if (spelled.starts_with("\xef\xbb\xbf")) spelled.erase(0, 3);  // an editor's byte-order mark
+        spelled = std::string{first_line(spelled)};
     }
     auto position = Position::parse(spelled);
     if (!position) {

@@ -5,6 +5,7 @@
 
 #include <re2/re2.h>
 
+#include "common/base/lines.h"
 #include "common/model/utf8.h"
 
 namespace millrace::cli {
@@ -78,9 +79,7 @@ private:
 }  // namespace
 
 std::optional<std::string_view> KeyRule::key_of(std::string_view line) {
-    constexpr std::string_view kMark = "\xef\xbb\xbf";
-    std::string_view seen = line;
-    if (seen.starts_with(kMark)) seen.remove_prefix(kMark.size());
+    std::string_view seen = without_byte_order_mark(line);
     if (seen.ends_with('\r')) seen.remove_suffix(1);
     const std::optional<std::string_view> key = find(seen);
     return key || seen.size() == line.size() || !may_ask_for_all() ? key : find(line);

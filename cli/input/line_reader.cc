@@ -5,6 +5,8 @@
 #include <cstring>
 #include <string>
 
+#include "common/base/lines.h"
+
 namespace millrace::cli {
 namespace {
 
@@ -79,10 +81,9 @@ Result<bool> LineReader::fill() {
     MR_TRY(const std::size_t got, read_more());
     if (begun_) return got > 0;
     begun_ = true;
-    const auto byte = [this](std::size_t at) { return static_cast<unsigned char>(buffer_[at]); };
     // Wait for a second byte only if the first may begin a UTF-16 byte order mark.
-    if (got == 1 && byte(0) >= 0xfe) MR_TRY_VOID(read_more());
-    if (end_ >= 2 && ((byte(0) == 0xff && byte(1) == 0xfe) || (byte(0) == 0xfe && byte(1) == 0xff))) {
+    if (got == 1 && static_cast<unsigned char>(buffer_[0]) >= 0xfe) MR_TRY_VOID(read_more());
+    if (is_utf16({buffer_.data(), end_})) {
         return Error{
             ErrorCode::kInvalidArgument,
             "the input is UTF-16, as its first two bytes say; convert it with 'iconv -f UTF-16 -t UTF-8 FILE'"};

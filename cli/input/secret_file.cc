@@ -10,6 +10,7 @@
 #include <cerrno>
 
 #include "cli/terminal.h"
+#include "common/base/lines.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
 
@@ -74,10 +75,10 @@ Result<std::string> read_secret_line(const std::string& path) {
         MR_TRY(file, open_for_reading(path));
     }
     MR_TRY(std::string line, read_line_bytewise(file.number(), path));
-    if (line.starts_with("\xff\xfe") || line.starts_with("\xfe\xff")) {
+    if (is_utf16(line)) {
         return Error{ErrorCode::kInvalidArgument, "'" + path + "' is UTF-16; save it as UTF-8"};
     }
-    if (line.starts_with("\xef\xbb\xbf")) line.erase(0, 3);
+    line = std::string{without_byte_order_mark(line)};
     if (line.ends_with('\r')) line.pop_back();
     if (line.empty()) return Error{ErrorCode::kInvalidArgument, "the first line of '" + path + "' is empty"};
     return line;

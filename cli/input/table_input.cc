@@ -7,6 +7,7 @@
 #include <set>
 
 #include "cli/input/line_reader.h"
+#include "common/base/lines.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
@@ -90,7 +91,7 @@ Result<std::uint64_t> load_table_lines(Table& table, TableText format, const std
         auto line = lines.next();
         if (!line) loader.fail(number, line.error());
         if (!line || line->end) break;
-        if (number == 1 && line->text.starts_with("\xef\xbb\xbf")) line->text.remove_prefix(3);  // a byte-order mark
+        if (number == 1) line->text = without_byte_order_mark(line->text);
         if (line->text.find_first_not_of("\t\r") == std::string_view::npos) continue;
         auto entry = format.parse_line(line->text);
         if (!entry) loader.fail(number, entry.error());

@@ -6,15 +6,12 @@
 #include <variant>
 
 #include "cli/command.h"
+#include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "common/wire/event.h"
 
 namespace millrace::cli {
 namespace {
-
-std::string counted(std::uint64_t count, const char* what) {
-    return with_commas(count) + " " + what + (count == 1 ? "" : "s");
-}
 
 // The number and total size of the whole events at the start of `data`.
 struct EventRun {
@@ -39,7 +36,8 @@ EventRun events_at_front(ByteView data) {
 // Describes an AppendBlock's contents, as far as possible without its AppendBlockEnd.
 std::string nesting_of(ByteView data) {
     const EventRun run = events_at_front(data);
-    std::string text = "holds " + counted(run.events, "event") + " in " + counted(run.bytes, "byte");
+    std::string text =
+        "holds " + counted_with_commas(run.events, "event") + " in " + counted_with_commas(run.bytes, "byte");
     const ByteView tail = data.subspan(run.bytes);
     if (tail.empty()) return text;
     if (tail.size() >= wire::kFrameHeaderBytes) {
@@ -49,12 +47,12 @@ std::string nesting_of(ByteView data) {
         const std::size_t room = tail.size() - wire::kFrameHeaderBytes;
         if (is_nested && nested.length >= 0 && static_cast<std::size_t>(nested.length) <= room) {
             const auto length = static_cast<std::size_t>(nested.length);
-            text += ", " + to_string(nested.type) + " of " + counted(length, "byte");
-            if (length < room) text += ", " + counted(room - length, "byte") + " of unused space";
+            text += ", " + to_string(nested.type) + " of " + counted_with_commas(length, "byte");
+            if (length < room) text += ", " + counted_with_commas(room - length, "byte") + " of unused space";
             return text;
         }
     }
-    return text + ", " + counted(tail.size(), "byte") + " that are not events";
+    return text + ", " + counted_with_commas(tail.size(), "byte") + " that are not events";
 }
 
 }  // namespace
@@ -139,14 +137,14 @@ Result<std::string> WireStream::note_append(const wire::Append& append) {
     ++appends_;
     append_events_ += static_cast<std::uint64_t>(append.event_count);
     append_bytes_ += append.data.size();
-    std::string note = "appends " + counted(append.data.size(), "byte");
+    std::string note = "appends " + counted_with_commas(append.data.size(), "byte");
     note += append.writer->segment.empty() ? " to a segment that is not named here"
                                            : " to " + wire::quoted(append.writer->segment);
     const Bytes data = append.data.joined();
     const EventRun run = events_at_front(data);
     // An append may hold raw bytes, so compare the counts only if it parses as events.
     if (run.bytes == data.size() && run.events != static_cast<std::uint64_t>(append.event_count) && run.events != 0) {
-        note += "; these are " + counted(run.events, "event");
+        note += "; these are " + counted_with_commas(run.events, "event");
     }
     return note;
 }
@@ -188,17 +186,18 @@ Error WireStream::damage(const std::string& what) const {
 }
 
 std::string WireStream::summary() const {
-    std::string text = counted(frames_, "frame") + " in " + counted(offset_, "byte");
+    std::string text = counted_with_commas(frames_, "frame") + " in " + counted_with_commas(offset_, "byte");
     bool first = true;
     for (const auto& [name, count] : frames_by_name_) {
         text += (first ? ": " : ", ") + with_commas(count) + " " + name;
         first = false;
     }
     if (appends_ > 0) {
-        text += "; " + counted(appends_, "append") + " of " + counted(append_events_, "event") + ", " +
-                counted(append_bytes_, "byte");
+        text += "; " + counted_with_commas(appends_, "append") + " of " + counted_with_commas(append_events_, "event") +
+                ", " + counted_with_commas(append_bytes_, "byte");
     }
-    if (unannounced_writers_ > 0) text += "; " + counted(unannounced_writers_, "writer") + " without a SetupAppend";
+    if (unannounced_writers_ > 0)
+        text += "; " + counted_with_commas(unannounced_writers_, "writer") + " without a SetupAppend";
     return text;
 }
 
@@ -212,13 +211,7 @@ Result<void> HexText::feed(std::string_view text, ByteBuffer& out) {
             continue;
         }
         if (comment_ || c == ' ' || c == '\t' || c == '\r') continue;
-        int digit = -1;
-        if (c >= '0' && c <= '9')
-            digit = c - '0';
-        else if (c >= 'a' && c <= 'f')
-            digit = c - 'a' + 10;
-        else if (c >= 'A' && c <= 'F')
-            digit = c - 'A' + 10;
+        const int digit = hex_value(c);
         if (c == '#') {
             comment_ = true;
         } else if (digit < 0) {

@@ -9,6 +9,8 @@
 #include <cstdio>
 #include <set>
 
+#include "common/base/text.h"
+
 namespace millrace::cli {
 namespace {
 
@@ -155,9 +157,7 @@ private:
     std::string left_out() const {
         std::string text;
         const auto before = all_[first_].epoch.number();
-        if (before > 0)
-            text +=
-                "\n" + std::to_string(before) + (before == 1 ? " older epoch is" : " older epochs are") + " left out";
+        if (before > 0) text += "\n" + counted(before, "older epoch is", "older epochs are") + " left out";
         if (rows_.size() < rows_of_all_) {
             text +=
                 "\n" + std::to_string(rows_.size()) + " of " + std::to_string(rows_of_all_) + " key ranges are shown";

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/input/length_reader.h"
+#include "common/base/base64.h"
 #include "common/wire/event.h"
 #include "server/os/clocks.h"
 
@@ -15,19 +16,6 @@ namespace {
 
 constexpr std::int64_t kSaveEveryNs = 1'000'000'000;
 constexpr std::size_t kOutputBytes = 1024 * 1024;
-
-std::string base64(std::string_view bytes) {
-    constexpr std::string_view kDigits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    std::string text;
-    for (std::size_t i = 0; i < bytes.size(); i += 3) {
-        std::uint32_t group = 0;
-        for (std::size_t j = 0; j < 3; ++j) {
-            group = group << 8 | (i + j < bytes.size() ? static_cast<unsigned char>(bytes[i + j]) : 0u);
-        }
-        for (std::size_t j = 0; j < 4; ++j) text += i + j <= bytes.size() ? kDigits[group >> (18 - 6 * j) & 63] : '=';
-    }
-    return text;
-}
 
 std::string event_json(const Event& event, const StreamName* stream) {
     nlohmann::ordered_json json{{"segment", event.segment.value}, {"offset", event.offset}};
@@ -38,7 +26,7 @@ std::string event_json(const Event& event, const StreamName* stream) {
         return json.dump();
     } catch (const nlohmann::json::type_error&) {  // not UTF-8
         json.erase("payload");
-        json["payload_base64"] = base64(payload);
+        json["payload_base64"] = to_base64(payload);
         return json.dump();
     }
 }

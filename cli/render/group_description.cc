@@ -28,8 +28,7 @@ std::vector<std::string> owner_row(const std::string& owner, const char* takeove
 }  // namespace
 
 std::string group_as_tables(const GroupName& name, const GroupDescription& group) {
-    std::string text = name.to_string() + ": " + std::to_string(group.readers.size()) +
-                       (group.readers.size() == 1 ? " reader, " : " readers, ") +
+    std::string text = name.to_string() + ": " + counted(group.readers.size(), "reader") + ", " +
                        with_commas(static_cast<std::uint64_t>(group.unread_bytes)) + " unread bytes";
     if (group.config.subscription != GroupConfig::Subscription::kNone) text += ", subscriber";
     if (!group.pending_checkpoints.empty()) text += "\npending checkpoints: " + join(group.pending_checkpoints, ", ");

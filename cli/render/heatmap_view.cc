@@ -6,6 +6,7 @@
 #include <cmath>
 
 #include "cli/wall_time.h"
+#include "common/base/text.h"
 
 namespace millrace::cli {
 namespace {
@@ -84,8 +85,7 @@ std::string HeatmapView::summary() const {
         peak = std::max(peak, total_rate(column));
     }
     std::string text = fewest == most ? "" : std::to_string(fewest) + " to ";
-    text +=
-        std::to_string(most) + (most == 1 ? " segment" : " segments") + ", peak " + short_number(peak) + " " + unit();
+    text += counted(most, "segment") + ", peak " + short_number(peak) + " " + unit();
     if (policy.target_rate > 0) text += ", target " + short_number(policy.target_rate) + " " + unit() + " per segment";
     return text;
 }

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "common/base/text.h"
+
 namespace millrace::cli {
 
 std::string format_table(const std::vector<std::vector<std::string>>& rows) {
@@ -23,6 +25,10 @@ std::string format_table(const std::vector<std::vector<std::string>>& rows) {
         text += out;
     }
     return text;
+}
+
+std::string counted_with_commas(std::uint64_t count, std::string_view one) {
+    return with_commas(count) + " " + plural(count, one);
 }
 
 }  // namespace millrace::cli

@@ -33,10 +33,6 @@ struct TopSection {
     std::size_t lines() const { return 1 + (rows() > 0 ? table.size() : 0) + (note.empty() ? 0 : 1); }
 };
 
-std::string count_of(std::size_t count, const std::string& noun) {
-    return with_commas(count) + " " + noun + (count == 1 ? "" : "s");
-}
-
 std::vector<std::pair<GroupName, GroupLag>> by_lag(const TopView& view, std::size_t limit) {
     std::vector<std::pair<GroupName, GroupLag>> groups{view.groups.begin(), view.groups.end()};
     std::ranges::sort(groups, [](const auto& one, const auto& other) {
@@ -61,7 +57,7 @@ TopSection node_section(const TopView& view) {
              std::to_string(node.containers), node.address.to_string(), troubles.empty() ? "-" : troubles[0].sentence});
     }
     if (view.status->unserved() > 0 || view.status->under_replicated > 0) {
-        section.note = count_of(view.status->unserved(), "container") + " without a node, " +
+        section.note = counted_with_commas(view.status->unserved(), "container") + " without a node, " +
                        std::to_string(view.status->under_replicated) + " under-replicated";
     }
     return section;
@@ -94,7 +90,7 @@ TopSection group_section(const TopView& view, std::size_t limit) {
 
 std::string top_title(const TopView& view) {
     std::string title = "millrace top  " + format_local(view.time, "%H:%M:%S");
-    if (view.status) title += "  " + count_of(view.status->nodes.size(), "node");
+    if (view.status) title += "  " + counted_with_commas(view.status->nodes.size(), "node");
     if (!view.rates) return title;
     double events = 0;
     double bytes = 0;

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/text.h"
+#include "common/base/transient.h"
 #include "common/cluster/status.h"
 #include "common/limits/limits.h"
 #include "common/limits/stored_bytes.h"
@@ -69,9 +71,7 @@ Task<Result<void>> ClusterNode::open_controller() {
                 co_return ok();
             }
             const Error& error = started.error();
-            const bool zookeeper_is_away =
-                error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut);
-            if (!zookeeper_is_away) co_return error;
+            if (!is_transient(error)) co_return error;
             MR_LOG_WARN("the controller cannot start yet", {"reason", error.to_string()});
         }
         co_await view_.wait();
@@ -237,8 +237,8 @@ void ClusterNode::update_metrics() {
 }
 
 void ClusterNode::report(telemetry::Health& health) const {
-    const auto counted = [](std::uint32_t count, const std::string& what) {
-        return count == 0 ? "" : what + " " + std::to_string(count) + (count == 1 ? " container" : " containers");
+    const auto containers = [](std::uint32_t count, const std::string& what) {
+        return count == 0 ? "" : what + " " + counted(count, "container");
     };
     const std::string away = view_.trouble();
     health.degraded("ZooKeeper", away.empty()
@@ -249,14 +249,14 @@ void ClusterNode::report(telemetry::Health& health) const {
     health.degraded("node", membership_ ? membership_->conflict() : "");
     const cluster::Status status = cluster::status_of(view_.state());
     const std::string lack =
-        status.leader == cluster::kNoNode ? "no controller runs" : counted(status.unserved(), "no node serves");
+        status.leader == cluster::kNoNode ? "no controller runs" : containers(status.unserved(), "no node serves");
     health.degraded("cluster", view_.is_registered_here(options_.id) ? lack : "");
     if (!registration_.data) return;
     for (cluster::Trouble& trouble : store_troubles()) {
         // The status has a count for this, so the registration leaves it out.
         if (trouble.part == "copies" && trouble.sentence.empty()) {
             trouble.sentence =
-                counted(registration_.containers.under_replicated, "too few bookies hold the newest events of");
+                containers(registration_.containers.under_replicated, "too few bookies hold the newest events of");
         }
         health.degraded(trouble.part, std::move(trouble.sentence));
     }

@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "common/base/result.h"
+#include "common/base/transient.h"
 #include "common/metadata/sessions.h"
 #include "common/runtime/runtime.h"
 
@@ -21,11 +22,7 @@ Task<Result<T>> retry_until_answered(Runtime runtime, metadata::Sessions& sessio
     while (stop == nullptr || !*stop) {
         const std::shared_ptr<metadata::MetadataStore> session = sessions.current();
         Result<T> done = co_await attempt(*session);
-        if (done) co_return done;
-        const Error& error = done.error();
-        const bool again =
-            error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut);
-        if (!again) co_return done;
+        if (done || !is_transient(done.error())) co_return done;
         if (session->state() != metadata::SessionState::kExpired) {
             co_await sleep_for(runtime.clock, kPause);
             continue;

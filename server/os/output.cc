@@ -11,10 +11,12 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
 #include <optional>
 #include <string>
 #include <utility>
 
+#include "common/runtime/backoff.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
 #include "server/os/signals.h"
@@ -96,7 +98,7 @@ Result<void> Output::drain() const {
     if (::fstat(descriptor_, &about) != 0 || !S_ISFIFO(about.st_mode)) return ok();
     std::int64_t give_up_ns = now_ns() + kAfterStopNs;
     // Poll, because the kernel does not signal when a pipe becomes empty.
-    for (std::int64_t pause_ns = 100'000;; pause_ns = std::min<std::int64_t>(2 * pause_ns, 20'000'000)) {
+    for (Backoff pauses{std::chrono::microseconds{100}, std::chrono::milliseconds{20}};;) {
         const bool abandoned = closed();
         int unread = 0;
         if (::ioctl(descriptor_, FIONREAD, &unread) != 0 || unread == 0) return ok();
@@ -104,7 +106,7 @@ Result<void> Output::drain() const {
         if (!stop_requested()) give_up_ns = now_ns() + kAfterStopNs;
         if (now_ns() >= give_up_ns)
             return Error{ErrorCode::kCancelled, "interrupted while " + name_ + " held unread events"};
-        sleep_until_ns(now_ns() + pause_ns);
+        sleep_until_ns(now_ns() + pauses.next().count());
     }
 }
 

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <cstdio>
 
+#include "common/base/lines.h"
 #include "server/os/files.h"
 
 namespace millrace::server::secrets {
@@ -114,9 +115,8 @@ Result<bool> is_exposed(const std::string& path) {
 }
 
 Result<std::string> read_password(const std::string& path) {
-    MR_TRY(std::string text, read_small_file(path));
-    if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
-    text = text.substr(0, text.find_first_of("\r\n"));
+    MR_TRY(const std::string contents, read_small_file(path));
+    std::string text{first_line(contents)};
     if (text.empty()) return Error{ErrorCode::kInvalidArgument, "the first line of '" + path + "' has no password"};
     return text;
 }

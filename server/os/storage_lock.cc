@@ -3,14 +3,13 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <array>
 #include <climits>
-#include <cstdio>
 #include <cstdlib>
 #include <fstream>
 #include <string_view>
 
 #include "common/base/crc32c.h"
+#include "common/base/text.h"
 #include "server/os/files.h"
 
 namespace millrace {
@@ -29,9 +28,7 @@ struct Owner {
 
 std::string text_of(const Owner& owner) {
     const std::string paths = owner.storage + kEnd + owner.data_directory + kEnd;
-    std::array<char, 16> checksum{};
-    std::snprintf(checksum.data(), checksum.size(), "%08x\n", crc32c(as_bytes(paths)));
-    return std::string{kTitle} + checksum.data() + paths;
+    return std::string{kTitle} + hex_digits(crc32c(as_bytes(paths)), 8) + '\n' + paths;
 }
 
 // Empty if the file is missing, damaged or of another version.

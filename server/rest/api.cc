@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/runtime/with_network.h"
 #include "server/console/pages.h"
 #include "server/frontend/job_network.h"

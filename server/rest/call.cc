@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "common/base/text.h"
 #include "server/frontend/json_text.h"
 
 namespace millrace::server::rest {
@@ -13,9 +14,8 @@ constexpr int kBodyDepthMax = 16;
 
 Result<std::int64_t> whole_number(std::string_view digits, const std::string& name, std::int64_t min,
                                   std::int64_t max) {
-    std::int64_t number = 0;
-    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
-    if (error == std::errc{} && end == digits.data() + digits.size() && number >= min && number <= max) return number;
+    const std::optional<std::int64_t> number = parse_number<std::int64_t>(digits);
+    if (number && *number >= min && *number <= max) return *number;
     return bad_input(name + " must be a whole number from " + std::to_string(min) + " to " + std::to_string(max));
 }
 
@@ -142,11 +142,6 @@ Result<std::int64_t> number_in(const Body& object, const std::string& name, std:
 }
 
 Error bad_input(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
-
-std::string lower_case(std::string text) {
-    for (char& c : text) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    return text;
-}
 
 std::string header_of(const std::map<std::string, std::string>& headers, const std::string& name) {
     const auto found = headers.find(name);

@@ -62,7 +62,6 @@ Result<std::int64_t> number_in(const Body& object, const std::string& name, std:
                                std::optional<std::int64_t> fallback);
 
 Error bad_input(std::string why);
-std::string lower_case(std::string text);
 std::string header_of(const std::map<std::string, std::string>& headers, const std::string& name);
 
 HttpResponse json_reply(const Json& json, int status = 200);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 
+#include "common/base/text.h"
 #include "server/rest/call.h"
 
 namespace millrace::server::rest {

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/lines.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::server {
@@ -58,7 +59,7 @@ Task<Result<tls::Pems>> ServerCertificate::read_files() {
     MR_CO_TRY(files.key, co_await read_pem_file(runtime_.remote_disk, source_.key));
     for (const std::string& path : source_.authorities) {
         MR_CO_TRY(std::string text, co_await read_pem_file(runtime_.remote_disk, path));
-        if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
+        text = std::string{without_byte_order_mark(text)};
         // Together with a good file, a bad one would go unnoticed.
         if (text.find("-----END CERTIFICATE-----") == std::string::npos) {
             co_return Error{ErrorCode::kInvalidArgument, "'" + path + "' holds no certificate in PEM format"};

@@ -2,16 +2,15 @@
 #include "server/settings/security_settings.h"
 
 #include <initializer_list>
-#include <sstream>
+
+#include "common/base/text.h"
 
 namespace millrace::server {
 
 std::vector<std::string> split_names(const std::string& list) {
     std::vector<std::string> names;
-    std::istringstream parts{list};
-    for (std::string part; std::getline(parts, part, ',');) {
-        const std::size_t first = part.find_first_not_of(" \t");
-        if (first != std::string::npos) names.push_back(part.substr(first, part.find_last_not_of(" \t") + 1 - first));
+    for (const std::string_view part : split(list, ",")) {
+        if (const std::string_view name = trimmed(part, " \t"); !name.empty()) names.emplace_back(name);
     }
     return names;
 }
