@@ -40,6 +40,25 @@ TEST(Result, DefaultIsAnErrorNotAValue) {
     EXPECT_TRUE(ok().ok());
 }
 
+TEST(Result, CopiesMovesAndDestroysWhatItHolds) {
+    static_assert(!std::is_copy_constructible_v<Result<std::unique_ptr<int>>>);
+    static_assert(std::is_nothrow_move_constructible_v<Result<std::string>>);
+    const auto value = std::make_shared<int>(7);
+    const Result<std::shared_ptr<int>> failure = Error{ErrorCode::kIo, "a text too long for a small string"};
+    Result<std::shared_ptr<int>> first = value;
+    Result<std::shared_ptr<int>> second = first;
+    EXPECT_EQ(value.use_count(), 3);
+    second = failure;
+    EXPECT_EQ(value.use_count(), 2);
+    EXPECT_EQ(second.error().detail(), failure.error().detail());
+    second = std::move(first);
+    EXPECT_EQ(value.use_count(), 2);
+    second = std::as_const(second);
+    EXPECT_EQ(*second, value);
+    second = Error{failure.error()};
+    EXPECT_EQ(value.use_count(), 1);
+}
+
 TEST(Error, KeepsItsCauseWhenContextIsAdded) {
     const Error error = Error{ErrorCode::kIo, "disk said no"}.while_doing("writing batch 7").with_unknown_fate();
     EXPECT_EQ(error.to_string(), "i/o error: writing batch 7: disk said no");

@@ -48,8 +48,14 @@ std::string_view to_string(ErrorCode code);
 
 class [[nodiscard]] Error {
 public:
-    Error(ErrorCode code, std::string detail, Fate fate = Fate::kNotApplied)
+    // Nearly every function passes errors on. Inlined there, these would enlarge the code and slow the build.
+    [[gnu::noinline]] Error(ErrorCode code, std::string detail, Fate fate = Fate::kNotApplied)
         : code_{code}, fate_{fate}, detail_{std::move(detail)} {}
+    [[gnu::noinline]] Error(const Error&) = default;
+    [[gnu::noinline]] Error(Error&&) = default;
+    [[gnu::noinline]] Error& operator=(const Error&) = default;
+    [[gnu::noinline]] Error& operator=(Error&&) = default;
+    [[gnu::noinline]] ~Error() = default;
 
     ErrorCode code() const { return code_; }
     Fate fate() const { return fate_; }

@@ -4,10 +4,12 @@
 // path, so a default Result holds an internal error, never a value.
 #pragma once
 
+#include <memory>
+#include <new>
 #include <optional>
 #include <type_traits>
 #include <utility>
-#include <variant>
+#include <variant>  // programs that use the installed headers may rely on it
 
 #include "common/base/check.h"
 #include "common/base/error.h"
@@ -19,25 +21,44 @@ class [[nodiscard]] Result {
 public:
     using value_type = T;
 
-    Result() : state_{std::in_place_index<1>, ErrorCode::kInternal, "result was never set"} {}
-    Result(T value) : state_{std::in_place_index<0>, std::move(value)} {}      // NOLINT(google-explicit-constructor)
-    Result(Error error) : state_{std::in_place_index<1>, std::move(error)} {}  // NOLINT(google-explicit-constructor)
+    Result() : Result{Error{ErrorCode::kInternal, "result was never set"}} {}
+    Result(T value) : value_(std::move(value)), holds_{kValue} {}      // NOLINT(google-explicit-constructor)
+    Result(Error error) : error_{std::move(error)}, holds_{kError} {}  // NOLINT(google-explicit-constructor)
 
-    bool ok() const { return state_.index() == 0; }
+    Result(const Result& other)
+        requires std::is_copy_constructible_v<T>
+    {
+        take(other);
+    }
+    Result(Result&& other) noexcept(std::is_nothrow_move_constructible_v<T>) { take(std::move(other)); }
+    Result& operator=(const Result& other)
+        requires std::is_copy_constructible_v<T>
+    {
+        return *this = Result{other};
+    }
+    Result& operator=(Result&& other) noexcept(std::is_nothrow_move_constructible_v<T>) {
+        if (this == &other) return *this;
+        clear();
+        take(std::move(other));
+        return *this;
+    }
+    ~Result() { clear(); }
+
+    bool ok() const { return holds_ == kValue; }
     explicit operator bool() const { return ok(); }
 
     // REQUIRES: ok().
     T& value() & {
         MR_CHECK(ok());
-        return *std::get_if<0>(&state_);
+        return value_;
     }
     const T& value() const& {
         MR_CHECK(ok());
-        return *std::get_if<0>(&state_);
+        return value_;
     }
     T&& value() && {
         MR_CHECK(ok());
-        return std::move(*std::get_if<0>(&state_));
+        return std::move(value_);
     }
     T& operator*() & { return value(); }
     const T& operator*() const& { return value(); }
@@ -47,16 +68,42 @@ public:
 
     // REQUIRES: !ok().
     const Error& error() const& {
-        MR_CHECK(!ok());
-        return *std::get_if<1>(&state_);
+        MR_CHECK(holds_ == kError);
+        return error_;
     }
     Error&& error() && {
-        MR_CHECK(!ok());
-        return std::move(*std::get_if<1>(&state_));
+        MR_CHECK(holds_ == kError);
+        return std::move(error_);
     }
 
 private:
-    std::variant<T, Error> state_;
+    // kNothing remains only after a constructor of T has thrown.
+    enum Holds : unsigned char { kValue, kError, kNothing };
+
+    template <class Other>
+    void take(Other&& other) {
+        if (other.holds_ == kValue) {
+            ::new (static_cast<void*>(std::addressof(value_))) T(std::forward<Other>(other).value_);
+        } else if (other.holds_ == kError) {
+            ::new (&error_) Error(std::forward<Other>(other).error_);
+        }
+        holds_ = other.holds_;
+    }
+    void clear() {
+        if (holds_ == kValue) {
+            std::destroy_at(std::addressof(value_));
+        } else if (holds_ == kError) {
+            error_.~Error();
+        }
+        holds_ = kNothing;
+    }
+
+    // A plain union, because std::variant instantiates dozens of templates for each T, in every file.
+    union {
+        std::remove_cv_t<T> value_;
+        Error error_;
+    };
+    Holds holds_ = kNothing;
 };
 
 template <>
