@@ -30,6 +30,8 @@ if(MILLRACE_CLIENT_ONLY)
   return()
 endif()
 add_subdirectory(segmentstore)
+# Events do not pass through the controller and the server's own code, and hardly through that of the commands.
+set(MILLRACE_OPTIMIZE size)
 add_subdirectory(controller)
 add_subdirectory(server)
 add_subdirectory(tests)

@@ -35,7 +35,7 @@ set_source_files_properties(commands/version_command.cc PROPERTIES SKIP_UNITY_BU
 add_executable(millrace main.cc)
 target_link_libraries(millrace PRIVATE millrace_cli)
 set_target_properties(millrace PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin UNITY_BUILD OFF)
-millrace_made_in(release millrace)
+add_dependencies(millrace_system_tests millrace)
 install(TARGETS millrace RUNTIME COMPONENT server)
 
 millrace_test(cli
@@ -43,6 +43,6 @@ millrace_test(cli
     input/event_input_test.cc render/epoch_picture_test.cc render/heatmap_view_test.cc render/output_test.cc
     settings_test.cc wall_time_test.cc
   USES cli config telemetry
-  RUNS release)
+  SANITIZER none)
 # The generated pages are compared with those of the tree.
 target_compile_definitions(millrace_cli_test PRIVATE MILLRACE_DOCS="${CMAKE_SOURCE_DIR}/docs")

@@ -38,4 +38,4 @@ millrace_test(client_failover
   USES client client_testing sim)
 millrace_test(client
   SOURCES client_test.cc control/controller_client_test.cc segment/segment_test.cc streams/stream_cut_test.cc
-  USES client client_testing sim RUNS tsan)
+  USES client client_testing sim SANITIZER thread)

@@ -17,10 +17,10 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 
 set(MILLRACE_SANITIZER "" CACHE STRING "address (with undefined behaviour), thread, or empty")
 option(MILLRACE_POINTER_CHECKS "with the address sanitizer: also check the type and alignment of each pointer" OFF)
-option(MILLRACE_UNITY "compile sources in small batches: a much faster clean build" ON)
+option(MILLRACE_UNITY "compile sources in batches: a much faster clean build" ON)
 set(CMAKE_UNITY_BUILD ${MILLRACE_UNITY})
 # A batch reads its headers and optimizes their templates only once. The preset "dev" compiles each source alone.
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 8)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 16)
 
 if(MILLRACE_CLIENT_ONLY)
   # An enclosing project chooses its own optimisation, linker and compiler cache. Its warnings and linters do not apply
@@ -33,12 +33,16 @@ else()
     -Wthread-safety -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough
     -Wno-gnu-zero-variadic-macro-arguments)
   set(linker -fuse-ld=mold)
+  # Of several copies of a template, the linker keeps the first. With the libraries in front, a test's unoptimised copy
+  # never replaces the product's. For mold, the order means nothing else.
+  set(CMAKE_CXX_LINK_EXECUTABLE
+    "<CMAKE_CXX_COMPILER> <FLAGS> <CMAKE_CXX_LINK_FLAGS> <LINK_FLAGS> <LINK_LIBRARIES> <OBJECTS> -o <TARGET>")
   set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1")
   set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g1")
 endif()
 
-# Everything that all our targets share. A room never adds flags of its own, so that one
-# precompiled header fits all.
+# Everything that all our targets share. A room never adds flags of its own, so that the
+# precompiled headers fit all.
 add_library(millrace_flags INTERFACE)
 target_compile_options(millrace_flags INTERFACE
   ${strictness}
@@ -47,6 +51,8 @@ target_compile_options(millrace_flags INTERFACE
   # precompiled header. In the executable the linker turns the indirections back.
   -fPIC)
 target_include_directories(millrace_flags INTERFACE ${PROJECT_SOURCE_DIR})
+# Generated code is not held to our warnings.
+target_include_directories(millrace_flags SYSTEM INTERFACE ${PROJECT_BINARY_DIR}/generated)
 target_link_options(millrace_flags INTERFACE ${linker})
 
 # Without optimization: instrumented code takes three times as long to optimize as to run unoptimized in these tests.
@@ -70,6 +76,6 @@ target_compile_options(millrace_flags INTERFACE "SHELL:-Xclang -fno-pch-timestam
 find_program(MILLRACE_CCACHE ccache)
 if(MILLRACE_CCACHE AND NOT MILLRACE_CLIENT_ONLY)
   set(CMAKE_CXX_COMPILER_LAUNCHER
-    ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
+    ${CMAKE_COMMAND} -E env CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
     ${MILLRACE_CCACHE})
 endif()

@@ -1,58 +1,71 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# A room is a folder, a namespace and a library. These two functions are all that a room's
-# CMakeLists.txt needs.
+# A room is a folder, a namespace and a library. millrace_library() and millrace_test() are all that a room's CMakeLists.txt
+# needs. docs/internals/decisions/build-time.md gives the reasons for the levels of optimisation.
 
-# The one precompiled header: what nearly every coroutine file includes anyway. Users share it, so
-# it must not grow by what only some of them need (spdlog, json, CLI11, gRPC stay out).
-add_library(millrace_pch STATIC ${PROJECT_SOURCE_DIR}/cmake/pch.cc)
-target_link_libraries(millrace_pch PRIVATE millrace_flags Threads::Threads)
-target_precompile_headers(millrace_pch PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch.h)
-set_target_properties(millrace_pch PROPERTIES UNITY_BUILD OFF)
-target_compile_options(millrace_pch PRIVATE -fpch-instantiate-templates)
-
-# Compiling costs most of the time that testing takes, so continuous integration compiles and runs each test program once, in one
-# of three builds (scripts/test.sh). In that build, the target millrace_tests makes it and ctest gives it the label "once".
-if(MILLRACE_SANITIZER STREQUAL "address")
-  set(MILLRACE_BUILD_KIND asan)
-elseif(MILLRACE_SANITIZER STREQUAL "thread")
-  set(MILLRACE_BUILD_KIND tsan)
-else()
-  set(MILLRACE_BUILD_KIND release)
-endif()
+# millrace_tests makes everything that ctest needs, and millrace_system_tests only what the tests of real servers need.
+add_custom_target(millrace_system_tests)
 add_custom_target(millrace_tests)
-# millrace_made_in(<build> <target>...): continuous integration makes these targets in this build.
-function(millrace_made_in build)
-  if(build STREQUAL MILLRACE_BUILD_KIND)
-    add_dependencies(millrace_tests ${ARGN})
+add_dependencies(millrace_tests millrace_system_tests)
+
+# The release build has three levels. A CMakeLists.txt sets this variable to choose one for its folder and those below.
+set(MILLRACE_OPTIMIZE speed)
+if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT MILLRACE_CLIENT_ONLY)
+  set(MILLRACE_FLAGS_size -Os)
+  set(MILLRACE_FLAGS_tests -O0 -g0)
+endif()
+
+# millrace_compile(<target> speed|size|tests [NO_PCH]): gives a target our flags, and the precompiled header of its level.
+function(millrace_compile target level)
+  target_link_libraries(${target} PUBLIC millrace_flags Threads::Threads)
+  target_compile_options(${target} PRIVATE ${MILLRACE_FLAGS_${level}} -fpch-instantiate-templates)
+  if(NOT "NO_PCH" IN_LIST ARGN)
+    target_precompile_headers(${target} REUSE_FROM millrace_pch_${level})
   endif()
 endfunction()
 
+# Clang accepts a precompiled header only at the level of optimisation that made it.
+set(levels speed size tests)
+set(headers pch.h pch.h pch_tests.h)
+foreach(level header IN ZIP_LISTS levels headers)
+  add_library(millrace_pch_${level} STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch.cc)
+  millrace_compile(millrace_pch_${level} ${level} NO_PCH)
+  target_link_libraries(millrace_pch_${level} PRIVATE millrace_proto)
+  target_precompile_headers(millrace_pch_${level} PRIVATE ${PROJECT_SOURCE_DIR}/cmake/${header})
+  set_target_properties(millrace_pch_${level} PROPERTIES UNITY_BUILD OFF)
+endforeach()
+
+# scripts/sanitize.py finds the tests of a changed file in this list. Each line is a JSON object.
+set(MILLRACE_ROOMS_FILE ${PROJECT_BINARY_DIR}/rooms.jsonl)
+file(WRITE ${MILLRACE_ROOMS_FILE} "")
+function(millrace_record kind name sources uses sanitizer)
+  file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
+  file(APPEND ${MILLRACE_ROOMS_FILE} "{\"kind\": \"${kind}\", \"name\": \"${name}\", \"folder\": \"${folder}\", "
+    "\"sources\": \"${sources}\", \"uses\": \"${uses}\", \"sanitizer\": \"${sanitizer}\"}\n")
+endfunction()
+
 # Each library is also linked, whole, with nothing but the libraries that it declares, into an empty program: an undeclared
-# dependency is a link error there. One build suffices for this, and the address-sanitizer build compiles every library.
-if(MILLRACE_BUILD_KIND STREQUAL "asan")
-  set(link_tests ON)
+# dependency is a link error there. One build suffices for this.
+if(MILLRACE_SANITIZER)
+  option(MILLRACE_LINK_TESTS "link each room alone" OFF)
 else()
-  set(link_tests OFF)
+  option(MILLRACE_LINK_TESTS "link each room alone" ON)
 endif()
-option(MILLRACE_LINK_TESTS "link each room alone" ${link_tests})
 
 # millrace_library(<room> SOURCES a.cc b.cc [USES room...] [LIBRARIES external...] [NO_PCH])
 # Makes millrace_<room>. USES names rooms (their millrace_ prefix left out) that headers or sources
 # include; LIBRARIES names external targets.
 function(millrace_library room)
   cmake_parse_arguments(ROOM "NO_PCH" "" "SOURCES;USES;LIBRARIES" ${ARGN})
+  millrace_record(library ${room} "${ROOM_SOURCES}" "${ROOM_USES}" "")
   set(target millrace_${room})
   add_library(${target} STATIC ${ROOM_SOURCES})
-  target_link_libraries(${target} PUBLIC millrace_flags Threads::Threads)
-  foreach(used IN LISTS ROOM_USES)
-    target_link_libraries(${target} PUBLIC millrace_${used})
-  endforeach()
-  target_link_libraries(${target} PUBLIC ${ROOM_LIBRARIES})
-  if(NOT ROOM_NO_PCH)
-    target_compile_options(${target} PRIVATE -fpch-instantiate-templates)
-    target_precompile_headers(${target} REUSE_FROM millrace_pch)
+  if(room MATCHES "_testing$")
+    set(MILLRACE_OPTIMIZE size)
   endif()
+  millrace_compile(${target} ${MILLRACE_OPTIMIZE} ${ARGN})
+  list(TRANSFORM ROOM_USES PREPEND millrace_)
+  target_link_libraries(${target} PUBLIC ${ROOM_USES} ${ROOM_LIBRARIES})
   if(MILLRACE_CLIENT_ONLY)
     # Only what the client needs is built.
     set_target_properties(${target} PROPERTIES EXCLUDE_FROM_ALL ON)
@@ -60,46 +73,48 @@ function(millrace_library room)
     add_executable(${target}_link_test ${PROJECT_SOURCE_DIR}/cmake/link_test.cc)
     target_link_libraries(${target}_link_test PRIVATE $<LINK_LIBRARY:WHOLE_ARCHIVE,${target}>)
     add_test(NAME link.${room} COMMAND ${target}_link_test)
-    set_tests_properties(link.${room} PROPERTIES LABELS "unit;once")
+    set_tests_properties(link.${room} PROPERTIES LABELS unit)
     add_dependencies(millrace_tests ${target}_link_test)
   endif()
 endfunction()
 
-# millrace_test(<name> SOURCES a_test.cc [USES room...] [LIBRARIES external...] [LABELS unit] [RUNS asan] [NO_PCH])
-# One program of GoogleTest cases. LABELS: unit (default), sim, conformance, system. RUNS names the build in which continuous
-# integration runs it: asan (default), tsan for code that meets threads, release for tests that need speed or most of the executable.
+# millrace_test(<name> SOURCES a_test.cc [USES room...] [LIBRARIES external...] [LABELS unit] [SANITIZER address]
+#               [OPTIMIZED] [NO_PCH])
+# One program of GoogleTest cases. LABELS: unit (default), sim, conformance, system. SANITIZER names the one that checks the
+# program after a change: address (default), thread for code that meets threads, or none if that would take minutes.
+# OPTIMIZED is for a program that spends its time in its own sources, such as a simulation with its workload.
 function(millrace_test name)
   if(MILLRACE_CLIENT_ONLY)
     return()
   endif()
-  cmake_parse_arguments(TEST "NO_PCH" "RUNS" "SOURCES;USES;LIBRARIES;LABELS" ${ARGN})
-  set(target millrace_${name}_test)
-  add_executable(${target} ${TEST_SOURCES})
-  target_link_libraries(${target} PRIVATE millrace_flags GTest::gmock GTest::gtest GTest::gtest_main)
-  foreach(used IN LISTS TEST_USES)
-    target_link_libraries(${target} PRIVATE millrace_${used})
-  endforeach()
-  target_link_libraries(${target} PRIVATE ${TEST_LIBRARIES})
-  if(NOT TEST_NO_PCH)
-    target_compile_options(${target} PRIVATE -fpch-instantiate-templates)
-    target_precompile_headers(${target} REUSE_FROM millrace_pch)
-  endif()
+  cmake_parse_arguments(TEST "NO_PCH;OPTIMIZED" "SANITIZER" "SOURCES;USES;LIBRARIES;LABELS" ${ARGN})
   if(NOT TEST_LABELS)
     set(TEST_LABELS unit)
   endif()
-  if(NOT TEST_RUNS)
-    set(TEST_RUNS asan)
+  if(NOT TEST_SANITIZER)
+    set(TEST_SANITIZER address)
   endif()
-  millrace_made_in(${TEST_RUNS} ${target})
-  if(TEST_RUNS STREQUAL MILLRACE_BUILD_KIND)
-    set(once ";once")
+  millrace_record(test ${name} "${TEST_SOURCES}" "${TEST_USES}" ${TEST_SANITIZER})
+  set(target millrace_${name}_test)
+  add_executable(${target} ${TEST_SOURCES})
+  if(TEST_OPTIMIZED)
+    millrace_compile(${target} size ${ARGN})
+  else()
+    millrace_compile(${target} tests ${ARGN})
+  endif()
+  list(TRANSFORM TEST_USES PREPEND millrace_)
+  target_link_libraries(${target} PRIVATE GTest::gmock GTest::gtest GTest::gtest_main ${TEST_USES} ${TEST_LIBRARIES})
+  if(NOT MILLRACE_SANITIZER OR MILLRACE_SANITIZER STREQUAL TEST_SANITIZER)
+    add_dependencies(millrace_tests ${target})
+    set(built_here ";checked")
   endif()
   # ctest runs each case in a process of its own, so that a failure names the case. Starting a process takes long with a
-  # sanitizer; there ctest runs the whole program.
+  # sanitizer; there ctest runs the whole program, and the label "checked" marks those that millrace_tests makes.
   set(options "ignore_noninstrumented_modules=1 suppressions=${PROJECT_SOURCE_DIR}/cmake/tsan.supp")
   if(MILLRACE_SANITIZER)
     add_test(NAME program.${name} COMMAND ${target} --gtest_brief=1)
-    set_tests_properties(program.${name} PROPERTIES LABELS "${TEST_LABELS}${once}" TIMEOUT 1800 ENVIRONMENT "TSAN_OPTIONS=${options}")
+    set_tests_properties(program.${name} PROPERTIES LABELS "${TEST_LABELS}${built_here}" TIMEOUT 1800
+      ENVIRONMENT "TSAN_OPTIONS=${options}")
   else()
     include(GoogleTest)
     gtest_discover_tests(${target} DISCOVERY_MODE PRE_TEST PROPERTIES LABELS "${TEST_LABELS}" TIMEOUT 300)

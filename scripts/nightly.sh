@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # nightly.sh [PART...]: everything that the tests of scripts/test.sh leave out because it takes long: some hours in all.
-#   sanitizers  all tests in the address-sanitizer build, and those of client and server with the thread sanitizer
+#   sanitizers  all tests in the address-sanitizer build, and those that meet threads with the thread sanitizer
 #   loops       the system tests with three event loops, and some of them with the thread sanitizer
+#   model       the model of the ledger client, with its rules intact and with each one broken
 #   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload and 20,000 of the cluster
 #   images      100,000 journal directories as crashes and bad disks leave them
 #   fuzz        each fuzzer for two minutes
@@ -25,7 +26,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops seeds images fuzz arm kills cluster partitions soak large java s3 security console upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java s3 security console upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -49,6 +50,7 @@ night_sanitizers() {
     MILLRACE_ZOOKEEPER_SERVERS=3 MILLRACE_SEEDS=200 build/asan/common/metadata/zookeeper/millrace_metadata_zookeeper_test \
         --gtest_filter='*Histories*' --gtest_brief=1
     scripts/build.sh tsan millrace_tests millrace_endtoend_test
+    ctest --test-dir build/tsan --output-on-failure --no-tests=error -j "$(nproc)" -L '^checked$'
     ctest --test-dir build/tsan --output-on-failure -j "$(nproc)" -R '^program\.endtoend$'
 }
 night_loops() {
@@ -59,6 +61,10 @@ night_loops() {
     python3 -B "$system/server/raw_kill_loop.py" 50
     MILLRACE=$root/build/tsan/bin/millrace TSAN_OPTIONS="halt_on_error=1 ignore_noninstrumented_modules=1 suppressions=$root/cmake/tsan.supp" \
         /usr/bin/python3 -B "$system/server/loops_test.py" LoopsTest
+}
+night_model() {
+    scripts/build.sh release millrace_ledger_model
+    ctest --test-dir build/release/tests/model --output-on-failure --no-tests=error -j "$(nproc)"
 }
 night_seeds() {
     scripts/seeds.sh 2000

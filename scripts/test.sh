@@ -1,74 +1,87 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# test.sh [--begin-within MINUTES] [PART...]: installs what the tests need, builds, and runs the tests. The parts, in this order:
+# test.sh [PART...]: installs what the tests need, builds the product once, and runs every functional test in that build.
+# The parts, in this order:
 #   install  packages
-#   lint     format, types and common mistakes (scripts/lint.sh)
 #   quick    the executable, and a first verdict: a server takes and returns events, also through the command line's errors
-#   tidy     clang-tidy on changed files, for at most two minutes (scripts/tidy.py)
-#   asan     most unit, simulation and conformance tests, with the address and undefined-behaviour sanitizers
-#   tsan     tests of code that meets threads, with the thread sanitizer
-#   release  unit tests and simulations that need an optimised build
+#   lint     format, types and common mistakes (scripts/lint.sh)
 #   system   real servers, the command line, the console and the packages
 #   java     the unmodified Java client against a server
 #   cluster  the long tests of real clusters: kills, moves and partitions
-# Without PART, all of them. Each test is compiled and run once; scripts/nightly.sh runs all tests in all builds.
-# After --begin-within MINUTES no further part begins; the last lines name the parts that were left out.
-# Exits with 0 only when every part that ran has passed.
+#   unit     unit tests, simulations and conformance tests
+# Without PART, all of these. The following parts run only if you name them:
+#   tidy     clang-tidy on recent changes (scripts/tidy.py)
+#   asan     most unit tests and simulations with the address and undefined-behaviour sanitizers
+#   tsan     the tests of code that meets threads, with the thread sanitizer
+# The last lines give the time of each part, and name the tests that cannot run on this machine.
+# Exits with 0 only when every part has passed.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-begin_within=
+# Scripts written for earlier versions may pass this limit, and the part "release".
 if [[ ${1:-} == --begin-within ]]; then
-    begin_within=${2:-}
-    [[ $begin_within =~ ^[0-9]+$ ]] || die "test.sh: --begin-within takes a whole number of minutes, such as 70."
+    [[ ${2:-} =~ ^[0-9]+$ ]] || die "test.sh: --begin-within takes a whole number of minutes, such as 70."
+    say "test.sh: --begin-within has no effect; every part runs."
     shift 2
 fi
-all=(install lint quick tidy asan tsan release system java cluster)
-parts=("$@")
-((${#parts[@]} > 0)) || parts=("${all[@]}")
+usual=(install quick lint system java cluster unit)
+all=("${usual[@]}" tidy asan tsan)
+parts=("${@/#release/unit}")
+((${#parts[@]} > 0)) || parts=("${usual[@]}")
 for part in "${parts[@]}"; do
     [[ " ${all[*]} " == *" $part "* ]] || die "test.sh: '$part' is not a part; the parts are ${all[*]}."
 done
+wanted() { [[ " ${parts[*]} " == *" $1 "* ]]; }
+
 jobs=$(nproc)
 failed=()
-left_out=()
+verdicts=()
 ctest_log=$logs/ctest.log
 mkdir -p "$logs"
 : >"$ctest_log"
 
-# The minutes that a part takes on two cores with an empty compiler cache. The script only reports them.
-declare -A budget=([install]=2 [lint]=1 [quick]=15 [tidy]=3 [asan]=25 [tsan]=4 [release]=8 [system]=9 [java]=5 [cluster]=9)
-# part NAME: runs the function test_NAME if the part is wanted, says how long it took, remembers a failure and goes on.
+# part NAME: runs the function test_NAME if the part is wanted, remembers its time and a failure, and goes on.
 part() {
-    local name=$1 begin=$SECONDS
-    [[ " ${parts[*]} " == *" $name "* ]] || return 0
-    if [[ -n $begin_within ]] && ((SECONDS >= 60 * begin_within)); then
-        left_out+=("$name")
-        return 0
-    fi
+    local name=$1 begin=$SECONDS verdict=passed
+    wanted "$name" || return 0
     say "== $name"
     # Not as a condition: bash would ignore failures inside of the function.
     set +e
     (set -e; "test_$name")
     local status=$?
     set -e
-    if ((status == 0)); then
-        say "== $name: passed in $((SECONDS - begin)) s (budget $((60 * ${budget[$name]})) s)"
-    else
-        failed+=("$name")
-        say "== $name: FAILED after $((SECONDS - begin)) s"
-    fi
+    ((status == 0)) || verdict=FAILED failed+=("$name")
+    verdicts+=("$(printf '== %-8s %s, %d s' "$name:" "$verdict" $((SECONDS - begin)))")
+    say "${verdicts[-1]}"
 }
 run_ctest() {
-    local preset=$1
+    local directory=$1
     shift
-    ctest --test-dir "$root/build/$preset" --output-on-failure --no-tests=error -j "$jobs" "$@" | tee -a "$ctest_log"
+    ctest --test-dir "$root/build/$directory" --output-on-failure --no-tests=error -j "$jobs" "$@" | tee -a "$ctest_log"
 }
 # A failure would otherwise be lost among the lines of a thousand tests that passed.
 repeat_failures() {
     awk '/Test +#[0-9]+: / { failed = /\*\*\*/ && !/Skipped/ } /^ +Start +[0-9]+: |tests passed, / { failed = 0 } failed' "$ctest_log" | tail -n 150
 }
+name_skipped() {
+    sed -nE 's/^\s+[0-9]+ - (.*) \(Skipped\)$/== cannot run on this machine: \1/p' "$ctest_log"
+}
+
+# Real servers leave the processors idle for much of the time. The unit tests compile in those gaps: the kernel runs a
+# process of the idle class only when no other wants to run. The part "unit" finishes that build, and reports its errors.
+compiler=
+compile_in_gaps() {
+    chrt --idle 0 ninja -C "$root/build/release" -j "$jobs" millrace_tests >"$logs/build-in-gaps.log" 2>&1 &
+    compiler=$!
+}
+stop_compiling() {
+    [[ -n $compiler ]] || return 0
+    kill "$compiler" 2>/dev/null || true
+    wait "$compiler" || true
+    compiler=
+}
+trap stop_compiling EXIT
 
 quick='^system\.(usage|no_server|standalone|stream|data)$'
 java='^system\.java$'
@@ -76,44 +89,41 @@ cluster='^system\.(cluster.*|moves)$'
 # This test compiles the whole client library again, so only scripts/nightly.sh runs it.
 nightly='^system\.embedding$'
 
+# ctest reads only this folder, because the programs of the others may be half linked.
+real_servers() {
+    [[ -n $compiler ]] || "$root/scripts/build.sh" release millrace_system_tests
+    run_ctest release/tests/system "$@"
+}
+sanitized() {
+    "$root/scripts/build.sh" "$1" millrace_tests
+    run_ctest "$1" -L '^checked$'
+}
 test_install() { "$root/scripts/install-tests.sh"; }
+test_quick() { real_servers -R "$quick"; }
 test_lint() { "$root/scripts/lint.sh"; }
-test_quick() {
-    "$root/scripts/build.sh" release millrace
-    run_ctest release -R "$quick"
+test_system() { real_servers -R '^system\.' -E "$quick|$java|$cluster|$nightly"; }
+test_java() { real_servers -R "$java"; }
+test_cluster() { real_servers -R "$cluster"; }
+test_unit() {
+    "$root/scripts/build.sh" release millrace_tests
+    run_ctest release -E '^system\.' -LE '^nightly$'
 }
 test_tidy() {
     "$root/scripts/build.sh" release millrace
     "$root/scripts/tidy.py"
 }
-test_asan() {
-    "$root/scripts/build.sh" asan millrace_tests
-    run_ctest asan -L '^once$'
-}
-test_tsan() {
-    "$root/scripts/build.sh" tsan millrace_tests
-    run_ctest tsan -L '^once$'
-}
-test_release() {
-    "$root/scripts/build.sh" release millrace_tests
-    # By label, because cases of programs that this build does not make have none.
-    run_ctest release -L '^(unit|sim|conformance)$' -LE '^system$'
-}
-test_system() {
-    "$root/scripts/build.sh" release millrace_tests
-    run_ctest release -L '^system$' -E "$quick|$java|$cluster|$nightly"
-}
-test_java() {
-    "$root/scripts/build.sh" release millrace millrace_check_history
-    run_ctest release -R "$java"
-}
-test_cluster() {
-    "$root/scripts/build.sh" release millrace_tests
-    run_ctest release -R "$cluster"
-}
+test_asan() { sanitized asan; }
+test_tsan() { sanitized tsan; }
 
-for name in "${all[@]}"; do part "$name"; done
-((${#left_out[@]} == 0)) || say "== left out, because $begin_within minutes had passed: ${left_out[*]}. scripts/nightly.sh runs everything."
+part install
+part quick
+if wanted quick && wanted unit && ((${#failed[@]} == 0)); then compile_in_gaps; fi
+for name in lint system java cluster; do part "$name"; done
+stop_compiling
+for name in unit tidy asan tsan; do part "$name"; done
+
 repeat_failures
+printf '%s\n' "${verdicts[@]}"
+name_skipped
 ((${#failed[@]} == 0)) || die "== failed: ${failed[*]}"
-say "== all parts that ran have passed in $((SECONDS / 60)) minutes"
+say "== all parts have passed in $(((SECONDS + 30) / 60)) minutes"

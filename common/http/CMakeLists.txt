@@ -5,4 +5,4 @@ millrace_library(http
   SOURCES health.cc http_server.cc probe_pages.cc
   USES base runtime telemetry
   LIBRARIES nlohmann_json::nlohmann_json)
-millrace_test(http SOURCES health_test.cc http_server_test.cc USES http runtime runtime_asio telemetry RUNS tsan)
+millrace_test(http SOURCES health_test.cc http_server_test.cc USES http runtime runtime_asio telemetry SANITIZER thread)

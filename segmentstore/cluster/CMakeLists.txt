@@ -2,6 +2,7 @@
 #
 # cluster_store: a segment store as a node of a cluster. It serves the containers that the map assigns to it,
 # and reports their load to the controllers.
+set(MILLRACE_OPTIMIZE size)
 millrace_library(cluster_store
   SOURCES assignments.cc cluster_store.cc hand_overs.cc load_sender.cc
   USES base cluster container ledger limits load metadata model port rpc runtime storage store telemetry)

@@ -9,8 +9,8 @@ millrace_test(container SOURCES codec_test.cc container_test.cc container_tierin
           tiering_test.cc time_index_test.cc many_segments_test.cc large_appends_test.cc USES container sim)
 millrace_test(container_sim
   SOURCES container_sim_test.cc testing/container_client.cc testing/container_model.cc testing/container_workload.cc testing/tiering_gaps.cc
-  USES container log sim LABELS sim RUNS release)
+  USES container log sim LABELS sim SANITIZER none OPTIMIZED)
 millrace_test(container_owners
   SOURCES owners_sim_test.cc testing/container_client.cc testing/container_model.cc testing/owners_workload.cc testing/tiering_gaps.cc
-  USES container log_testing storage_testing sim LABELS sim RUNS release)
+  USES container log_testing storage_testing sim LABELS sim SANITIZER none OPTIMIZED)
 millrace_test(container_merges SOURCES merge_test.cc USES container sim LABELS sim)

@@ -4,4 +4,4 @@
 millrace_library(settings
   SOURCES security_settings.cc server_settings.cc
   USES auth config controller http keyvalue keyvalue_rocksdb os store storage_open telemetry)
-millrace_test(settings SOURCES server_settings_test.cc USES settings telemetry RUNS release)
+millrace_test(settings SOURCES server_settings_test.cc USES settings telemetry SANITIZER none)

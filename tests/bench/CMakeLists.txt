@@ -12,10 +12,9 @@ function(millrace_bench name)
     target_link_libraries(${target} PRIVATE millrace_${used})
   endforeach()
   target_link_libraries(${target} PRIVATE ${BENCH_LIBRARIES})
-  target_compile_options(${target} PRIVATE -fpch-instantiate-templates)
-  target_precompile_headers(${target} REUSE_FROM millrace_pch)
-  # The sanitizer build only compiles them, which is cheaper than in the optimized build.
-  millrace_made_in(asan ${target})
+  millrace_compile(${target} speed)
+  # No test runs them, but they must keep compiling.
+  add_dependencies(millrace_tests ${target})
 endfunction()
 
 millrace_library(server_process SOURCES server_process.cc USES base)

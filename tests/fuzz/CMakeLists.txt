@@ -21,8 +21,9 @@ foreach(test auth_fuzz wire_fuzz disk_fuzz)
 endforeach()
 
 add_executable(millrace_make_corpus make_corpus.cc)
-target_link_libraries(millrace_make_corpus PRIVATE millrace_flags millrace_seeds)
-millrace_made_in(asan millrace_make_corpus)
+millrace_compile(millrace_make_corpus tests)
+target_link_libraries(millrace_make_corpus PRIVATE millrace_seeds)
+add_dependencies(millrace_tests millrace_make_corpus)
 
 if(MILLRACE_FUZZ)
   # Everything is instrumented, so that the fuzzer sees which branches of the rooms an input takes.

@@ -6,7 +6,7 @@ millrace_library(history
   USES base)
 add_executable(millrace_check_history check_main.cc)
 target_link_libraries(millrace_check_history PRIVATE millrace_history)
-millrace_made_in(release millrace_check_history)
+add_dependencies(millrace_system_tests millrace_check_history)
 millrace_test(history SOURCES check_test.cc format_test.cc USES history base)
 
 find_package(Python3 REQUIRED COMPONENTS Interpreter)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # sim: the simulator: virtual time, disks that tear, networks that break, one thread, one seed.
+set(MILLRACE_OPTIMIZE speed)
 millrace_library(sim
   SOURCES fault_plan.cc message_fabric.cc node.cc node_executor.cc probes.cc sim_clock.cc sim_disk.cc
     sim_disk_session.cc sim_link.cc sim_loops.cc sim_network.cc trace.cc world.cc world_hook.cc

@@ -6,4 +6,4 @@ millrace_library(runtime_asio
   USES runtime base)
 millrace_test(runtime_asio
   SOURCES asio_network_test.cc asio_runtime_test.cc kernel_disk_test.cc loop_group_test.cc
-  USES runtime_asio RUNS tsan)
+  USES runtime_asio SANITIZER thread)

@@ -2,5 +2,5 @@
 #
 # endtoend/groups: reader groups on the real controller and segment store, simulated and on threads.
 millrace_test(sim_groups SOURCES chaos_test.cc group_world.cc lifecycle_test.cc membership_test.cc
-  USES sim_cluster sim telemetry LABELS sim RUNS release)
-millrace_test(group_threads SOURCES threads_test.cc USES client local_cluster LABELS system RUNS release)
+  USES sim_cluster sim telemetry LABELS sim SANITIZER none OPTIMIZED)
+millrace_test(group_threads SOURCES threads_test.cc USES client local_cluster LABELS system SANITIZER none)

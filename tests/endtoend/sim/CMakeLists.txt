@@ -4,11 +4,11 @@
 millrace_library(sim_cluster
   SOURCES embedded_metadata.cc reply_faults.cc sim_cluster.cc sim_nodes.cc stream_workload.cc transaction_load.cc
   USES node cluster bookie ledger ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
-millrace_test(sim_endtoend SOURCES sim_endtoend_test.cc USES sim_cluster sim telemetry LABELS sim RUNS release)
+millrace_test(sim_endtoend SOURCES sim_endtoend_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_nodes SOURCES failover_test.cc scaling_test.cc sim_nodes_test.cc time_test.cc
-  USES sim_cluster sim telemetry LABELS sim RUNS release)
-millrace_test(sim_bookies SOURCES bookies_test.cc USES sim_cluster sim telemetry LABELS sim RUNS release)
+  USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+millrace_test(sim_bookies SOURCES bookies_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc
-  USES sim_cluster sim telemetry LABELS sim RUNS release)
-millrace_test(sim_controllers SOURCES controllers_test.cc USES sim_cluster sim telemetry LABELS sim RUNS release)
-millrace_test(sim_moves SOURCES moves_test.cc USES sim_cluster sim telemetry LABELS sim RUNS release)
+  USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+millrace_test(sim_controllers SOURCES controllers_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+millrace_test(sim_moves SOURCES moves_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)

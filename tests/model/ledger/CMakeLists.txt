@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # ledger: the rules of the ledger client as a random walk (docs/internals/decisions/ledger.md), with a switch that breaks each of them.
+# The model shares no code with the product, so no change of the product can fail it. Only scripts/nightly.sh runs it.
 add_executable(millrace_ledger_model bookie.cc main.cc owner.cc takeover.cc tools.cc world.cc writer.cc zookeeper.cc)
 target_link_libraries(millrace_ledger_model PRIVATE millrace_flags)
-millrace_made_in(release millrace_ledger_model)
 
 # Rules intact: (name, seeds, words).
 foreach(run "3of2 10000 3/2" "first_cluster 10000 first-cluster" "2of2 2000 2/2" "3of3 2000 3/3" "4of3 2000 4/3" "5of3 2000 5/3"
@@ -12,7 +12,7 @@ foreach(run "3of2 10000 3/2" "first_cluster 10000 first-cluster" "2of2 2000 2/2"
   separate_arguments(words UNIX_COMMAND "${run}")
   list(POP_FRONT words name seeds)
   add_test(NAME model.ledger.${name} COMMAND millrace_ledger_model ${seeds} 1 ${words})
-  set_tests_properties(model.ledger.${name} PROPERTIES LABELS sim TIMEOUT 300)
+  set_tests_properties(model.ledger.${name} PROPERTIES LABELS nightly TIMEOUT 300)
 endforeach()
 
 # Each broken rule must be noticed, and so must faults that bookies cannot cope with. scripts/seeds.sh tries the mistakes that take
@@ -23,5 +23,5 @@ foreach(mistake old-acks-count shrink-to-one header-on-quorum one-header fence-b
                 end-above-znode switch-counts-old switch-counts-new switch-early ack-out-of-order fence-passes-add ack-before-sync
                 gc-by-absence ids-fall wrong-listing)
   add_test(NAME model.ledger.broken.${mistake} COMMAND millrace_ledger_model 10000 1 ${mistake})
-  set_tests_properties(model.ledger.broken.${mistake} PROPERTIES LABELS sim TIMEOUT 300 PASS_REGULAR_EXPRESSION "VIOLATION")
+  set_tests_properties(model.ledger.broken.${mistake} PROPERTIES LABELS nightly TIMEOUT 300 PASS_REGULAR_EXPRESSION "VIOLATION")
 endforeach()

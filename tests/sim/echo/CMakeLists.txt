@@ -4,4 +4,4 @@
 millrace_test(sim_echo
   SOURCES echo_log.cc echo_node.cc echo_test.cc echo_wire.cc echo_workload.cc
   USES sim
-  LABELS sim RUNS release)
+  LABELS sim SANITIZER none)
