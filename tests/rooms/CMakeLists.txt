@@ -5,3 +5,5 @@
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME rooms.sources COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/rooms_test.py)
 set_tests_properties(rooms.sources PROPERTIES LABELS unit TIMEOUT 60)
+add_test(NAME rooms.changes COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/changes_test.py)
+set_tests_properties(rooms.changes PROPERTIES LABELS unit TIMEOUT 60)
