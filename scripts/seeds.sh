@@ -7,7 +7,6 @@
 #   ledgers         the same for a log on bookies
 #   bookies         a client of bookies that break, stall and send nonsense
 #   own-bookie      Millrace's bookie through crashes, full disks and damage
-#   echo            every fault that the simulator has
 #   endtoend        client, controller and segment store; 10,000 seeds take some minutes
 #   cluster         the same on three to five nodes with ZooKeeper and either kind of bookies, and changes between them
 #   groups          reader groups under scales, joins, and crashes of readers and servers
@@ -28,7 +27,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [container]=segmentstore/container/millrace_container_sim_test
     [owners]=segmentstore/container/millrace_container_owners_test
     [ledgers]=segmentstore/log/ledger/millrace_ledgers_sim_test
-    [bookies]=segmentstore/log/ledger/millrace_ledger_test [echo]=tests/sim/echo/millrace_sim_echo_test
+    [bookies]=segmentstore/log/ledger/millrace_ledger_test
     [own-bookie]=segmentstore/log/bookie/millrace_bookie_sim_test
     [groups]=tests/endtoend/groups/millrace_sim_groups_test
     [merges]=segmentstore/container/millrace_container_merges_test
@@ -37,8 +36,9 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [tls]=common/tls/millrace_tls_test
     [cluster]=tests/endtoend/sim/millrace_sim_nodes_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
-wanted=("$@")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie echo endtoend cluster groups merges tables transactions tls ledger)
+# Earlier versions had a workload of this name for every fault of the simulator. The cluster meets them now.
+wanted=("${@/#echo/cluster}")
+((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster groups merges tables transactions tls ledger)
 programs=()
 for name in "${wanted[@]}"; do
     [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is not a workload. Choose from: ${!known[*]}."

@@ -7,7 +7,6 @@ millrace_library(sim
     sim_disk_session.cc sim_link.cc sim_loops.cc sim_network.cc trace.cc world.cc world_hook.cc
   USES runtime base)
 millrace_test(sim SOURCES faults_test.cc seeded_run_test.cc sim_test.cc USES sim telemetry LABELS sim)
-add_subdirectory(echo)
 add_subdirectory(rpc)
 
 find_package(Python3 REQUIRED COMPONENTS Interpreter)

@@ -44,16 +44,64 @@ TEST(SimClusterOfNodesRun, EndsOnTheSameDigestForTheSameSeed) {
     }
 }
 
-// The workload must keep reaching the cases that it exists for.
-TEST(SimClusterOfNodesRun, ReachesFailovers) {
-    std::vector<const char*> missing{"cluster.node_is_gone",     "cluster.address_waits",
-                                     "cluster.asks_stores",      "cluster.container_declined",
-                                     "cluster.ledger_collected", "endtoend.log_setting_changed"};
+// Runs seeds until each of the probes has been reached, and returns those that none reached.
+std::vector<const char*> never_reached(std::vector<const char*> missing) {
     for (std::uint64_t seed = 1; seed <= 300 && !missing.empty(); ++seed) {
         EXPECT_EQ((StreamWorkload{seed, kOnNodes}.run()), "") << "seed " << seed;
         std::erase_if(missing, [](const char* probe) { return sim::probe_count(probe) > 0; });
     }
-    EXPECT_EQ(missing, std::vector<const char*>{});
+    return missing;
+}
+
+// The workload must keep reaching the cases that it exists for.
+TEST(SimClusterOfNodesRun, ReachesFailovers) {
+    EXPECT_EQ(never_reached({"cluster.node_is_gone", "cluster.address_waits", "cluster.asks_stores",
+                             "cluster.container_declined", "cluster.ledger_collected", "endtoend.log_setting_changed"}),
+              std::vector<const char*>{});
+}
+
+TEST(SimClusterOfNodesRun, ReachesEveryFault) {
+    const std::vector<const char*> faults{"sim.disk.call_stalled",
+                                          "sim.disk.corrupted_at_crash",
+                                          "sim.disk.full",
+                                          "sim.disk.name_lost",
+                                          "sim.disk.read_failed",
+                                          "sim.disk.slow",
+                                          "sim.disk.stalled",
+                                          "sim.disk.sync_failed",
+                                          "sim.disk.write_failed",
+                                          "sim.disk.write_lost",
+                                          "sim.disk.write_reordered",
+                                          "sim.disk.write_torn",
+                                          "sim.message.blocked",
+                                          "sim.message.dropped",
+                                          "sim.message.network_full",
+                                          "sim.message.queue_full",
+                                          "sim.message.reordered",
+                                          "sim.message.repeated",
+                                          "sim.message.returned",
+                                          "sim.network.broken",
+                                          "sim.network.clogged",
+                                          "sim.network.closed_with_bytes_unread",
+                                          "sim.network.connect_blocked",
+                                          "sim.network.connect_hangs",
+                                          "sim.network.connect_refused",
+                                          "sim.network.cut",
+                                          "sim.network.delay_spike",
+                                          "sim.network.half_open",
+                                          "sim.network.partitioned",
+                                          "sim.network.partitioned_one_way",
+                                          "sim.network.process_died_in_silence",
+                                          "sim.network.silent_death",
+                                          "sim.network.slow_way",
+                                          "sim.network.window_full",
+                                          "sim.network.writer_waits",
+                                          "sim.node.clock_drifts",
+                                          "sim.node.crashed",
+                                          "sim.node.killed",
+                                          "sim.node.paused",
+                                          "sim.node.wall_clock_jumped"};
+    EXPECT_EQ(never_reached(faults), std::vector<const char*>{});
 }
 
 // Whether one of the first seeds reports a violation.
