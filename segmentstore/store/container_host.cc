@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/text.h"
+#include "common/runtime/backoff.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/tables/tables.h"
 
@@ -44,10 +46,10 @@ ContainerStatus ContainerHost::status(ContainerId id) const {
 
 Task<void> ContainerHost::run(Place& place) {
     Clock& clock = parts_.runtime.clock;
-    std::chrono::seconds pause = kRetry;
+    Backoff backoff{kRetry, kRetryMax};
     while (!closing_) {
         if (!place.wanted) {
-            pause = kRetry;
+            backoff.reset();
             co_await place.changed.wait();
             continue;
         }
@@ -56,7 +58,7 @@ Task<void> ContainerHost::run(Place& place) {
         Result<ContainerHandle> opened = co_await open(place);
         place.failing = !opened;
         if (opened) {
-            pause = kRetry;
+            backoff.reset();
             place.error.reset();
             place.tried = true;
             co_await serve_until_it_ends(place, std::move(opened).value());
@@ -70,9 +72,8 @@ Task<void> ContainerHost::run(Place& place) {
         place.log.reset();
         const bool again = place.error && place.wanted && !closing_;
         enter(place, again ? State::kOpening : State::kAway);
-        const MonotonicTime next = clock.now() + pause;
+        const MonotonicTime next = clock.now() + backoff.next();
         while (again && place.wanted && !closing_ && clock.now() < next) co_await place.changed.wait_until(clock, next);
-        pause = std::min(2 * pause, kRetryMax);
         if (!place.wanted) enter(place, State::kAway);
     }
     enter(place, State::kAway);
@@ -186,19 +187,18 @@ std::optional<Error> ContainerHost::total_damage() const {
 }
 
 std::string ContainerHost::halted() const {
-    std::string all;
+    std::vector<std::string> all;
     for (const Place& place : places_) {
         const tables::Tables* its_tables = parts_.directory.tables_of(place.id);
         if (its_tables != nullptr && !its_tables->trouble().empty()) {
-            all += (all.empty() ? "" : "; ") + std::string{"the tables of container "} + to_string(place.id) +
-                   " do not open: " + its_tables->trouble();
+            all.push_back("the tables of container " + to_string(place.id) + " do not open: " + its_tables->trouble());
         }
         const bool does_not_open = place.failing && place.wanted && place.error;
         if (!place.halted && !does_not_open) continue;
-        all += (all.empty() ? "" : "; ") + std::string{"container "} + std::to_string(place.id.number()) +
-               (place.halted ? " is halted: " : " does not open: ") + place.error->detail();
+        all.push_back("container " + std::to_string(place.id.number()) +
+                      (place.halted ? " is halted: " : " does not open: ") + place.error->detail());
     }
-    return all;
+    return join(all, "; ");
 }
 
 bool ContainerHost::any_in(State state) const {

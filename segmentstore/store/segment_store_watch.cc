@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/limits/limits.h"
 #include "common/limits/stored_bytes.h"
 #include "segmentstore/store/segment_store_impl.h"
@@ -121,11 +122,11 @@ std::string SegmentStoreImpl::storage_trouble() const {
 std::string SegmentStoreImpl::journal_trouble() const { return logs_->trouble(); }
 
 std::string SegmentStoreImpl::halted() const {
-    std::string all;
+    std::vector<std::string> all;
     for (const Shard::Report& report : reports()) {
-        if (!report.halted.empty()) all += (all.empty() ? "" : "; ") + report.halted;
+        if (!report.halted.empty()) all.push_back(report.halted);
     }
-    return all;
+    return join(all, "; ");
 }
 
 }  // namespace millrace::segmentstore
