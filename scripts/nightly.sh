@@ -108,7 +108,7 @@ night_java() {
     python3 -B "$system/clients/cluster_clients_test.py"
 }
 night_s3() {
-    scripts/build.sh release millrace
+    scripts/build.sh release millrace millrace_check_history
     for server in swift moto; do S3_SERVER=$server S3_MIB=256 python3 -B "$system/server/s3_test.py"; done
 }
 night_security() {
@@ -126,7 +126,7 @@ night_upgrade() {
     local commit=a318d55
     # The name has the commit, so that the build of an earlier release is never reused.
     local older=$root/build/older-$commit
-    scripts/build.sh release millrace
+    scripts/build.sh release millrace millrace_check_history
     if [[ ! -x $older/build/release/bin/millrace ]]; then
         mkdir -p "$older"
         git archive "$commit" | tar -x -C "$older"
@@ -137,7 +137,7 @@ night_upgrade() {
 night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/packaging/compose_test.py" -v; }
 night_kubernetes() {
     install_packages "packages that isolate pods" install-kubernetes.log bubblewrap
-    scripts/build.sh release millrace
+    scripts/build.sh release millrace millrace_check_history
     /usr/bin/python3 -B "$system/packaging/kubernetes_pods_test.py" -v
 }
 night_machines() {

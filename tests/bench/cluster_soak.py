@@ -23,8 +23,9 @@ import time
 import process
 from soak import slope
 
-from lib.history_load import HistoryLoad
-from lib.nodes import NUMBERS, Nodes, run_seeded
+from lib.kills import run_seeded
+from lib.loads import SteadyLoad
+from lib.nodes import NUMBERS, Nodes
 
 MIB = 1024**2
 SAMPLE_S = 5
@@ -136,7 +137,7 @@ class Soak:
 def run_soak(arguments, directory, chance):
     with contextlib.ExitStack() as stack:
         nodes = stack.enter_context(contextlib.closing(Nodes(directory, *NODE_OPTIONS))).start()
-        load = HistoryLoad(nodes.controllers, directory, *RETENTION, rate=arguments.rate, size=arguments.size)
+        load = SteadyLoad(nodes.controllers, directory, *RETENTION, rate=arguments.rate, size=arguments.size)
         stack.callback(load.close)
         load.wait_for_every_key()
         soak = Soak(nodes, load, chance)

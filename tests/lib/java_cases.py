@@ -8,12 +8,10 @@ import subprocess
 from lib import ROOT, maven
 from lib.crashes import serve_crashes
 from lib.harness import MILLRACE, SystemTest
+from lib.history import judge
 
 PROJECT = ROOT / "tests/system/clients/java"
 BUILD = os.environ.get("JAVA_CASES_BUILD", os.path.join(ROOT, "build", "java"))
-CHECK_HISTORY = os.environ.get(
-    "CHECK_HISTORY", os.path.join(os.path.dirname(MILLRACE), "..", "tests", "history", "millrace_check_history")
-)
 FORMAT_PEER = os.environ.get(
     "FORMAT_PEER", os.path.join(os.path.dirname(MILLRACE), "..", "tests", "system", "millrace_format_peer")
 )
@@ -71,13 +69,7 @@ class JavaCases(SystemTest):
         self.assertEqual(process.stdout.readline() if ready else None, line + "\n")
 
     def assert_history_is_right(self, *cases, options=()):
-        done = subprocess.run(
-            [CHECK_HISTORY, *options, *(self.path(case + ".history") for case in cases)],
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        self.assertEqual(done.returncode, 0, done.stdout[-4000:] + done.stderr[-1000:])
+        judge(*options, *(self.path(case + ".history") for case in cases))
 
     def assert_survives(self, case, crash):
         """Runs a case that asks for one crash and checks the outcome itself."""

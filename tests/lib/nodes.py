@@ -6,11 +6,7 @@ The nodes use their built-in bookies unless a test asks for Apache's. CLUSTER_LO
 
 import json
 import os
-import random
-import shutil
 import signal
-import tempfile
-import traceback
 import unittest
 
 from lib.bookies import CAN_RUN, HAS_ZOOKEEPER, Ensemble, new_address
@@ -28,26 +24,6 @@ needs_apache_bookies = unittest.skipUnless(CAN_RUN, "needs Java and Maven")
 
 def cluster_status(controller):
     return json.loads(succeed("cluster", "status", "--output", "json", controller=controller))
-
-
-def run_seeded(name, work, parent=None):
-    """Calls work(directory, chance), and returns a program's exit code. A failure keeps the directory."""
-    seed = int(os.environ.get("MILLRACE_SEED", random.randrange(1 << 32)))
-    print(f"{name}: MILLRACE_SEED={seed}, {MILLRACE}", flush=True)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    directory = os.path.abspath(tempfile.mkdtemp(prefix="millrace-cluster-", dir=parent))
-    try:
-        work(directory, random.Random(seed))
-    except KeyboardInterrupt:
-        shutil.rmtree(directory, ignore_errors=True)
-        return 130
-    except Exception:
-        traceback.print_exc()
-        print(f"{name}: FAILED; data and logs are kept in {directory}; MILLRACE_SEED={seed}")
-        return 1
-    shutil.rmtree(directory, ignore_errors=True)
-    print(f"{name}: passed")
-    return 0
 
 
 def ensemble_for(log, directory):

@@ -30,7 +30,7 @@ add_dependencies(millrace_system_tests millrace_format_peer)
 function(millrace_system_test name)
   add_test(NAME system.${name} COMMAND ${Python3_EXECUTABLE} -B ${ARGN})
   set_tests_properties(system.${name} PROPERTIES LABELS system TIMEOUT 600
-    ENVIRONMENT "MILLRACE=$<TARGET_FILE:millrace>;FORMAT_PEER=$<TARGET_FILE:millrace_format_peer>${preloaded}"
+    ENVIRONMENT "MILLRACE=$<TARGET_FILE:millrace>;FORMAT_PEER=$<TARGET_FILE:millrace_format_peer>;CHECK_HISTORY=$<TARGET_FILE:millrace_check_history>${preloaded}"
     WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
 endfunction()
 
@@ -124,8 +124,7 @@ millrace_system_test(python clients/python_test.py)
 set_tests_properties(system.python PROPERTIES SKIP_REGULAR_EXPRESSION "OK .skipped=")
 millrace_system_test(java clients/java_test.py)
 set_tests_properties(system.java system.cluster PROPERTIES TIMEOUT 1200)
-set_property(TEST system.java system.cluster system.cluster_partitions APPEND PROPERTY ENVIRONMENT
-  "CHECK_HISTORY=$<TARGET_FILE:millrace_check_history>" "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
+set_property(TEST system.java system.cluster APPEND PROPERTY ENVIRONMENT "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 # These tests keep all processors busy, which would make other tests time out.
 set_tests_properties(system.kill_loop system.raw_kill_loop system.java system.bookies system.cluster_kill_loop system.cluster
   system.cluster_script system.cluster_released system.cluster_log system.compose PROPERTIES PROCESSORS 2)

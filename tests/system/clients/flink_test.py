@@ -12,7 +12,7 @@ from pathlib import Path
 
 from lib import ROOT
 from lib.harness import SystemTest, run, wait_for
-from lib.loads import KEYS, STREAM, Feeder, check
+from lib.loads import KEYS, STREAM, Feeder
 
 from local_cluster.maven import libraries
 
@@ -32,6 +32,26 @@ FLINK_SETTINGS = {
     "rest.bind-address": "127.0.0.1",
     "rest.bind-port": "0",
 }
+
+
+def check(events, written):
+    """(lost, doubled, reordered) of lines as the feeders made them."""
+    seen = set()
+    last = {}
+    doubled = reordered = 0
+    for event in events:
+        key, number = event.split(b" ", 2)[:2]
+        writer = int(key[1:].split(b"-")[0])
+        number = int(number)
+        if (writer, number) in seen:
+            doubled += 1
+            continue
+        seen.add((writer, number))
+        if number < last.get(key, 0):
+            reordered += 1
+        last[key] = max(number, last.get(key, 0))
+    lost = sum(1 for writer, lines in written.items() for number in range(1, lines + 1) if (writer, number) not in seen)
+    return lost, doubled, reordered
 
 
 class FlinkTest(SystemTest):

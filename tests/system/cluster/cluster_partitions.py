@@ -22,9 +22,10 @@ import time
 from lib import namespaces
 from lib.bookies import HAS_ZOOKEEPER, Ensemble
 from lib.harness import MILLRACE, wait_for
-from lib.history_load import HistoryLoad
+from lib.kills import run_seeded
+from lib.loads import SteadyLoad
 from lib.namespaces import CLIENTS, ZOOKEEPER, Network
-from lib.nodes import LEDGER_PORT, NUMBERS, Nodes, run_seeded
+from lib.nodes import LEDGER_PORT, NUMBERS, Nodes
 
 SHIFTED_CLOCK = os.environ.get(
     "SHIFTED_CLOCK", os.path.join(os.path.dirname(MILLRACE), "..", "tests", "system", "libmillrace_shifted_clock.so")
@@ -198,7 +199,7 @@ def run_faults(arguments, directory, chance):
     with contextlib.ExitStack() as stack:
         network = Network(NUMBERS)
         nodes = start_nodes(stack, directory, network, arguments)
-        load = stack.enter_context(contextlib.closing(HistoryLoad(nodes.controllers, directory)))
+        load = stack.enter_context(contextlib.closing(SteadyLoad(nodes.controllers, directory)))
         faults = Faults(nodes, network, load, chance)
         names = arguments.faults * arguments.rounds
         for name in names:
