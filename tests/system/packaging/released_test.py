@@ -164,6 +164,15 @@ class InterfaceTest(SystemTest):
                             run(*command, *(word for name, value in chosen.items() for word in ("--" + name, value)))
                         )
 
+    def test_each_role_of_a_cluster_keeps_its_flags(self):
+        """The reference page does not list which settings each role takes."""
+        for path in files_of_releases("role-flags.txt"):
+            for line in text_of(*os.path.split(path)).splitlines():
+                role, *flags = line.split()
+                listed = re.findall(r"^ +(--[a-z-]+)", self.done(run(role, "--help")).out.decode(), re.MULTILINE)
+                self.assertGreater(len(flags), 20, role)
+                self.assertEqual(set(flags) - set(listed), set(), role)
+
     def test_metrics(self):
         now = {
             name: (kind, labels)
