@@ -14,7 +14,7 @@ import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-ROOMS = ("cli", "client", "common", "controller", "segmentstore", "tests")
+ROOMS = ("cli", "client", "common", "controller", "segmentstore", "server", "tests")
 SITE = re.compile(r'\bMR_(PROBE|RARE)\(\s*"([^"]*)"')
 NAME = re.compile(r"^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)+$")
 # The kind and "file:line" of each place that uses a name.
