@@ -79,7 +79,7 @@ night_kills() {
     python3 -B "$system/server/raw_kill_loop.py" 200
     REPAIR_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so python3 -B "$system/cluster/repair_test.py"
     TABLE_KILLS=200 python3 -B "$system/server/table_recovery_test.py" -k kills
-    CONTROLLER_KILLS=200 build/release/tests/system/millrace_controller_kills_test
+    python3 -B "$system/server/controller_kill_loop.py" 200
 }
 night_cluster() {
     scripts/build.sh release millrace millrace_check_history

@@ -10,6 +10,7 @@ from lib.harness import connect
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
 ACK, END_STREAM, END_HEADERS = 1, 1, 4
 OK, PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNIMPLEMENTED, UNAVAILABLE, UNAUTHENTICATED = 0, 7, 8, 12, 14, 16
+INVALID_ARGUMENT, NOT_FOUND = 3, 5
 SERVICE = "/io.pravega.controller.stream.api.grpc.v1.ControllerService/"
 HPACK_STATIC_ENTRIES = 61
 
@@ -36,6 +37,8 @@ def field(number, value):
     """A protobuf field from a number, a text or an encoded message."""
     if isinstance(value, int):
         return varint(number << 3) + varint(value)
+    if isinstance(value, float):
+        return varint(number << 3 | 1) + struct.pack("<d", value)
     value = value.encode() if isinstance(value, str) else value
     return varint(number << 3 | 2) + varint(len(value)) + value
 
@@ -88,7 +91,10 @@ class Http2:
         if len(head) < 9:
             return None
         kind, flags, stream = struct.unpack(">BBI", head[3:])
-        payload = self.exactly(int.from_bytes(head[:3], "big"))
+        length = int.from_bytes(head[:3], "big")
+        payload = self.exactly(length)
+        if len(payload) < length:
+            return None
         if kind == SETTINGS and not flags & ACK:
             self.send(SETTINGS, ACK)
         if kind == PING and not flags & ACK:

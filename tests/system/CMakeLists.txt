@@ -2,7 +2,7 @@
 #
 # tests/system: the real executable, from outside: usage, servers' lives, data, kill -9.
 # The programs share code only through tests/lib.
-# Not in ctest, because they take long or need root: kill_loop.py 30, raw_kill_loop.py 200, cluster_kill_loop.py 50, CONTROLLER_KILLS=200 millrace_controller_kills_test, fresh_machine.sh.
+# Not in ctest, because they take long or need root: kill_loop.py 30, raw_kill_loop.py 200, cluster_kill_loop.py 50, controller_kill_loop.py 200, fresh_machine.sh.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 # Only Debian's Python sees the modules that scripts/install-tests.sh installs, and another may come first in PATH.
 if(EXISTS /etc/debian_version AND EXISTS /usr/bin/python3)
@@ -95,10 +95,7 @@ endif()
 millrace_system_test(kill_loop server/kill_loop.py 3)
 millrace_system_test(raw_kill_loop server/raw_kill_loop.py 5)
 millrace_system_test(loops server/loops_test.py)
-millrace_test(controller_kills SOURCES controller_kills_test.cc
-  USES server_process proto rpc_grpc rpc runtime_asio runtime LABELS system SANITIZER none)
-target_compile_definitions(millrace_controller_kills_test PRIVATE MR_MILLRACE="$<TARGET_FILE:millrace>")
-add_dependencies(millrace_controller_kills_test millrace)
+millrace_system_test(controller_kills server/controller_kill_loop.py 10)
 # Apache's bookies. The program runs the suite, and bookies_test.py kills them when it asks for that.
 add_executable(millrace_real_bookies real_bookies.cc)
 millrace_compile(millrace_real_bookies tests)
