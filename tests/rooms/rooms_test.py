@@ -6,6 +6,7 @@ The arrows between rooms come from the USES lines of the CMakeLists.txt files; w
 comes from outside. Each rule is proved to be able to fail by a small tree of its own (class Rules).
 """
 
+import ast
 import pathlib
 import re
 import sys
@@ -229,7 +230,21 @@ def is_against_order(name, target):
     return theirs > ours
 
 
+def program_problems(root):
+    """Test programs share code only through tests/lib."""
+    programs = {path.stem for pattern in ("tests/system/*/*.py", "tests/**/*_test.py") for path in root.glob(pattern)}
+    for path in sorted(root.glob("tests/**/*.py")):
+        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+            modules = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
+            if isinstance(node, ast.ImportFrom):
+                modules = [node.module or ""]
+            for module in modules:
+                if programs.intersection(module.split(".")):
+                    yield f"{path.relative_to(root)}:{node.lineno}: {module} is a test program; share code in tests/lib"
+
+
 def problems(root):
+    yield from program_problems(root)
     cmake = Cmake(root)
     yield from library_problems(cmake)
     names = {name for name, _ in sources(root)}
@@ -351,6 +366,16 @@ class Rules(unittest.TestCase):
         ):
             with self.subTest(line):
                 self.assertEqual(len(self.found(line + "\n")), 1)
+
+    def test_a_test_program_that_imports_another(self):
+        with tempfile.TemporaryDirectory() as folder:
+            root = pathlib.Path(folder)
+            programs = root / "tests/system/server"
+            programs.mkdir(parents=True)
+            (programs / "loop.py").write_text("from lib.kills import loop\nimport a_test\n")
+            (programs / "a_test.py").write_text("def late():\n    from loop import main\n")
+            places = [problem.partition(": ")[0] for problem in problems(root)]
+        self.assertEqual(places, ["tests/system/server/a_test.py:2", "tests/system/server/loop.py:2"])
 
     def test_unfinished_words(self):
         self.assertIn("unfinished", self.found("// TO" + "DO: later\n")[0])
