@@ -169,6 +169,11 @@ class Server:
         with urllib.request.urlopen(f"http://{self.http}{path}", timeout=30) as reply:
             return reply.status, reply.read().decode()
 
+    def metrics(self):
+        """Returns the value of each series, by its name with its labels."""
+        rows = (line.rpartition(" ") for line in self.get("/metrics")[1].splitlines() if line and line[0] != "#")
+        return {series: float(value) for series, _, value in rows}
+
 
 class SegmentStore(Server):
     """The segment store alone: segments by name, without streams."""

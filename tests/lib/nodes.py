@@ -132,8 +132,8 @@ class Nodes:
 
     def series(self, number, name):
         """Returns the values of a node's metric, by their labels."""
-        rows = (line.rpartition(" ") for line in self.nodes[number].get("/metrics")[1].splitlines())
-        return {series: float(value) for series, _, value in rows if series.partition("{")[0] == name}
+        found = self.nodes[number].metrics()
+        return {series: value for series, value in found.items() if series.partition("{")[0] == name}
 
     def check_exits(self):
         """Fails if a node has ended by itself."""

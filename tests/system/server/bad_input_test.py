@@ -55,10 +55,6 @@ class BadInputTest(SystemTest):
         with open(f"/proc/{self.store.process.pid}/status", encoding="ascii") as status:
             return int(re.search(r"VmRSS:\s+(\d+) kB", status.read()).group(1)) * 1024
 
-    def metric(self, line):
-        found = re.search("^" + re.escape(line) + r" (\S+)$", self.store.get("/metrics")[1], re.M)
-        return float(found.group(1)) if found else 0
-
     def test_two_thousand_connections(self):
         count = 2000
         needed = count + 100
@@ -114,7 +110,7 @@ class BadInputTest(SystemTest):
             nonlocal number
             good.append(writer(1), number, b"still here")
             number += 1
-            return self.metric(ended) >= 1
+            return self.store.metrics().get(ended, 0) >= 1
 
         wait_for(cut_off, "the reader is cut off")
         if not is_sanitized():

@@ -3,7 +3,6 @@
 
 import json
 import os
-import re
 import unittest
 
 from lib.harness import SystemTest, bytes_below, run, wait_for
@@ -33,9 +32,7 @@ class RetentionTest(SystemTest):
         return sum(segment["length"] - segment["start_offset"] for segment in segments)
 
     def metric(self, name):
-        return float(
-            re.search(rf"^millrace_controller_retention_{name} (\S+)$", self.at.get("/metrics")[1], re.MULTILINE)[1]
-        )
+        return self.at.metrics()[f"millrace_controller_retention_{name}"]
 
     def test_by_size(self):
         for stream in ("s/kept", "s/whole"):

@@ -39,8 +39,7 @@ def troubles(server):
 
 
 def metric(server, name):
-    rows = (line.split() for line in server.get("/metrics")[1].splitlines() if line.startswith(name))
-    return sum(float(row[-1]) for row in rows)
+    return sum(value for series, value in server.metrics().items() if series.startswith(name))
 
 
 class OnS3(SystemTest):

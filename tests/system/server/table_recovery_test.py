@@ -7,7 +7,6 @@
 import glob
 import os
 import random
-import re
 import shutil
 import subprocess
 import unittest
@@ -42,7 +41,7 @@ class TableRecoveryTest(SystemTest):
         return self.table
 
     def metric(self, name):
-        return float(re.search(rf"^millrace_segmentstore_table_{name} (\S+)", self.store.get("/metrics")[1], re.M)[1])
+        return self.store.metrics()[f"millrace_segmentstore_table_{name}"]
 
     def batch(self, numbers, size):
         return [(b"%06d" % number, self.random.randbytes(size), ANY) for number in numbers]
