@@ -132,6 +132,7 @@ class Load:
             raise AssertionError(f"{CHECK_HISTORY} is missing; run scripts/build.sh release millrace_check_history")
         self.controller = controller
         self.directory = directory
+        self.segments = segments
         self.pause_s = pause_s
         succeed("scope", "create", "s", controller=controller)
         succeed("stream", "create", STREAM, "--segments", str(segments), *stream_options, controller=controller)
@@ -258,7 +259,7 @@ class ScalingLoad(Load, LoadUnderKills):
         chance = random.Random(self.chance.random())
 
         def scale_often():
-            self.scaled += sum(scale(self.controller, chance) for _ in range(self.scales))
+            self.scaled += sum(scale(self.controller, chance, self.segments) for _ in range(self.scales))
 
         # Scales run in a thread, so that a kill can hit one in the middle.
         self.scaler = threading.Thread(target=scale_often, daemon=True)
@@ -276,13 +277,14 @@ class ScalingLoad(Load, LoadUnderKills):
         return f"{super().finish()}; lost=0 doubled=0 reordered=0"
 
 
-def scale(controller, chance):
+def scale(controller, chance, minimum):
     """Splits or merges; False when the server was killed meanwhile, which may leave either outcome."""
     described = run("stream", "describe", STREAM, "--output", "json", "--timeout", "5", controller=controller)
     if described.code != 0:
         return False
     segments = json.loads(described.out)["segments"]
-    if len(segments) > 2 and (len(segments) > 7 or chance.random() < 0.5):
+    # The controller refuses a merge that leaves fewer segments than the stream began with.
+    if len(segments) > minimum and (len(segments) > minimum + 5 or chance.random() < 0.5):
         first = chance.randrange(len(segments) - 1)
         gone = segments[first : first + 2]
         bounds = [gone[0]["min_key"], gone[1]["max_key"]]
