@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Programs that measure one part against the machine's own limit, in one run, and print ratios. No test measures.
+# Programs that load a running server and print samples. Python programs start the servers, and make figures of the samples.
+# No test measures.
 
 # millrace_bench(<name> SOURCES a.cc [USES room...]) makes millrace_<name>_bench.
 function(millrace_bench name)
@@ -17,13 +18,11 @@ function(millrace_bench name)
   add_dependencies(millrace_tests ${target})
 endfunction()
 
-millrace_library(server_process SOURCES server_process.cc USES base)
-millrace_bench(store SOURCES store_bench.cc store_scenario.cc scenario_rate.cc scenario_lone.cc scenario_closed.cc scenario_bulk.cc
-  scenario_connections.cc scenario_fan_out.cc scenario_cost.cc scenario_idle.cc scenario_ready.cc
-  bench_servers.cc figure.cc frame_call.cc appenders.cc load.cc segment_retention.cc tail_reader.cc scenario_loops.cc USES server_process wire base LIBRARIES nlohmann_json::nlohmann_json)
+millrace_bench(store SOURCES appenders.cc frame_call.cc load.cc segment_retention.cc store_bench.cc tail_reader.cc
+  USES wire base LIBRARIES nlohmann_json::nlohmann_json)
 millrace_bench(transaction SOURCES transaction_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(table_puts SOURCES table_puts_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
-millrace_bench(controller SOURCES controller_bench.cc USES server_process proto rpc_grpc rpc runtime_asio base)
+millrace_bench(controller SOURCES controller_bench.cc USES proto rpc_grpc rpc runtime_asio base)
 
 # These tests check how reports are made from figures. No test checks the figures themselves.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)

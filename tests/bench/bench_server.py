@@ -1,18 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """Starts servers for the Python benchmarks, and runs commands against them."""
 
+import contextlib
 import json
 import os
 import platform
 import subprocess
+import tempfile
+from types import SimpleNamespace
 
-from lib.harness import MILLRACE, Server, run
+from lib.harness import MILLRACE, Server, reserve_port, run, wait_for
 
 COMMAND_S = 1800
-STORE_BENCH = os.environ.get(
-    "STORE_BENCH",
-    os.path.join(os.path.dirname(os.path.abspath(MILLRACE)), "..", "tests", "bench", "millrace_store_bench"),
-)
+
+
+def load_program(name):
+    """The path of a C++ load generator, in the build of MILLRACE."""
+    build = os.path.dirname(os.path.dirname(os.path.abspath(MILLRACE)))
+    return os.path.join(build, "tests", "bench", f"millrace_{name}_bench")
+
+
+STORE_BENCH = os.environ.get("STORE_BENCH", load_program("store"))
 
 
 def measured(*arguments, controller=None, executable=MILLRACE):
@@ -48,11 +56,11 @@ class BenchServer(Server):
 class NullServer:
     """A server that acknowledges writes and stores nothing. Every stream exists, with one segment."""
 
-    def __init__(self, *options):
-        self.process = subprocess.Popen(
-            [MILLRACE, "bench", "null-server", "--controller-port", "0", *options], stdout=subprocess.PIPE, text=True
-        )
-        self.controller = self.process.stdout.readline().split("controller=")[1].split()[0]
+    def __init__(self, *options, controller=True):
+        command = [MILLRACE, "bench", "null-server", *(("--controller-port", "0") if controller else ()), *options]
+        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+        addresses = dict(word.split("=") for word in self.process.stdout.readline().split()[1:])
+        self.controller, self.segmentstore = addresses.get("controller"), addresses["segmentstore"]
 
     def stream(self, name, _segments):
         return f"bench/{name}"
@@ -61,6 +69,35 @@ class NullServer:
         self.process.terminate()
         self.process.wait()
         self.process.stdout.close()
+
+
+@contextlib.contextmanager
+def running(command, is_ready):
+    """Runs the server of another product."""
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
+        try:
+            wait_for(lambda: server.poll() is not None or is_ready(), command[0], pause_s=0.05)
+            if server.poll() is not None:
+                raise SystemExit(f"{' '.join(command)} ended with {server.returncode}")
+            yield server
+        finally:
+            server.kill()
+
+
+@contextlib.contextmanager
+def redis_server(parent):
+    """An empty Redis that syncs before it replies. Its address has the name `segmentstore`, as on our servers."""
+    port = str(reserve_port())
+
+    def is_ready():
+        ping = ["redis-cli", "-h", "127.0.0.1", "-p", port, "ping"]
+        return b"PONG" in subprocess.run(ping, capture_output=True, check=False).stdout
+
+    with tempfile.TemporaryDirectory(dir=parent) as directory:
+        command = ["redis-server", "--bind", "127.0.0.1", "--port", port, "--dir", directory, "--save", ""]
+        command += ["--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0"]
+        with running(command, is_ready) as server:
+            yield SimpleNamespace(process=server, segmentstore=f"127.0.0.1:{port}")
 
 
 def limits(directory):

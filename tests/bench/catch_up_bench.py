@@ -8,7 +8,6 @@ and the writer's p99 with its earlier value:
 the median over the seconds of each, in an open loop. Needs three times GIGABYTES on disk.
 """
 
-import argparse
 import json
 import math
 import os
@@ -18,7 +17,7 @@ import tempfile
 import threading
 
 from bench_server import BenchServer, limits, measured
-from figures import Figures
+from figures import BenchParser, Figures
 from process import drop_from_page_cache
 
 from lib.harness import spawn, wait_for
@@ -107,13 +106,10 @@ def one_round(server, directory, arguments, figures):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser = BenchParser(__doc__)
     parser.add_argument("--gigabytes", type=float, default=8)
     parser.add_argument("--alone-seconds", type=int, default=10)
-    parser.add_argument("--json", metavar="FILE", help="each round's figures go to its end, a line of JSON each")
-    arguments = parser.parse_args()
+    arguments = parser.parse()
     figures = Figures(arguments.json)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
         server = BenchServer(os.path.join(directory, "data"), "--journal-total-bytes-max", "2GiB").start()

@@ -18,15 +18,13 @@ default all:
 Needs some 8 GB of disk, and --bulk-gb beside its journal of 2 GiB.
 """
 
-import argparse
 import os
 import shutil
 import tempfile
 
 from bench_server import BenchServer, NullServer, limits, measured
-from figures import Figures
+from figures import BenchParser, Figures
 from process import cpu_seconds
-
 
 CLOSED_WRITERS = 500
 BULK_SEGMENTS = 16
@@ -280,21 +278,15 @@ class ClientBench:
 
 def main():
     scenarios = ("rate", "lone", "closed", "bulk", "cost", "tail", "read", "lines")
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory")
-    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=", ".join(scenarios))
-    parser.add_argument("--rounds", type=int, default=5)
+    parser = BenchParser(__doc__, scenarios)
     parser.add_argument("--events", type=int, default=6_000_000, help="of rate")
     parser.add_argument("--closed-events", type=int, default=300_000)
     parser.add_argument("--bulk-gb", type=float, default=8)
     parser.add_argument("--cost-seconds", type=float, default=3)
     parser.add_argument("--old-events", type=int, default=1_000_000, help="of 1 KB, that read finds on disk")
     parser.add_argument("--lines-mb", type=int, default=1000)
-    parser.add_argument("--json", metavar="FILE", help="each round's figures go to its end, a line of JSON each")
-    arguments = parser.parse_intermixed_args()
-    if unknown := set(arguments.scenarios) - set(scenarios):
-        parser.error(f"no scenario '{unknown.pop()}'; there are {', '.join(scenarios)}")
-    wanted = [name for name in scenarios if name in arguments.scenarios or not arguments.scenarios]
+    arguments = parser.parse()
+    wanted = [name for name in scenarios if name in arguments.scenarios]
     figures = Figures(arguments.json)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
         bench = ClientBench(arguments, directory, figures)

@@ -11,7 +11,6 @@ Scenarios, by default all:
     takeover  a node is killed with much data that only its logs have; until the others serve its containers
 """
 
-import argparse
 import contextlib
 import os
 import pathlib
@@ -19,7 +18,7 @@ import tempfile
 import time
 
 from bench_server import BenchServer, measured, new_stream
-from figures import Figures
+from figures import BenchParser, Figures, rotated
 from process import cpu_seconds
 
 from lib.harness import wait_for
@@ -94,10 +93,7 @@ class ClusterBench:
         self.in_turns(0, "latency", 5000)
 
     def in_turns(self, number, command, events):
-        """The order rotates, so that no contender always runs on a machine that the others have warmed up."""
-        names = list(self.contenders)
-        first = number % len(names)
-        return {name: self.contenders[name].measure(command, events) for name in names[first:] + names[:first]}
+        return {name: self.contenders[name].measure(command, events) for name in rotated(list(self.contenders), number)}
 
     def compare(self, scenario, figure, values):
         for name in self.contenders:
@@ -150,22 +146,16 @@ class ClusterBench:
 
 def main():
     scenarios = ("rate", "lone", "takeover")
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory")
-    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=", ".join(scenarios))
-    parser.add_argument("--rounds", type=int, default=5)
+    parser = BenchParser(__doc__, scenarios)
     parser.add_argument("--events", type=int, default=6_000_000, help="of rate")
     parser.add_argument("--untiered-mb", type=int, default=256, help="in the logs of each node at a takeover")
-    parser.add_argument("--json", metavar="FILE", help="each round's figures go to its end, a line of JSON each")
-    arguments = parser.parse_intermixed_args()
-    if unknown := set(arguments.scenarios) - set(scenarios):
-        parser.error(f"no scenario '{unknown.pop()}'; there are {', '.join(scenarios)}")
+    arguments = parser.parse()
     figures = Figures(arguments.json)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
         bench = ClusterBench(stack, arguments, os.path.abspath(directory), figures)
         for number in range(1, arguments.rounds + 1):
             print(f"round {number}", flush=True)
-            for name in arguments.scenarios or scenarios:
+            for name in arguments.scenarios:
                 getattr(bench, name)(number)
     figures.summary()
 

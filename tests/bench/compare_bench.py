@@ -14,18 +14,17 @@ client (default: millrace_store_bench of the same build).
 
 import argparse
 import contextlib
-import json
 import os
 import shlex
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
 
-from bench_server import MILLRACE, STORE_BENCH, Server, limits, measured, version
-from figures import Figures, number, read_samples, spread, table
+from bench_server import MILLRACE, STORE_BENCH, Server, measured, version
+from figures import Figures, number, spread, table
 from process import cpu_seconds
+from store_bench import closed_loop, tail_readers
 
 # Smaller differences do not count as a change.
 TOLERANCE = 0.03
@@ -51,16 +50,6 @@ FIGURES = {
         "MB/s to 100 readers": HIGHER,
         "server CPU with 100 readers, ms per MB": LOWER,
     },
-}
-# The names that millrace_store_bench gives these figures, in the same order.
-RAW_FIGURES = {
-    "closed": ("thousand e/s", "append p99, us", "us of server CPU per event"),
-    "fan_out": (
-        "fan-out MB/s, 1 reader",
-        "ms of server CPU per MB sent, 1 reader",
-        "fan-out MB/s, 100 readers",
-        "ms of server CPU per MB sent, 100 readers",
-    ),
 }
 CLIENT_LOADS = ("rate", "lone", "bulk")
 
@@ -125,42 +114,31 @@ class Side:
     def __str__(self):
         return shlex.join([self.executable, *self.options]) + f" ({version(self.executable)})"
 
-    def measure(self, load, parent, machine_limits):
+    @contextlib.contextmanager
+    def server(self, parent, *options):
+        with tempfile.TemporaryDirectory(dir=parent, prefix="compare-") as directory:
+            server = Server(os.path.join(directory, "data"), *options, *self.options)
+            server.executable = self.executable
+            with contextlib.closing(server):
+                yield server.start()
+
+    def measure(self, load, parent):
         # The previous turn may have left data to write or to delete.
         os.sync()
-        with tempfile.TemporaryDirectory(dir=parent, prefix="compare-") as directory:
-            if load not in CLIENT_LOADS:
-                return self.raw(load, directory, machine_limits)
-            server = Server(os.path.join(directory, "data"), *self.options)
-            server.executable = self.executable
-            with contextlib.closing(server.start()):
+        if load in CLIENT_LOADS:
+            with self.server(parent) as server:
                 return getattr(ClientLoads(server, self.scale, self.client), load)()
-
-    def raw(self, load, directory, machine_limits):
-        """Runs millrace_store_bench, which starts its own servers, with a script in the place of `millrace`.
-
-        The script starts this side's standalone server. It also saves measuring the machine again in every turn.
-        """
-        script, samples = os.path.join(directory, "millrace"), os.path.join(directory, "samples.jsonl")
-        executable, options = shlex.quote(self.executable), shlex.join(self.options)
-        with open(script, "w", encoding="utf-8") as file:
-            file.write(f"""#!/bin/sh
-case "$1 $2" in
-"segmentstore --standalone") shift 2; exec {executable} standalone --controller-port 0 "$@" {options} ;;
-"bench limits") echo {shlex.quote(json.dumps(machine_limits))} ;;
-*) exec {executable} "$@" ;;
-esac
-""")
-        os.chmod(script, 0o700)
-        seconds = str(max(1, round(self.scale)))
-        command = [STORE_BENCH, script, directory, "--rounds", "1", "--seconds", seconds, "--json", samples, load]
-        # With Redis on the path, the program would spend time on measuring it too.
-        done = subprocess.run(command, env={**os.environ, "PATH": directory}, capture_output=True, text=True)
-        if done.returncode != 0:
-            with open(os.path.join(directory, "store.log"), errors="replace") as log:
-                raise SystemExit(f"{load} failed with {self}:\n{done.stderr}{log.read()[-2000:]}")
-        values = {sample["figure"]: sample["value"] for sample in read_samples(samples)}
-        return [values[name] for name in RAW_FIGURES[load]]
+        seconds = max(1, round(self.scale))
+        if load == "closed":
+            with self.server(parent, "--log-level", "warn") as server:
+                done = closed_loop(server, seconds)
+            return done.events_per_second / 1e3, done.p99_us, done.server_us
+        values = []
+        for readers in (1, 100):
+            with self.server(parent, "--log-level", "warn") as server:
+                done = tail_readers(server, readers, seconds)
+            values += [done.mb_per_second, done.server_ms_per_mb]
+        return values
 
 
 def change(ratios, direction):
@@ -211,7 +189,7 @@ def parse():
         parser.error("--rounds and --scale must be above 0")
     if not os.path.isdir(arguments.directory):
         parser.error(f"'{arguments.directory}' is not a directory")
-    raw = [STORE_BENCH] if set(arguments.loads) & set(RAW_FIGURES) else []
+    raw = [STORE_BENCH] if set(arguments.loads) - set(CLIENT_LOADS) else []
     for program in (arguments.old, arguments.new, MILLRACE, *raw):
         if not os.path.isfile(program) or not os.access(program, os.X_OK):
             parser.error(f"there is no program {os.path.normpath(program)}")
@@ -224,7 +202,6 @@ def main():
         "old": Side(arguments.old, arguments.old_options, arguments),
         "new": Side(arguments.new, arguments.new_options, arguments),
     }
-    machine_limits = limits(arguments.directory) if "fan_out" in arguments.loads else {}
     figures = Figures(arguments.json)
     rounds = {load: [] for load in arguments.loads}
     for index in range(arguments.rounds):
@@ -232,7 +209,7 @@ def main():
         for load, pairs in rounds.items():
             values = {}
             for name in ("new", "old") if index % 2 else ("old", "new"):
-                values[name] = sides[name].measure(load, arguments.directory, machine_limits)
+                values[name] = sides[name].measure(load, arguments.directory)
                 for figure, value in zip(FIGURES[load], values[name], strict=True):
                     figures.add(name, f"{load}: {figure}", value)
             pairs.append((values["old"], values["new"]))

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Measures a controller with many concurrent gRPC callers. It starts `millrace standalone` as a child process, and
-// runs these calls on many streams, one kind of call at a time:
+// Loads a running controller with many concurrent gRPC callers. It runs these calls on many streams, one kind of call
+// at a time:
 //
 //     create, ask for the current segments, scale, truncate, seal, delete
 //
-// Prints the calls per second, the median and 99th percentile latency, and the server's CPU time per call.
+// Prints one JSON object for each kind. controller_bench.py starts the server, whose process is PID.
 //
-//     millrace_controller_bench MILLRACE DIRECTORY [STREAMS=5000] [CALLERS=64] [CHANNELS=4]
+//     millrace_controller_bench PORT PID STREAMS CALLERS CHANNELS
 #include <atomic>
 #include <cstdio>
-#include <filesystem>
 #include <functional>
 #include <memory>
 #include <string>
@@ -23,7 +22,6 @@
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 #include "tests/bench/bench.h"
-#include "tests/bench/server_process.h"
 
 namespace millrace::bench {
 namespace {
@@ -159,45 +157,29 @@ private:
     std::vector<std::unique_ptr<rpc::Channel>> channels_;
 };
 
-std::size_t number(int argc, char** argv, int at, std::size_t otherwise) {
-    return argc > at ? static_cast<std::size_t>(std::stoul(argv[at])) : otherwise;
-}
-
 int bench_controller(int argc, char** argv) {
-    if (argc < 3) {
-        std::fprintf(stderr, "usage: millrace_controller_bench MILLRACE DIRECTORY [STREAMS] [CALLERS] [CHANNELS]\n");
+    if (argc != 6) {
+        std::fprintf(stderr, "usage: millrace_controller_bench PORT PID STREAMS CALLERS CHANNELS\n");
         return 2;
     }
-    const std::string directory = std::string{argv[2]} + "/controller-bench";
-    const std::size_t streams = number(argc, argv, 3, 5000);
-    const std::size_t callers = number(argc, argv, 4, 64);
-    const std::size_t channels = number(argc, argv, 5, 4);
-    std::filesystem::remove_all(directory);
-    std::filesystem::create_directories(directory);
-    const std::uint16_t port = free_port();
-    ServerProcess server{{argv[1], "standalone", "--data-dir", directory + "/data", "--controller-port",
-                          std::to_string(port), "--segmentstore-port", "0", "--http-port", "0"},
-                         directory + "/log"};
-    server.read_line();
-    ControllerLoad load{port, channels};
+    const pid_t server = std::stoi(argv[2]);
+    const std::size_t streams = std::stoul(argv[3]), callers = std::stoul(argv[4]);
+    ControllerLoad load{static_cast<std::uint16_t>(std::stoi(argv[1])), std::stoul(argv[5])};
     pb::ScopeInfo scope;
     scope.set_scope("bench");
     load.call("createScope", scope.SerializeAsString());
 
-    std::printf("%zu streams, %zu callers on %zu channels\n", streams, callers, channels);
     for (const BenchedCall& call : life_of_a_stream()) {
-        const double cpu_before = server.cpu_seconds();
+        const double cpu_before = cpu_seconds(server);
         const auto began = SteadyClock::now();
         std::vector<double> times = load.each(call, streams, callers);
         const double seconds = seconds_between(began, SteadyClock::now());
         std::sort(times.begin(), times.end());
-        std::printf("%-18s %8.0f /s   median %7.2f ms   99%% %7.2f ms   server %6.0f us of CPU\n", call.what,
-                    static_cast<double>(streams) / seconds, 1e3 * median(times), 1e3 * times[times.size() * 99 / 100],
-                    1e6 * (server.cpu_seconds() - cpu_before) / static_cast<double>(streams));
-        std::fflush(stdout);
+        std::printf(R"({"call": "%s", "seconds": %f, "p50_ms": %f, "p99_ms": %f, "server_cpu_seconds": %f})"
+                    "\n",
+                    call.what, seconds, 1e3 * median(times), 1e3 * times[times.size() * 99 / 100],
+                    cpu_seconds(server) - cpu_before);
     }
-    server.terminate();
-    std::filesystem::remove_all(directory);
     return 0;
 }
 

@@ -8,7 +8,6 @@ client keeps addresses for 20 seconds, so one Java writer is older than that and
 CLUSTER_LOG=bookkeeper adds three of Apache's bookies, and kills the leader's too.
 """
 
-import argparse
 import contextlib
 import json
 import os
@@ -16,7 +15,7 @@ import subprocess
 import tempfile
 import time
 
-from figures import Figures
+from figures import BenchParser, Figures
 from java_bench import BUILD, HERE
 
 from lib import maven
@@ -89,11 +88,8 @@ def one_round(nodes, classpath, stack):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory")
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--json", metavar="FILE", help="appends each round's figures, a line of JSON each")
-    arguments = parser.parse_args()
+    parser = BenchParser(__doc__)
+    arguments = parser.parse()
     figures = Figures(arguments.json)
     classpath = maven.build(os.path.join(HERE, "java"), BUILD)
     for session_s in (10, 4):

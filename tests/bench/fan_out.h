@@ -10,7 +10,7 @@
 
 #include "common/wire/event.h"
 #include "tests/bench/frame_call.h"
-#include "tests/bench/store_scenario.h"
+#include "tests/bench/load.h"
 #include "tests/bench/tail_reader.h"
 
 namespace millrace::bench {

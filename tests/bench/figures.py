@@ -1,8 +1,43 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Collects figures over the rounds of a run, as figure.h does for the C++ programs."""
+"""The command line that the benchmarks share, and their figures over the rounds of a run."""
 
+import argparse
 import json
 import statistics
+
+
+def positive(text):
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError("must be at least 1")
+    return int(text)
+
+
+class BenchParser(argparse.ArgumentParser):
+    """Parses DIRECTORY [SCENARIO...] [--rounds N] [--json FILE], as report.py passes them."""
+
+    def __init__(self, description, scenarios=(), rounds=5):
+        super().__init__(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+        self.scenarios = list(scenarios)
+        self.add_argument("directory", metavar="DIRECTORY", help="on the disk to measure")
+        if scenarios:
+            self.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=f"{', '.join(scenarios)}; default: all")
+        if rounds:
+            self.add_argument("--rounds", type=positive, default=rounds, help=f"default: {rounds}")
+        self.add_argument("--json", metavar="FILE", help="append each round's figures to this file, as lines of JSON")
+
+    def parse(self, words=None):
+        arguments = self.parse_intermixed_args(words)
+        if self.scenarios:
+            if unknown := set(arguments.scenarios) - set(self.scenarios):
+                self.error(f"no scenario '{unknown.pop()}'; there are {', '.join(self.scenarios)}")
+            arguments.scenarios = arguments.scenarios or self.scenarios
+        return arguments
+
+
+def rotated(contenders, number):
+    """The order of round `number`. No contender always runs on a machine that the others have warmed up."""
+    first = number % len(contenders)
+    return [*contenders[first:], *contenders[:first]]
 
 
 def judge(value, target):
@@ -16,6 +51,10 @@ def judge(value, target):
 
 def target_of(sample):
     return {bound: sample[bound] for bound in ("at_least", "at_most") if bound in sample}
+
+
+def target_text(target):
+    return next((f"{bound.replace('_', ' ')} {value:g}" for bound, value in target.items()), "")
 
 
 def verdict(met):
@@ -57,18 +96,23 @@ class Figures:
         self.targets = {}
 
     def add(self, scenario, name, value, **target):
-        print(f"  {scenario} {name}: {value:.3g}", flush=True)
+        print(f"  {scenario} {name}: {number(value)}", flush=True)
         self.samples.setdefault((scenario, name), []).append(value)
         self.targets[scenario, name] = target
         if self.path:
             with open(self.path, "a", encoding="utf-8") as file:
                 file.write(json.dumps({"scenario": scenario, "figure": name, "value": value, **target}) + "\n")
 
+    def adder(self, scenario, suffix=""):
+        """Returns add() for one scenario, with `suffix` after each name."""
+        return lambda name, value, **target: self.add(scenario, name + suffix, value, **target)
+
     def summary(self):
         for key, samples in self.samples.items():
             median = statistics.median(samples)
-            words = verdict(judge(median, self.targets[key]))
-            print(f"{key[0]} {key[1]}: median {median:.3g} ({min(samples):.3g} to {max(samples):.3g}) {words}".rstrip())
+            target = self.targets[key]
+            words = f"target {target_text(target)}: {verdict(judge(median, target))}" if target else ""
+            print(f"{key[0]} {key[1]}: median {spread(samples)} {words}".rstrip())
 
 
 def read_samples(path):

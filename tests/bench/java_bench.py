@@ -6,7 +6,6 @@ Runs java/ against a standalone server (MILLRACE names the executable) with its 
 server that has a controller. Needs Java and Maven, and some 4 GB of disk.
 """
 
-import argparse
 import json
 import os
 import shutil
@@ -14,7 +13,7 @@ import subprocess
 import tempfile
 
 from bench_server import MILLRACE, BenchServer, NullServer, limits
-from figures import Figures
+from figures import BenchParser, Figures
 from process import cpu_seconds
 
 from lib import maven
@@ -110,13 +109,10 @@ class JavaBench:
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser = BenchParser(__doc__)
     parser.add_argument("--events", type=int, default=2_000_000, help="of rate")
     parser.add_argument("--lone-events", type=int, default=5_000, help="of lone and tail")
-    parser.add_argument("--json", metavar="FILE", help="each round's figures go to its end, a line of JSON each")
-    arguments = parser.parse_args()
+    arguments = parser.parse()
     for tool in ("java", "mvn"):
         if not shutil.which(tool):
             parser.error(f"{tool} is not installed; scripts/install-tests.sh installs it")

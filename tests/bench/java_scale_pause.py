@@ -5,14 +5,13 @@
 The load rises eightfold and falls again; each run takes 40 s. MILLRACE names the server. Needs Java and Maven.
 """
 
-import argparse
 import json
 import os
 import subprocess
 import tempfile
 from contextlib import closing
 
-from figures import Figures
+from figures import BenchParser, Figures
 
 from lib import java_cases, maven
 from lib.harness import Server
@@ -31,11 +30,9 @@ def measure(classpath, parent, rate):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("directory", help="where the server stores its data")
+    parser = BenchParser(__doc__, rounds=None)
     parser.add_argument("--rates", type=int, nargs="+", default=[250, 1000], help="low loads; 250 events/s per segment")
-    parser.add_argument("--json", metavar="FILE", help="append each figure to this file")
-    arguments = parser.parse_args()
+    arguments = parser.parse()
     classpath = maven.build(java_cases.PROJECT, java_cases.BUILD)
     figures = Figures(arguments.json)
     for rate in arguments.rates:

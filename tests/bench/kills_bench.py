@@ -2,13 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """kills_bench.py DIRECTORY: counts the events that kill -9 under load loses, doubles or reorders."""
 
-import argparse
 import os
 import re
 import subprocess
 import sys
 
-from figures import Figures
+from figures import BenchParser, Figures
 
 SYSTEM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system", "server")
 COUNTED = re.compile(r"\b(?:lost|doubled|reordered|damaged)=(\d+)")
@@ -31,14 +30,12 @@ def wrong_events(loop, kills, directory):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("directory")
+    parser = BenchParser(__doc__, rounds=None)
     parser.add_argument(
         "--client-kills", type=int, default=30, help="under the C++ client, while segments split and merge"
     )
     parser.add_argument("--raw-kills", type=int, default=70, help="under raw frames, in all kinds of moments")
-    parser.add_argument("--json", metavar="FILE", help="figures go to its end, a line of JSON each")
-    arguments = parser.parse_args()
+    arguments = parser.parse()
     figures = Figures(arguments.json)
     for loop, kills, what in (
         ("kill_loop", arguments.client_kills, "C++ client"),

@@ -44,7 +44,7 @@ struct Lane {
 
 class LoadRun {
 public:
-    LoadRun(const std::vector<std::unique_ptr<Appender>>& appenders, const Load& load)
+    LoadRun(const Appenders& appenders, const Load& load)
         : load_{load}, lanes_(appenders.size()), epoll_{checked(::epoll_create1(EPOLL_CLOEXEC))} {
         for (std::size_t i = 0; i < lanes_.size(); ++i) {
             lanes_[i].appender = appenders[i].get();
@@ -259,8 +259,7 @@ double Latencies::at(double share) const {
     return *place;
 }
 
-Figures run_load(const std::vector<std::unique_ptr<Appender>>& appenders, const Load& load,
-                 const std::function<double()>& server_cpu_seconds) {
+Figures run_load(const Appenders& appenders, const Load& load, const std::function<double()>& server_cpu_seconds) {
     return LoadRun{appenders, load}.run(server_cpu_seconds);
 }
 

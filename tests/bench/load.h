@@ -17,6 +17,12 @@
 
 namespace millrace::bench {
 
+inline constexpr std::size_t kMiB = 1024 * 1024;
+inline constexpr std::size_t kSmallEvent = 100;
+inline constexpr std::size_t kMediumEvent = 1000;
+
+inline std::string bench_segment(std::size_t number) { return "bench/store/" + std::to_string(number) + ".#epoch.0"; }
+
 // The protocol side of one connection: it encodes fixed-size events, numbered from 0, and parses acknowledgements.
 class Appender {
 public:
@@ -46,6 +52,8 @@ private:
     const int socket_;
     ByteBuffer event_;
 };
+
+using Appenders = std::vector<std::unique_ptr<Appender>>;
 
 // How events become frames of the data port.
 enum class Framing { kBlocks, kConditionalAppends };
@@ -91,8 +99,7 @@ struct Figures {
 };
 
 // Samples `server_cpu_seconds` at the start and end of the measurement.
-Figures run_load(const std::vector<std::unique_ptr<Appender>>& appenders, const Load& load,
-                 const std::function<double()>& server_cpu_seconds);
+Figures run_load(const Appenders& appenders, const Load& load, const std::function<double()>& server_cpu_seconds);
 
 // Appends one event at a time, with no pause in between.
 Latencies lone_appends(Appender& appender, std::size_t count);

@@ -21,7 +21,7 @@ from pathlib import Path
 import plots
 import process
 from bench_server import BenchServer, measured
-from figures import Figures
+from figures import BenchParser, Figures
 
 from lib.harness import wait_for
 
@@ -41,8 +41,9 @@ def create_segments(server: BenchServer, segments: int) -> list[str]:
 
 
 def metric_sum(server: BenchServer, name: str) -> float:
-    lines = server.get("/metrics")[1].splitlines()
-    return sum(float(line.split()[-1]) for line in lines if line.startswith(f"millrace_segmentstore_{name}"))
+    return sum(
+        value for series, value in server.metrics().items() if series.startswith(f"millrace_segmentstore_{name}")
+    )
 
 
 def write(server: BenchServer, streams: list[str], segments: int, rate: int, arguments: argparse.Namespace) -> dict:
@@ -120,17 +121,14 @@ def idle(directory: Path, arguments: argparse.Namespace, figures: Figures) -> No
 
 def main() -> None:
     scenarios = {"curve": curve, "idle": idle}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory")
+    parser = BenchParser(__doc__)
     parser.add_argument("scenario", choices=scenarios)
-    parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--segments", type=int, nargs="+", metavar="N", help="other numbers of segments")
     parser.add_argument("--rates", type=int, nargs="+", default=[10_000, 25_000], help="events a second, for curve")
     parser.add_argument("--seconds", type=float, default=5, help="of each load, for curve")
     parser.add_argument("--cold", action="store_true", help="also measure the writer's set-up on each segment")
     parser.add_argument("--plot", metavar="FILE", help="draw the curve into this SVG file; needs gnuplot")
-    parser.add_argument("--json", metavar="FILE", help="append each figure to this file as a line of JSON")
-    arguments = parser.parse_args()
+    arguments = parser.parse()
     figures = Figures(arguments.json)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
         scenarios[arguments.scenario](Path(directory), arguments, figures)

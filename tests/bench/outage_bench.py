@@ -12,7 +12,6 @@ Scenarios, by default both:
 CLUSTER_LOG=bookkeeper measures the same on Apache's bookies.
 """
 
-import argparse
 import contextlib
 import json
 import os
@@ -22,7 +21,7 @@ import threading
 import time
 
 from failover_bench import JAVA_KEEPS_ADDRESSES_S, java_writer
-from figures import Figures
+from figures import BenchParser, Figures, positive
 from java_bench import BUILD, HERE
 
 from lib import maven
@@ -131,19 +130,11 @@ def restart(nodes, stack, figures, arguments):
 
 def main():
     scenarios = {"zookeeper": zookeeper, "restart": restart}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory")
-    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=", ".join(scenarios))
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--outage-seconds", type=int, default=60, help="of zookeeper")
-    parser.add_argument("--json", metavar="FILE", help="appends each round's figures, a line of JSON each")
-    arguments = parser.parse_intermixed_args()
-    if unknown := set(arguments.scenarios) - set(scenarios):
-        parser.error(f"no scenario '{unknown.pop()}'; there are {', '.join(scenarios)}")
-    if min(arguments.rounds, arguments.outage_seconds) < 1:
-        parser.error("--rounds and --outage-seconds must be at least 1")
+    parser = BenchParser(__doc__, scenarios, rounds=3)
+    parser.add_argument("--outage-seconds", type=positive, default=60, help="of zookeeper")
+    arguments = parser.parse()
     figures = Figures(arguments.json)
-    for name in arguments.scenarios or scenarios:
+    for name in arguments.scenarios:
         with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
             nodes = Nodes(os.path.abspath(directory), "--rebalance-after-seconds", "1", session_s=10)
             stack.enter_context(contextlib.closing(nodes)).start()

@@ -11,10 +11,10 @@ Runs the benchmarks one after the other, and writes these files into OUT_DIRECTO
     *.svg           plots, where gnuplot is installed
     NAME.log        what each program printed
 
-SCENARIO is a name such as B1; the default is all of them. --quick runs tiny versions that test the report itself, and
-their figures mean nothing. The benchmarks need 30 GB of disk (8 with --quick) below OUT_DIRECTORY or --work, and remove
-their data at the end. A whole run takes about fifty minutes on a quiet machine. Run it through report.sh, which builds
-first, or set MILLRACE to an executable in a build directory.
+SCENARIO is a label such as B1, or the name of one part such as cluster; the default is all parts. --quick runs short
+versions that test the report itself, and their figures mean nothing. The benchmarks need 30 GB of disk (8 with --quick)
+below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes well over an hour. Run it through
+report.sh, which builds first, or set MILLRACE to an executable in a build directory.
 """
 
 import argparse
@@ -27,20 +27,22 @@ import sys
 import tempfile
 import time
 
-from bench_server import MILLRACE, STORE_BENCH, machine, version
 import peers_bench
 import plots
-from figures import machine_text, number, read_samples, summed_up, verdict
+import transaction_bench
+from bench_server import MILLRACE, STORE_BENCH, machine, version
+from figures import machine_text, number, read_samples, summed_up, target_text, verdict
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 GIGABYTE = 10**9
 DISK_BYTES = 30 * GIGABYTE
 QUICK_DISK_BYTES = 8 * GIGABYTE
 ROUNDS_MIN = 5
+JAVA = ("java", "mvn")
 
 
 class Part:
-    """One measuring program."""
+    """One run of a measuring program. `scenarios` are the labels of docs/performance.md that it measures."""
 
     def __init__(self, name, scenarios, program, whole=(), quick=(), rounds=True, needs=()):
         self.name = name
@@ -51,36 +53,43 @@ class Part:
         self.rounds = rounds
         self.needs = needs
 
-    def obstacle(self):
+    def obstacle(self, _directory):
         """Returns why the part cannot run on this machine, or None."""
         missing = [tool for tool in self.needs if not shutil.which(tool)]
-        return f"{' and '.join(missing)} are not installed" if missing else None
+        return f"this machine lacks {' and '.join(missing)}" if missing else None
 
-    def command(self, directory, samples, rounds, quick):
-        command = (
-            [STORE_BENCH, MILLRACE]
-            if self.program == "store"
-            else [sys.executable, "-B", os.path.join(HERE, self.program + ".py")]
-        )
-        command += [directory, "--json", samples, *(self.quick if quick else self.whole)]
-        return command + (["--rounds", str(rounds)] if self.rounds else [])
+    def command(self, directory, samples, arguments):
+        command = [sys.executable, "-B", os.path.join(HERE, self.program + ".py"), directory, "--json", samples]
+        command += self.quick if arguments.quick else self.whole
+        return command + (["--rounds", str(arguments.rounds)] if self.rounds else [])
+
+    def labelled(self, sample):
+        """Several programs have a scenario such as `rate`, so the report puts the part's name before it."""
+        if sample["scenario"] in (*self.scenarios, self.name):
+            return sample
+        return {**sample, "scenario": f"{self.name}: {sample['scenario']}"}
 
 
 class Peers(Part):
-    """Also writes a page of its own, beside the samples."""
+    """Also writes a page of its own."""
 
-    def obstacle(self):
+    def obstacle(self, _directory):
         return peers_bench.obstacle()
 
-    def command(self, directory, samples, rounds, quick):
-        return [*super().command(directory, samples, rounds, quick), "--out", os.path.dirname(samples)]
+    def command(self, directory, samples, arguments):
+        return [*super().command(directory, samples, arguments), "--out", os.path.abspath(arguments.out)]
+
+
+class Transactions(Part):
+    def obstacle(self, directory):
+        return transaction_bench.obstacle(directory)
 
 
 def store(name, scenario, whole=(), quick=()):
     return Part(
         name,
         [scenario],
-        "store",
+        "store_bench",
         (*whole, name),
         ("--seconds", "1", "--bulk-seconds", "2", "--journal-mib", "256", *quick, name),
     )
@@ -101,25 +110,64 @@ PARTS = [
         "java_bench",
         (),
         ("--events", "200000", "--lone-events", "1000"),
-        needs=("java", "mvn"),
+        needs=JAVA,
     ),
     store("closed", "B3"),
     client("closed", "B3", quick=("--closed-events", "50000")),
     store("bulk", "B4", whole=("--bulk-seconds", "30")),
     client("bulk", "B4", quick=("--bulk-gb", "0.5")),
     Part("segments", ["B5"], "segments_bench", ("many",), ("--seconds", "2", "many")),
+    Part(
+        "segments-curve",
+        ["B5"],
+        "many_segments_bench",
+        ("curve",),
+        ("curve", "--seconds", "1", "--segments", "10", "1000"),
+    ),
+    Part("segments-idle", ["B6"], "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
     store("connections", "B7", whole=("--seconds", "5")),
     client("tail", "B8"),
     store("fan_out", "B8"),
     Part("catch_up", ["B9"], "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
     Part("scale-pause", ["B10"], "segments_bench", ("pause",), ("--scales", "3", "pause")),
+    Part("scaling", ["B10"], "scaling_bench"),
+    Part("java-scale-pause", [], "java_scale_pause", (), ("--rates", "250"), rounds=False, needs=JAVA),
+    Transactions("transactions", ["B11"], "transaction_bench", (), ("--seconds", "1")),
     Part("kills", ["B12"], "kills_bench", (), ("--client-kills", "1", "--raw-kills", "2"), rounds=False),
     store("ready", "B12", whole=("--log-mib", "1024"), quick=("--log-mib", "64")),
     store("cost", "B13", whole=("--bulk-seconds", "30")),
     client("cost", "B13", quick=("--events", "500000", "--cost-seconds", "1")),
+    store("loops", "B16", quick=("--shape", "500 writers")),
     Peers("peers", ["B17"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
+    Part("idle", [], "store_bench", ("idle",), ("idle",)),
+    Part("client-read", [], "client_bench", ("read",), ("--events", "500000", "--old-events", "50000", "read")),
+    Part("client-lines", [], "client_bench", ("lines",), ("--lines-mb", "20", "lines")),
+    Part("controller", [], "controller_bench", (), ("--streams", "200")),
+    Part(
+        "tables",
+        [],
+        "table_bench",
+        ("--keys", "0"),
+        ("--keys", "0", "--seconds", "0.5"),
+        needs=("etcd", "redis-server", "redis-benchmark"),
+    ),
+    Part("table-keys", [], "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=False),
+    Part("security", [], "security_bench", (), ("--scale", "0.1")),
+    Part("cluster", [], "cluster_bench", (), ("--events", "200000", "--untiered-mb", "8"), needs=JAVA),
+    Part("failover", [], "failover_bench", needs=JAVA),
+    Part("outage", [], "outage_bench", (), ("--outage-seconds", "15"), needs=JAVA),
 ]
 SCENARIOS = sorted({scenario for part in PARTS for scenario in part.scenarios}, key=lambda name: int(name[1:]))
+NAMES = [*SCENARIOS, *(part.name for part in PARTS)]
+
+
+def chosen_parts(names):
+    return [part for part in PARTS if not names or {part.name, *part.scenarios} & set(names)]
+
+
+def chosen_samples(part, samples, names):
+    """A part can measure several scenarios. If only a label chose it, the report has only that scenario's figures."""
+    return [part.labelled(sample) for sample in samples if not names or {part.name, sample["scenario"]} & set(names)]
 
 
 def parse():
@@ -127,7 +175,7 @@ def parse():
         prog="report.sh", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("out", metavar="OUT_DIRECTORY", help="new or empty")
-    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=" ".join(SCENARIOS))
+    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=" ".join(NAMES))
     parser.add_argument(
         "--rounds", type=int, help=f"at least {ROUNDS_MIN}, unless --quick; default {ROUNDS_MIN}, with --quick 1"
     )
@@ -135,8 +183,8 @@ def parse():
     parser.add_argument("--work", metavar="DIRECTORY", help="on the disk that is measured; default OUT_DIRECTORY")
     parser.add_argument("--check", action="store_true", help="only look whether arguments and disk are right")
     arguments = parser.parse_intermixed_args()
-    if unknown := set(arguments.scenarios) - set(SCENARIOS):
-        parser.error(f"no scenario '{unknown.pop()}'; there are {', '.join(SCENARIOS)}")
+    if unknown := set(arguments.scenarios) - set(NAMES):
+        parser.error(f"no scenario '{unknown.pop()}'; there are {', '.join(NAMES)}")
     if arguments.rounds is None:
         arguments.rounds = 1 if arguments.quick else ROUNDS_MIN
     if arguments.rounds < (1 if arguments.quick else ROUNDS_MIN):
@@ -163,35 +211,31 @@ def parse():
     return arguments
 
 
-def run_part(part, arguments, directory, samples):
-    """Runs the part. Returns the reason why it produced no figures, or None."""
-    if reason := part.obstacle():
-        return f"{part.name}: left out, because {reason}"
+def run_part(part, arguments, directory):
+    """Runs the part. Returns its samples, and the reason why it has none, or None."""
+    if reason := part.obstacle(directory):
+        return [], f"{part.name}: left out, because {reason}"
     begin = time.monotonic()
-    sampled = os.path.getsize(samples)
+    samples_path = os.path.join(directory, "samples.jsonl")
     print(f"{part.name} ...", end="", flush=True)
     log_path = os.path.join(arguments.out, part.name + ".log")
     with open(log_path, "wb") as log:
         done = subprocess.run(
-            part.command(directory, samples, arguments.rounds, arguments.quick),
+            part.command(directory, samples_path, arguments),
             stdout=log,
             stderr=subprocess.STDOUT,
             stdin=subprocess.DEVNULL,
             check=False,
         )
     print(f" {time.monotonic() - begin:.0f} s", flush=True)
+    # The samples of an incomplete run would distort the medians. The log has them.
+    samples = read_samples(samples_path) if done.returncode == 0 else []
     for name in os.listdir(directory):
         path = os.path.join(directory, name)
         shutil.rmtree(path) if os.path.isdir(path) else os.remove(path)
     if done.returncode != 0:
-        # Discard the samples of an incomplete run, because they would distort the medians. The log has them.
-        os.truncate(samples, sampled)
-        return f"{part.name}: FAILED with exit code {done.returncode}, see {part.name}.log"
-    return None
-
-
-def target_text(target):
-    return next((f"{bound.replace('_', ' ')} {value:g}" for bound, value in target.items()), "")
+        return [], f"{part.name}: FAILED with exit code {done.returncode}, see {part.name}.log"
+    return chosen_samples(part, samples, arguments.scenarios), None
 
 
 def markdown(report):
@@ -226,9 +270,11 @@ def main():
     for note in notes:
         print(note, flush=True)
     with (
-        open(samples, "w", encoding="utf-8"),
-        tempfile.TemporaryDirectory(dir=arguments.work, prefix="report-") as directory,
+        open(samples, "w", encoding="utf-8") as file,
+        tempfile.TemporaryDirectory(dir=os.path.abspath(arguments.work), prefix="report-") as directory,
     ):
+        # PostgreSQL may run as another user.
+        os.chmod(directory, 0o711)
         report = {
             "version": version(),
             "date": datetime.date.today().isoformat(),
@@ -236,15 +282,14 @@ def main():
             "rounds": arguments.rounds,
             "machine": machine(directory),
         }
-        for part in PARTS:
-            if arguments.scenarios and not set(arguments.scenarios) & set(part.scenarios):
-                continue
-            if note := run_part(part, arguments, directory, samples):
+        for part in chosen_parts(arguments.scenarios):
+            measured, note = run_part(part, arguments, directory)
+            file.writelines(json.dumps(sample) + "\n" for sample in measured)
+            file.flush()
+            if note:
                 print(note, flush=True)
                 notes.append(note)
     figures = summed_up(read_samples(samples))
-    if arguments.scenarios:
-        figures = [figure for figure in figures if figure["scenario"] in arguments.scenarios]
     report.update(notes=notes, figures=figures)
     if not plots.plot_report(report, arguments.out):
         notes.append("gnuplot is not installed: there are no plots")

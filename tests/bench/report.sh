@@ -3,7 +3,7 @@
 #
 # report.sh OUT_DIRECTORY [--rounds N] [--quick] [--work DIRECTORY] [SCENARIO...]: measures Millrace against what bounds it and against its
 # peers on this machine, and writes figures.json, figures.md and plots (report.py says how). Builds what is measured, unless MILLRACE names an
-# executable in a build directory. Installs gnuplot; the columns of Redis and of the Java client are there where these are.
+# executable in a build directory. Installs gnuplot; leaves out the figures that need Redis, etcd, PostgreSQL or Java if these are missing.
 set -euo pipefail
 bench=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$bench/../../scripts/packages.sh"
@@ -13,7 +13,7 @@ case " $* " in *" -h "* | *" --help "*) exec python3 -B "$bench/report.py" --hel
 python3 -B "$bench/report.py" --check "$@"
 install_packages "report packages" install-report.log gnuplot-nox
 if [[ -z ${MILLRACE:-} ]]; then
-    "$root/scripts/build.sh" release millrace millrace_check_history millrace_store_bench
+    "$root/scripts/build.sh" release millrace millrace_check_history millrace_{store,controller,transaction,table_puts}_bench
     export MILLRACE=$root/build/release/bin/millrace
 fi
 exec python3 -B "$bench/report.py" "$@"

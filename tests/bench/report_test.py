@@ -1,17 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests how the report, the comparisons and the soak test evaluate their measurements."""
 
+import contextlib
+import io
 import json
 import os
 import tempfile
 import unittest
+from types import SimpleNamespace
+from unittest import mock
 
 import compare_bench
+import controller_bench
 import peers_page
 import plots
 import report
 import soak
-from figures import Figures, judge, read_samples, summed_up
+import store_bench
+from figures import BenchParser, Figures, judge, read_samples, rotated, summed_up
 
 
 class FiguresTest(unittest.TestCase):
@@ -36,6 +42,94 @@ class FiguresTest(unittest.TestCase):
         self.assertFalse(judge(0.59, {"at_least": 0.6}))
         self.assertTrue(judge(0, {"at_most": 0}))
         self.assertFalse(judge(1, {"at_most": 0}))
+
+
+class CommandLineTest(unittest.TestCase):
+    def test_no_scenario_means_all(self):
+        parser = BenchParser("", ("a", "b"))
+        self.assertEqual(parser.parse(["directory"]).scenarios, ["a", "b"])
+        self.assertEqual(parser.parse(["directory", "--rounds", "2", "b"]).scenarios, ["b"])
+
+    def test_bad_arguments_are_refused(self):
+        for words, error in ((["c"], "no scenario 'c'; there are a, b"), (["--rounds", "0"], "must be at least 1")):
+            with self.assertRaises(SystemExit), contextlib.redirect_stderr(io.StringIO()) as said:
+                BenchParser("", ("a", "b")).parse(["directory", *words])
+            self.assertIn(error, said.getvalue())
+
+
+class SamplesTest(unittest.TestCase):
+    def test_each_contender_goes_first_in_turn(self):
+        self.assertEqual(["".join(rotated("abc", number)) for number in range(4)], ["abc", "bca", "cab", "abc"])
+
+    def closed(self, has_redis):
+        """Returns the figures of two rounds of `closed` on made-up samples, and the order of the servers."""
+        rates, order, figures = {"store": 600, "null": 1000, "redis": 200}, [], Figures()
+
+        def raw(kind, _load, redis, **_numbers):
+            self.assertEqual(redis, kind == "redis")
+            order.append(kind)
+            return SimpleNamespace(events_per_second=rates[kind], p50_us=1, p99_us=2, server_us=3, client_us=4)
+
+        bench = store_bench.StoreBench(store_bench.parser().parse(["unused", "--rounds", "2"]), "unused", figures)
+        bench.server = contextlib.nullcontext
+        with mock.patch("store_bench.raw", raw), mock.patch("shutil.which", return_value=has_redis):
+            bench.closed()
+        return figures, order
+
+    def test_the_store_is_compared_with_its_baselines_in_each_round(self):
+        figures, order = self.closed(has_redis=True)
+        self.assertEqual(order, ["store", "null", "redis", "null", "redis", "store"])
+        self.assertEqual(figures.samples["B3", "e/s of the null server's"], [0.6, 0.6])
+        self.assertEqual(figures.samples["B3", "e/s of Redis'"], [3, 3])
+        self.assertEqual(figures.targets["B3", "e/s of Redis'"], {"at_least": 2})
+
+    def test_without_redis_its_figures_are_left_out(self):
+        figures, order = self.closed(has_redis=False)
+        self.assertEqual(order, ["store", "null", "null", "store"])
+        self.assertEqual([name for _, name in figures.samples if "Redis" in name], [])
+
+    def test_the_controllers_samples_become_figures_per_call(self):
+        figures = Figures()
+        line = json.dumps({"call": "seal", "seconds": 2, "p50_ms": 1, "p99_ms": 9, "server_cpu_seconds": 0.5})
+        controller_bench.add_figures(figures, line, streams=1000)
+        self.assertEqual(figures.samples["controller", "calls/s, seal"], [500])
+        self.assertEqual(figures.samples["controller", "us of server CPU per call, seal"], [500])
+
+
+class PartsTest(unittest.TestCase):
+    def test_the_report_runs_every_benchmark(self):
+        programs = {name.removesuffix(".py") for name in os.listdir(report.HERE) if name.endswith("_bench.py")}
+        # compare_bench needs a second executable.
+        self.assertEqual(programs - {part.program for part in report.PARTS}, {"compare_bench"})
+        of_store = [part.name for part in report.PARTS if part.program == "store_bench"]
+        self.assertCountEqual(of_store, store_bench.SCENARIOS)
+
+    def test_a_name_chooses_one_part_and_a_label_all_of_its_parts(self):
+        for part in report.PARTS:
+            self.assertEqual(report.chosen_parts([part.name]), [part])
+        self.assertEqual([part.name for part in report.chosen_parts(["B3"])], ["closed", "client-closed"])
+        self.assertEqual(report.chosen_parts([]), report.PARTS)
+
+    def test_samples_are_chosen_and_labelled(self):
+        def labels(names):
+            samples = [{"scenario": label} for label in ("B1", "B2", "rate")]
+            chosen = report.chosen_samples(report.Part("java", ["B1", "B2"], ""), samples, names)
+            return [sample["scenario"] for sample in chosen]
+
+        self.assertEqual(labels([]), ["B1", "B2", "java: rate"])
+        self.assertEqual(labels(["java"]), labels([]))
+        self.assertEqual(labels(["B2"]), ["B2"])
+
+    def test_a_failed_part_gives_no_samples(self):
+        def run(code):
+            part = report.Part("part", ["B1"], "")
+            script = f"""echo '{{"scenario": "B1"}}' > "$0"; exit {code}"""
+            part.command = lambda _directory, samples, _arguments: ["sh", "-c", script, samples]
+            with tempfile.TemporaryDirectory() as out, tempfile.TemporaryDirectory() as work:
+                return report.run_part(part, SimpleNamespace(out=out, scenarios=[]), work)
+
+        self.assertEqual(run(0), ([{"scenario": "B1"}], None))
+        self.assertEqual(run(3), ([], "part: FAILED with exit code 3, see part.log"))
 
 
 class ReportTest(unittest.TestCase):

@@ -7,7 +7,6 @@ The load steps up eightfold, and down again. Afterwards the program checks the o
 With --day, it plays a generated day in a few minutes instead, and saves the heatmap as SVG.
 """
 
-import argparse
 import itertools
 import json
 import math
@@ -18,7 +17,7 @@ import tempfile
 import time
 
 from bench_server import MILLRACE, BenchServer
-from figures import Figures
+from figures import BenchParser, Figures
 
 TARGET = 1000
 BASE = 0.9
@@ -91,18 +90,16 @@ def day(server, svg):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory")
+    parser = BenchParser(__doc__)
     parser.add_argument("--day", metavar="FILE")
-    parser.add_argument("--rounds", type=int, default=5)
-    arguments = parser.parse_args()
+    arguments = parser.parse()
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
         server = BenchServer(os.path.join(directory, "data")).start()
         try:
             if arguments.day:
                 day(server, arguments.day)
             else:
-                figures = Figures(None)
+                figures = Figures(arguments.json)
                 for _ in range(arguments.rounds):
                     steps(server, figures)
                 figures.summary()

@@ -20,7 +20,7 @@ import time
 from pathlib import Path
 
 from bench_server import MILLRACE, BenchServer, limits, measured
-from figures import Figures
+from figures import BenchParser, Figures
 from scale_calls import Scaler
 
 FEW, MANY = 10, 10_000
@@ -96,22 +96,16 @@ def pause(server: BenchServer, arguments: argparse.Namespace, figures: Figures) 
 
 def main() -> None:
     scenarios = {"many": many, "pause": pause}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory")
-    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help="many, pause; default both")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser = BenchParser(__doc__, scenarios)
     parser.add_argument("--rate", type=int, default=25_000, help="events a second, for many")
     parser.add_argument("--seconds", type=float, default=15, help="of each load, for many")
     parser.add_argument("--scales", type=int, default=20, help="splits, and as many merges, for pause")
     parser.add_argument("--storage", metavar="DIRECTORY", help="keep long-term storage there, on another disk")
-    parser.add_argument("--json", metavar="FILE", help="append each figure to this file as a line of JSON")
-    arguments = parser.parse_intermixed_args()
-    if unknown := set(arguments.scenarios) - set(scenarios):
-        parser.error(f"no scenario '{unknown.pop()}'; there are {', '.join(scenarios)}")
+    arguments = parser.parse()
     figures = Figures(arguments.json)
     for number in range(1, arguments.rounds + 1):
         print(f"round {number}", flush=True)
-        for name in arguments.scenarios or scenarios:
+        for name in arguments.scenarios:
             with (
                 tempfile.TemporaryDirectory(dir=arguments.directory) as directory,
                 tempfile.TemporaryDirectory(dir=arguments.storage or directory) as storage,

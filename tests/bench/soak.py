@@ -115,11 +115,10 @@ class Load:
 def scraped(server):
     """The server's metrics by name, summed over their labels."""
     values = dict.fromkeys(METRICS, 0.0)
-    for line in server.get("/metrics")[1].splitlines():
-        name, _, value = line.rpartition(" ")
-        name = name.split("{", 1)[0]
+    for series, value in server.metrics().items():
+        name = series.split("{", 1)[0]
         if name in values:
-            values[name] += float(value)
+            values[name] += value
     return values
 
 

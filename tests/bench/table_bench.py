@@ -6,7 +6,6 @@ Each put stores 100 bytes under a new random key of 16 bytes if the key is absen
 64 puts are in flight. Needs Debian's etcd-server and redis-server, and the target millrace_table_puts_bench.
 """
 
-import argparse
 import base64
 import contextlib
 import os
@@ -18,30 +17,18 @@ import time
 import urllib.request
 
 import process
-from bench_server import MILLRACE, BenchServer, measured
-from figures import Figures
+from bench_server import BenchServer, load_program, measured, redis_server, running
+from figures import BenchParser, Figures
 
-from lib.harness import reserve_port, wait_for
+from lib.harness import reserve_port
 
-GENERATOR = os.path.join(os.path.dirname(MILLRACE), "..", "tests", "bench", "millrace_table_puts_bench")
+GENERATOR = load_program("table_puts")
 IN_FLIGHT = 64
 MIB = 1024 * 1024
 
 
 def output_of(*command):
     return subprocess.run([str(word) for word in command], stdout=subprocess.PIPE, text=True, check=True).stdout
-
-
-@contextlib.contextmanager
-def running(command, is_ready):
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
-        try:
-            wait_for(lambda: server.poll() is not None or is_ready(), command[0], pause_s=0.05)
-            if server.poll() is not None:
-                raise SystemExit(f"{' '.join(command)} ended with {server.returncode}")
-            yield
-        finally:
-            server.kill()
 
 
 @contextlib.contextmanager
@@ -74,20 +61,27 @@ def etcd_rate(directory, seconds):
 
 def redis_rates(directory, seconds):
     """Returns the rate of Redis's own load generator by the number of connections that share the 64 puts."""
-    port = str(reserve_port())
-    address = ["-h", "127.0.0.1", "-p", port]
-
-    def is_ready():
-        return b"PONG" in subprocess.run(["redis-cli", *address, "ping"], capture_output=True, check=False).stdout
 
     def rate(connections, puts):
-        load = ["-c", connections, "-P", IN_FLIGHT // connections, "-n", puts, "-r", 2_000_000_000]
-        text = output_of("redis-benchmark", *address, *load, "--csv", "SET", "key:__rand_int__", "v" * 100, "NX")
+        host, port = redis.segmentstore.split(":")
+        load = [
+            "-h",
+            host,
+            "-p",
+            port,
+            "-c",
+            connections,
+            "-P",
+            IN_FLIGHT // connections,
+            "-n",
+            puts,
+            "-r",
+            2_000_000_000,
+        ]
+        text = output_of("redis-benchmark", *load, "--csv", "SET", "key:__rand_int__", "v" * 100, "NX")
         return float(text.splitlines()[-1].split(",")[1].strip('"'))
 
-    command = ["redis-server", "--bind", "127.0.0.1", "--port", port, "--dir", directory, "--save", ""]
-    command += ["--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0"]
-    with running(command, is_ready):
+    with redis_server(directory) as redis:
         return {connections: rate(connections, int(rate(connections, 6400) * seconds)) for connections in (64, 4, 1)}
 
 
@@ -133,13 +127,11 @@ def many_keys(figures, directory, keys):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("directory", help="on the disk to measure")
+    parser = BenchParser(__doc__, rounds=None)
     parser.add_argument("--seconds", type=float, default=2, help="of each system's load")
     parser.add_argument("--rounds", type=int, default=3, help="of the comparison; 0 skips it")
     parser.add_argument("--keys", type=int, default=1_000_000, help="of the large table; 0 skips it")
-    parser.add_argument("--json", metavar="FILE", help="append each figure as a line of JSON")
-    arguments = parser.parse_args()
+    arguments = parser.parse()
     for program in (GENERATOR, "etcd", "redis-server", "redis-benchmark"):
         if arguments.rounds and not shutil.which(program):
             parser.error(f"{program} is missing; see --help")

@@ -1,11 +1,12 @@
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Transactions of 1 and 10 events of 100 bytes over 10 segments, against PostgreSQL and fdatasync on the same disk.
 
 PostgreSQL runs BEGIN, one prepared INSERT per event into a table with a primary key, and COMMIT, over a Unix socket and
 with its default durability. Needs Debian's package postgresql, and the targets millrace and millrace_transaction_bench.
+If you are root, user postgres must be able to enter the directory.
 """
 
-import argparse
 import contextlib
 import glob
 import json
@@ -15,22 +16,29 @@ import shutil
 import subprocess
 import tempfile
 
-from bench_server import MILLRACE, BenchServer, limits
-from figures import Figures
+from bench_server import BenchServer, limits, load_program
+from figures import BenchParser, Figures
 
-LOAD = os.path.join(os.path.dirname(os.path.abspath(MILLRACE)), "..", "tests", "bench", "millrace_transaction_bench")
+LOAD = load_program("transaction")
 IN_FLIGHT = 32
 SCENARIO = "B11"
+PGBENCH = "/usr/lib/postgresql/*/bin/pgbench"
+
+
+def obstacle(directory):
+    """Returns why the benchmark cannot run in this directory, or None."""
+    if not glob.glob(PGBENCH):
+        return "PostgreSQL is not installed: apt-get install postgresql"
+    if os.geteuid() == 0 and subprocess.run(["test", "-x", directory], user="postgres", check=False).returncode != 0:
+        return f"user postgres cannot enter '{directory}'"
+    return None
 
 
 class Postgres:
     """A server of its own in an empty directory."""
 
     def __init__(self, directory):
-        found = sorted(glob.glob("/usr/lib/postgresql/*/bin/pgbench"))
-        if not found:
-            raise SystemExit("PostgreSQL is not installed: apt-get install postgresql")
-        self.programs = os.path.dirname(found[-1])
+        self.programs = os.path.dirname(max(glob.glob(PGBENCH)))
         self.directory = os.path.abspath(directory)
         # PostgreSQL refuses to run as root.
         self.user = "postgres" if os.geteuid() == 0 else None
@@ -92,14 +100,11 @@ def measure(server, postgres, figures, sync_us, events, seconds):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument(
-        "directory", help="on the disk to measure; if you are root, user postgres must be able to enter it"
-    )
+    parser = BenchParser(__doc__, rounds=3)
     parser.add_argument("--seconds", type=int, default=3)
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--json", metavar="FILE")
-    arguments = parser.parse_args()
+    arguments = parser.parse()
+    if reason := obstacle(arguments.directory):
+        parser.error(reason)
     figures = Figures(arguments.json)
     with contextlib.ExitStack() as stack:
         ours, theirs = (stack.enter_context(tempfile.TemporaryDirectory(dir=arguments.directory)) for _ in range(2))
