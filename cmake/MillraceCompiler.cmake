@@ -75,7 +75,10 @@ endif()
 target_compile_options(millrace_flags INTERFACE "SHELL:-Xclang -fno-pch-timestamp")
 find_program(MILLRACE_CCACHE ccache)
 if(MILLRACE_CCACHE AND NOT MILLRACE_CLIENT_ONLY)
+  # With huge pages and larger caches in malloc, clang compiles a tenth faster.
+  set(malloc hugetlb=1 top_pad=67108864 trim_threshold=1073741824 mmap_threshold=33554432 tcache_count=1000)
+  list(JOIN malloc ":glibc.malloc." malloc)
   set(CMAKE_CXX_COMPILER_LAUNCHER
     ${CMAKE_COMMAND} -E env CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
-    ${MILLRACE_CCACHE})
+    GLIBC_TUNABLES=glibc.malloc.${malloc} ${MILLRACE_CCACHE})
 endif()

@@ -39,7 +39,7 @@ show_progress() {
         last=$step
     done
 }
-if ! NINJA_STATUS='[%f/%t] ' ninja -C "build/$preset" "$@" 2>&1 | show_progress; then
+if ! NINJA_STATUS='[%f/%t] ' ninja -j "$(nproc)" -C "build/$preset" "$@" 2>&1 | show_progress; then
     grep -E -A12 '^FAILED|error:' "$log" | head -n 40 >&2 || true
     die "build.sh: building $preset failed after $((SECONDS - begin)) s (log: $log). If the compiler was killed, memory ran \
 out: try 'ninja -j1 -C build/$preset'. Otherwise the first error above is the place to look."

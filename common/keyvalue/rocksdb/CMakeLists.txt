@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # keyvalue/rocksdb: the stores of a real machine; the only place that includes RocksDB.
+set(MILLRACE_OPTIMIZE size)
 millrace_library(keyvalue_rocksdb NO_PCH
   SOURCES core.cc directory.cc engine.cc errors.cc info_log.cc log_check.cc options.cc reads.cc restore.cc
     space_guard.cc space_reserve.cc

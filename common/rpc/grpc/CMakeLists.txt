@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # rpc/grpc: the only place that includes gRPC; one generic server and one generic stub carry every call.
+set(MILLRACE_OPTIMIZE size)
 millrace_library(rpc_grpc NO_PCH
   SOURCES callers.cc connect_failure.cc grpc_channel.cc grpc_rpc.cc grpc_server.cc library.cc poller.cc relay.cc
     route.cc socket_stream.cc tls_routes.cc

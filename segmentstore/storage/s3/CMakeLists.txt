@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # storage_s3: long-term storage in a bucket of S3. Only this room uses libcurl.
+set(MILLRACE_OPTIMIZE size)
 millrace_library(storage_s3
   SOURCES aws_settings.cc bucket.cc credential_source.cc http.cc s3_client.cc s3_object_writer.cc s3_place.cc
     s3_storage.cc server_claim.cc signature.cc
