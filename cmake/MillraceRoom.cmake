@@ -34,6 +34,10 @@ foreach(level header IN ZIP_LISTS levels headers)
   target_precompile_headers(millrace_pch_${level} PRIVATE ${PROJECT_SOURCE_DIR}/cmake/${header})
   set_target_properties(millrace_pch_${level} PROPERTIES UNITY_BUILD OFF)
 endforeach()
+if(NOT MILLRACE_CLIENT_ONLY)
+  # The header must be made with the definitions that GoogleTest gives to its users.
+  target_link_libraries(millrace_pch_tests PRIVATE GTest::gmock GTest::gtest)
+endif()
 
 # scripts/sanitize.py finds the tests of a changed file in this list. Each line is a JSON object.
 set(MILLRACE_ROOMS_FILE ${PROJECT_BINARY_DIR}/rooms.jsonl)

@@ -14,7 +14,7 @@ millrace_test(disk_fuzz
   USES seeds backup controller inspect store container tiering storage log metadata_embedded metadata_testing keyvalue_testing wire_testing sim
   LABELS sim)
 # Each entry speaks the language of its own room.
-set_target_properties(millrace_disk_fuzz_test PROPERTIES UNITY_BUILD OFF)
+set_target_properties(millrace_seeds millrace_disk_fuzz_test PROPERTIES UNITY_BUILD OFF)
 millrace_test(auth_fuzz SOURCES auth_corpus_test.cc auth_entries.cc limits_entries.cc USES limits auth wire_testing)
 foreach(test auth_fuzz wire_fuzz disk_fuzz)
   target_compile_definitions(millrace_${test}_test PRIVATE MR_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
