@@ -26,7 +26,7 @@ if(MILLRACE_CLIENT_ONLY)
 endif()
 
 # These tests compare the .proto files with the pages that document them.
-millrace_test(proto NO_PCH
+millrace_test(proto
   SOURCES proto_test.cc golden_test.cc comments_test.cc methods_test.cc testing/page_tables.cc testing/sample_bytes.cc
   USES proto model base)
 set(sources controller/controller.proto records/cluster.proto records/controller.proto records/log.proto

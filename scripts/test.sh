@@ -72,7 +72,7 @@ name_skipped() {
 # process of the idle class only when no other wants to run. The part "unit" finishes that build, and reports its errors.
 compiler=
 compile_in_gaps() {
-    chrt --idle 0 ninja -C "$root/build/release" -j "$jobs" millrace_tests >"$logs/build-in-gaps.log" 2>&1 &
+    chrt --idle 0 ninja -C "$root/build/release" -j "$jobs" -k 0 millrace_tests >"$logs/build-in-gaps.log" 2>&1 &
     compiler=$!
 }
 stop_compiling() {

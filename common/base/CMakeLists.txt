@@ -2,6 +2,6 @@
 #
 # base: results and errors, strong ids, bytes, checked integers, checksums. The standard library only.
 millrace_library(base NO_PCH SOURCES buffer_pool.cc bytes.cc check.cc crc32c.cc error.cc text.cc)
-millrace_test(base NO_PCH
+millrace_test(base
   SOURCES base_test.cc buffer_pool_test.cc crc32c_test.cc fifo_test.cc recent_test.cc text_test.cc
   USES base)

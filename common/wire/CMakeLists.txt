@@ -5,10 +5,10 @@ millrace_library(wire NO_PCH
   SOURCES append_assembler.cc decode.cc describe.cc encode.cc event.cc frame.cc utf.cc
   USES base model)
 add_subdirectory(testing)
-millrace_test(wire NO_PCH
+millrace_test(wire
   SOURCES append_assembler_test.cc event_test.cc messages_test.cc utf_test.cc
   USES wire wire_testing)
-millrace_test(wire_page NO_PCH SOURCES page_test.cc USES wire)
+millrace_test(wire_page SOURCES page_test.cc USES wire)
 if(TARGET millrace_wire_page_test)
   target_compile_definitions(millrace_wire_page_test PRIVATE MILLRACE_WIRE_PAGE="${PROJECT_SOURCE_DIR}/docs/protocol/wire.md")
 endif()

@@ -7,7 +7,7 @@ option(MILLRACE_FUZZ "build the libFuzzer programs" OFF)
 
 millrace_library(seeds SOURCES disk_seeds.cc wire_seeds.cc
   USES backup controller proto store container tiering storage log metadata_embedded wire_testing wire bookie_protocol ledger)
-millrace_test(wire_fuzz NO_PCH SOURCES bookkeeper_entries.cc corpus_test.cc wire_entries.cc USES seeds wire_testing wire bookie bookie_protocol ledger)
+millrace_test(wire_fuzz SOURCES bookkeeper_entries.cc corpus_test.cc wire_entries.cc USES seeds wire_testing wire bookie bookie_protocol ledger)
 millrace_test(disk_fuzz
   SOURCES disk_corpus_test.cc allocation_bound.cc container_entries.cc controller_entries.cc described_journal.cc journal_directory_entry.cc
     journal_record_entries.cc marks_entries.cc metadata_entries.cc object_entries.cc snapshot_entries.cc metadata_copy_entry.cc
