@@ -22,7 +22,7 @@ mkdir -p "$out"
 # ARMv8.0 does not guarantee the CRC instructions, so the code must find them at run time.
 compile=(clang++-19 --target=aarch64-linux-gnu -march=armv8-a -std=c++20 -I. -isystem "$gtest/include" -isystem "$gtest")
 "${compile[@]}" -O2 -Wall -Wextra -Wpedantic -Werror -c common/base/crc32c.cc -o "$out/crc32c.o"
-"${compile[@]}" -static -o "$out/crc32c_test" "$out/crc32c.o" common/base/{bytes,check,crc32c_test}.cc \
+"${compile[@]}" -static -o "$out/crc32c_test" "$out/crc32c.o" common/base/{bytes,check,text,crc32c_test}.cc \
     "$gtest"/src/{gtest-all,gtest_main}.cc -Wl,--gc-sections -ffunction-sections
 
 # The Cortex-A53 is an ARMv8.0 processor with the CRC instructions.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The requests of BookKeeper's protocol that only its tools send, and their responses. bookkeeper/messages.h has adds
-// and reads. Pure.
+// The requests of BookKeeper's protocol that only its tools send, and their responses. bookie_protocol/messages.h has
+// adds and reads. Pure.
 #pragma once
 
 #include <cstdint>
