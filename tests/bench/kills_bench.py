@@ -10,7 +10,7 @@ import sys
 from figures import BenchParser, Figures
 
 SYSTEM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system", "server")
-COUNTED = re.compile(r"\b(?:lost|doubled|reordered|damaged)=(\d+)")
+COUNTED = re.compile(r"\b(?:lost|doubled|reordered|damaged|violations)=(\d+)")
 
 
 def wrong_events(loop, kills, directory):
@@ -18,6 +18,7 @@ def wrong_events(loop, kills, directory):
     done = subprocess.run(
         [sys.executable, "-B", os.path.join(SYSTEM, loop + ".py"), str(kills)],
         stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
         text=True,
         check=False,
         env={**os.environ, "TMPDIR": directory},

@@ -34,5 +34,6 @@ def judge(*arguments):
     """Fails if the histories break a rule. Returns the checker's summary."""
     done = subprocess.run([CHECK_HISTORY, *arguments], capture_output=True, text=True, check=False)
     if done.returncode != 0:
-        raise AssertionError(done.stdout[:4000] + done.stderr[-1000:])
+        violations, _, summary = done.stdout.strip().rpartition("\n")
+        raise AssertionError(f"{violations[:4000]}\n{summary}\n{done.stderr[-1000:]}")
     return done.stdout.strip()

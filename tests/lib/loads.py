@@ -272,10 +272,6 @@ class ScalingLoad(Load, LoadUnderKills):
         pause_s, self.follower.longest_s = self.follower.longest_s, 0.0
         return f"{self.follower.history.records} events read, {self.scaled} scales, longest pause {pause_s:.1f} s"
 
-    def finish(self):
-        # The checker fails on any such event. The benchmark of kills reads these counts.
-        return f"{super().finish()}; lost=0 doubled=0 reordered=0"
-
 
 def scale(controller, chance, minimum):
     """Splits or merges; False when the server was killed meanwhile, which may leave either outcome."""

@@ -5,7 +5,7 @@
 Three nodes share one ZooKeeper server. Each round kills the next machine while the stream scales, and starts it again
 a random time later. Every third round also kills ZooKeeper, and every fifth a second machine. Rounds 2, 6, 10 and so on
 kill all machines at once instead, and start them in a random order. Every line must come back once, and each key's
-lines in order. Prints `lost=0 doubled=0 reordered=0` and exits with 0 when they do.
+lines in order. Prints `violations=0` and exits with 0 when they do.
 
 ROUNDS is 3 by default. MILLRACE_SEED replays the choices, not the timing. With CLUSTER_LOG=bookkeeper, a machine is a
 node and one of Apache's bookies.

@@ -6,7 +6,7 @@ Several writers feed numbered lines with keys into one stream. Again and again t
 at a random moment and restarted, and between kills a random segment is split or two neighbours are
 merged. At the end, and with one reader following all the time, every line must have come back once
 and each key's lines in order. tests/history judges that.
-Prints `lost=0 doubled=0 reordered=0` and exits with 0 when so.
+Prints `violations=0` and exits with 0 when so.
 
 ROUNDS (default 3) is the number of kills. MILLRACE_SEED replays the choices, not the timing.
 """
