@@ -29,7 +29,11 @@ millrace_test(client_writer
   USES client client_testing sim)
 millrace_test(client_reader
   SOURCES group/codec_test.cc group/decisions_test.cc reader/reader_test.cc reader/segment_graph_test.cc
+    vectors/vectors_test.cc
   USES client client_testing sim)
+if(TARGET millrace_client_reader_test)
+  target_compile_definitions(millrace_client_reader_test PRIVATE MILLRACE_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+endif()
 millrace_test(client_access
   SOURCES access/login_test.cc access/tokens_test.cc
   USES client client_testing sim)

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.VarHandle;
+import java.nio.ByteOrder;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/** A batch of one segment's events that is sent, stored and acknowledged as a unit. One owner at a time. */
+final class Block {
+    /** Only a block of one event is larger. */
+    static final int FULL_BYTES = 256 << 10;
+    /** A larger event does not fit into an append. */
+    private static final int APPEND_BYTES_MAX = (8 << 20) + Event.HEADER_BYTES;
+    /** An event's future, and its share of the two arrays. */
+    private static final int EVENT_MEMORY = 48;
+
+    private static final int BLOCK_MEMORY = 256;
+    private static final VarHandle INTS = MethodHandles.byteArrayViewVarHandle(int[].class, ByteOrder.BIG_ENDIAN);
+
+    /** Receives the events of a block that is taken apart. */
+    interface Sink {
+        void add(double key, byte[] source, int offset, int length, CompletableFuture<Void> done);
+    }
+
+    final Staging.Generation generation;
+    byte[] data;
+    int bytes;
+    int events;
+    long lastEvent;
+    /** The hash of each event's key, to route the event again if the segment is sealed. */
+    private double[] keys = new double[8];
+
+    private final List<CompletableFuture<Void>> futures = new ArrayList<>();
+
+    Block(Staging.Generation generation, int capacity) {
+        this.generation = generation;
+        data = new byte[capacity];
+    }
+
+    static int intAt(byte[] bytes, int offset) {
+        return (int) INTS.get(bytes, offset);
+    }
+
+    boolean hasRoom(int payloadBytes) {
+        return payloadBytes <= FULL_BYTES - Event.HEADER_BYTES - bytes;
+    }
+
+    boolean isLarge() {
+        return bytes > APPEND_BYTES_MAX;
+    }
+
+    long memory() {
+        return BLOCK_MEMORY + data.length + (long) events * EVENT_MEMORY;
+    }
+
+    void add(double key, byte[] source, int offset, int length, CompletableFuture<Void> done) {
+        int end = bytes + Event.HEADER_BYTES + length;
+        if (end > data.length) data = Arrays.copyOf(data, Math.max(end, Math.min(2 * data.length, FULL_BYTES)));
+        if (events == keys.length) keys = Arrays.copyOf(keys, 2 * events);
+        futures.add(done);
+        INTS.set(data, bytes + 4, length);
+        System.arraycopy(source, offset, data, bytes + Event.HEADER_BYTES, length);
+        bytes = end;
+        keys[events++] = key;
+    }
+
+    void moveTo(Sink sink) {
+        int at = 0;
+        for (int i = 0; i < events; ++i) {
+            int length = intAt(data, at + 4);
+            sink.add(keys[i], data, at + Event.HEADER_BYTES, length, futures.get(i));
+            at += Event.HEADER_BYTES + length;
+        }
+    }
+
+    /** Completes the futures in the order of their events. */
+    void complete(@Nullable MillraceException failure) {
+        for (CompletableFuture<Void> done : futures) {
+            if (failure == null) {
+                done.complete(null);
+            } else {
+                done.completeExceptionally(failure);
+            }
+        }
+    }
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import com.google.protobuf.MessageLite;
+import io.millrace.MillraceException.Code;
+import io.millrace.proto.Pb;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+
+/** The questions about a stream's segments that several parts of the client ask. */
+final class ControllerCalls {
+    private final Controllers controllers;
+    private final Limiter limiter;
+
+    ControllerCalls(Controllers controllers, Limiter limiter) {
+        this.controllers = controllers;
+        this.limiter = limiter;
+    }
+
+    /** Turns the error NOT_FOUND into an empty result. */
+    static <T> CompletableFuture<Optional<T>> ifFound(CompletableFuture<T> answer) {
+        return answer.thenApply(Optional::of).exceptionally(failure -> {
+            if (MillraceException.of(failure).code() == Code.NOT_FOUND) return Optional.empty();
+            throw MillraceException.of(failure);
+        });
+    }
+
+    CompletableFuture<Pb.StreamConfig> config(StreamName stream) {
+        return controllers.call(
+                "getStreamConfiguration",
+                Messages.stream(stream),
+                Pb.StreamConfig.parser(),
+                controllers.normally,
+                reply -> reply);
+    }
+
+    /** Sorted by keys; empty if the stream is sealed. */
+    CompletableFuture<List<Segment>> current(StreamName stream, Controllers.Patience patience) {
+        return controllers.call(
+                "getCurrentSegments",
+                Messages.stream(stream),
+                Pb.SegmentRanges.parser(),
+                patience,
+                reply -> Messages.epoch(reply.getSegmentRangesList()));
+    }
+
+    CompletableFuture<List<Segment>> epoch(StreamName stream, int epoch) {
+        MessageLite request = Pb.GetEpochSegmentsRequest.newBuilder()
+                .setStreamInfo(Messages.stream(stream))
+                .setEpoch(epoch)
+                .build();
+        return controllers.call(
+                "getEpochSegments",
+                request,
+                Pb.SegmentRanges.parser(),
+                controllers.normally,
+                reply -> Messages.epoch(reply.getSegmentRangesList()));
+    }
+
+    /** A time of 0 means the head. */
+    CompletableFuture<Position> positionAt(StreamName stream, long unixMillis) {
+        MessageLite request = Pb.GetSegmentsRequest.newBuilder()
+                .setStreamInfo(Messages.stream(stream))
+                .setTimestamp(unixMillis)
+                .build();
+        return controllers.call("getSegments", request, Pb.SegmentsAtTime.parser(), controllers.normally, reply -> {
+            Map<SegmentId, Long> offsets = new HashMap<>();
+            for (Pb.SegmentsAtTime.SegmentLocation place : reply.getSegmentsList()) {
+                // A negative offset marks a segment that waits. A reader finds it later, as a successor.
+                if (place.getOffset() >= 0) offsets.put(Messages.id(place.getSegmentId()), place.getOffset());
+            }
+            return new Position(stream, offsets);
+        });
+    }
+
+    /** Sorted by keys; empty if the segment is current or ended with its stream. */
+    CompletableFuture<List<Successor>> successors(StreamName stream, SegmentId segment, Controllers.Patience patience) {
+        return limiter.run(() -> controllers.call(
+                "getSegmentsImmediatelyFollowing",
+                Messages.segment(stream, segment),
+                Pb.SuccessorResponse.parser(),
+                patience,
+                reply -> {
+                    List<Successor> all = new ArrayList<>();
+                    for (Pb.SuccessorResponse.SegmentEntry entry : reply.getSegmentsList()) {
+                        Segment next = Messages.segment(entry.getSegment());
+                        if (next.id().compareTo(segment) <= 0) {
+                            throw new MillraceException(
+                                    Code.PROTOCOL, "the controller names " + next.id() + " as successor of " + segment);
+                        }
+                        all.add(new Successor(
+                                next,
+                                entry.getValueList().stream()
+                                        .map(SegmentId::new)
+                                        .toList()));
+                    }
+                    all.sort(Comparator.comparingDouble(
+                            next -> next.segment().keys().low()));
+                    return all;
+                }));
+    }
+
+    CompletableFuture<String> token(StreamName stream, boolean write) {
+        MessageLite request = Messages.stream(stream).toBuilder()
+                .setAccessOperation(write ? Pb.StreamInfo.AccessOperation.WRITE : Pb.StreamInfo.AccessOperation.READ)
+                .build();
+        return limiter.run(() -> controllers.call(
+                "getDelegationToken",
+                request,
+                Pb.DelegationToken.parser(),
+                controllers.briefly,
+                Pb.DelegationToken::getDelegationToken));
+    }
+
+    CompletableFuture<Endpoint> store(StreamName stream, SegmentId segment) {
+        return controllers.call(
+                "getURI",
+                Messages.segment(stream, segment),
+                Pb.NodeUri.parser(),
+                controllers.forLookup,
+                reply -> Messages.endpoint(reply)
+                        .orElseThrow(() -> new MillraceException(
+                                Code.UNAVAILABLE, "the controller knows no store for " + stream.nameOf(segment))));
+    }
+}

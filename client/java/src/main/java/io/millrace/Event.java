@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+/** An event that a reader returned. */
+public final class Event {
+    /** The bytes before each payload in a segment: a zero, and the payload's length. */
+    static final int HEADER_BYTES = 8;
+
+    /** The largest payload: 1 GiB. */
+    public static final int MAX_BYTES = 1 << 30;
+
+    private final byte[] payload;
+    private final SegmentId segment;
+    private final long offset;
+
+    Event(byte[] payload, SegmentId segment, long offset) {
+        this.payload = payload;
+        this.segment = segment;
+        this.offset = offset;
+    }
+
+    /** Returns the bytes that the writer wrote. The caller owns the array. */
+    public byte[] payload() {
+        return payload;
+    }
+
+    /** Returns the segment that holds the event. */
+    public SegmentId segment() {
+        return segment;
+    }
+
+    /** Returns the offset in the segment at which the event begins. */
+    public long offset() {
+        return offset;
+    }
+
+    /** Returns the offset at which the segment's next event begins. */
+    public long nextOffset() {
+        return offset + HEADER_BYTES + payload.length;
+    }
+}

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import io.millrace.MillraceException.Code;
+import io.netty.channel.EventLoop;
+import io.netty.channel.nio.NioEventLoopGroup;
+import io.netty.util.concurrent.DefaultThreadFactory;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
+import java.util.function.Function;
+import java.util.function.Supplier;
+
+/** The client's thread, and the ways onto it. Any thread may call these methods. */
+final class Loop implements Executor {
+    private static final int AT_ONCE = 64;
+
+    final EventLoop thread = new NioEventLoopGroup(1, new DefaultThreadFactory("millrace-client", true)).next();
+    /** Name lookups and token sources may block. A connection or a login has at most one such task. */
+    private final ThreadPoolExecutor blocking = new ThreadPoolExecutor(
+            16,
+            16,
+            10,
+            TimeUnit.SECONDS,
+            new LinkedBlockingQueue<>(),
+            new DefaultThreadFactory("millrace-lookup", true));
+
+    private final Set<CompletableFuture<?>> awaited = ConcurrentHashMap.newKeySet();
+    private volatile boolean closed;
+
+    Loop() {
+        blocking.allowCoreThreadTimeOut(true);
+    }
+
+    static MillraceException closedError() {
+        return new MillraceException(Code.CLOSED, "the client is closed");
+    }
+
+    static MillraceException interrupted() {
+        Thread.currentThread().interrupt();
+        return new MillraceException(Code.INTERRUPTED, "the thread was interrupted");
+    }
+
+    @Override
+    public void execute(Runnable task) {
+        try {
+            thread.execute(task);
+        } catch (RejectedExecutionException stopped) {
+            // Closing the client has failed all work that the task could have served.
+        }
+    }
+
+    CompletableFuture<Void> pause(long nanos) {
+        CompletableFuture<Void> over = new CompletableFuture<>();
+        thread.schedule(() -> over.complete(null), nanos, TimeUnit.NANOSECONDS);
+        return over;
+    }
+
+    Future<?> every(long nanos, Runnable task) {
+        return thread.scheduleWithFixedDelay(task, nanos, nanos, TimeUnit.NANOSECONDS);
+    }
+
+    <T> CompletableFuture<T> offload(Supplier<T> work) {
+        if (closed) return CompletableFuture.failedFuture(closedError());
+        return CompletableFuture.supplyAsync(work, blocking).whenCompleteAsync((value, failure) -> {}, this);
+    }
+
+    void checkMayBlock() {
+        if (thread.inEventLoop()) {
+            throw new IllegalStateException("a callback on the client's thread must not wait; use an ...Async stage");
+        }
+    }
+
+    /** Starts the work on the client's thread, and waits for its result. */
+    <T> T await(Supplier<CompletableFuture<T>> work) {
+        checkMayBlock();
+        if (closed) throw closedError();
+        return join(CompletableFuture.supplyAsync(work, this).thenCompose(started -> started));
+    }
+
+    <T> T join(CompletableFuture<T> result) {
+        checkMayBlock();
+        awaited.add(result);
+        try {
+            if (closed && !result.isDone()) throw closedError().withEffect(true);
+            return result.get();
+        } catch (InterruptedException interrupt) {
+            throw interrupted().withEffect(true);
+        } catch (ExecutionException failure) {
+            // The copy has the caller's stack.
+            MillraceException error = MillraceException.of(failure);
+            throw error.withEffect(error.mayHaveTakenEffect());
+        } finally {
+            awaited.remove(result);
+        }
+    }
+
+    /** Like await() for each item, a few at a time. */
+    <I, T> List<T> awaitEach(List<I> items, Function<I, CompletableFuture<T>> work) {
+        List<T> results = new ArrayList<>();
+        for (int at = 0; at < items.size(); at += AT_ONCE) {
+            List<I> some = items.subList(at, Math.min(items.size(), at + AT_ONCE));
+            results.addAll(await(() -> {
+                List<CompletableFuture<T>> started = some.stream().map(work).toList();
+                return CompletableFuture.allOf(started.toArray(CompletableFuture<?>[]::new))
+                        .thenApply(all ->
+                                started.stream().map(CompletableFuture::join).toList());
+            }));
+        }
+        return results;
+    }
+
+    /** Asks again, at growing intervals, until the condition holds. Returns false after the timeout. */
+    boolean poll(Duration timeout, BooleanSupplier condition) {
+        long begin = System.nanoTime();
+        for (long millis = 1; !condition.getAsBoolean(); millis = Math.min(2 * millis, 200)) {
+            if (System.nanoTime() - begin >= TimeUnit.NANOSECONDS.convert(timeout)) return false;
+            long nanos = TimeUnit.MILLISECONDS.toNanos(millis);
+            await(() -> pause(nanos));
+        }
+        return true;
+    }
+
+    /** Runs {@code last} on the client's thread, and then ends that thread. */
+    void close(Runnable last) {
+        closed = true;
+        CompletableFuture.runAsync(last, this).whenComplete((nothing, failure) -> {
+            // Connections need a few more tasks to close their sockets.
+            execute(() -> thread.parent().shutdownGracefully(0, 1, TimeUnit.SECONDS));
+        });
+        thread.parent().terminationFuture().awaitUninterruptibly();
+        blocking.shutdownNow();
+        awaited.forEach(waiting -> waiting.completeExceptionally(closedError().withEffect(true)));
+    }
+}

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+/** Hashes a routing key to a number in [0, 1), as docs/protocol/routing.md defines. Any thread. */
+final class RoutingHash {
+    private static final long SEED = 1741865571;
+    private static final long C1 = 0x87c37b91114253d5L;
+    private static final long C2 = 0x4cf5ad432745937fL;
+
+    private RoutingHash() {}
+
+    /** MurmurHash3_x64_128 of the key's UTF-16 code units. */
+    static double of(String key) {
+        long h1 = SEED;
+        long h2 = SEED;
+        int at = 0;
+        for (; at + 8 <= key.length(); at += 8) {
+            h1 = (Long.rotateLeft(h1 ^ first(key, at), 27) + h2) * 5 + 0x52dce729;
+            h2 = (Long.rotateLeft(h2 ^ second(key, at), 31) + h1) * 5 + 0x38495ab5;
+        }
+        long bytes = 2L * key.length();
+        h1 ^= first(key, at) ^ bytes;
+        h2 ^= second(key, at) ^ bytes;
+        h1 += h2;
+        h2 += h1;
+        return ((mix(h1) + mix(h2)) >>> 12) * 0x1p-52;
+    }
+
+    private static long first(String key, int at) {
+        return Long.rotateLeft(word(key, at) * C1, 31) * C2;
+    }
+
+    private static long second(String key, int at) {
+        return Long.rotateLeft(word(key, at + 4) * C2, 33) * C1;
+    }
+
+    /** Four code units, little-endian. Units beyond the end count as zero. */
+    private static long word(String key, int at) {
+        long word = 0;
+        for (int i = Math.min(at + 4, key.length()) - 1; i >= at; --i) word = word << 16 | key.charAt(i);
+        return word;
+    }
+
+    private static long mix(long value) {
+        long h = (value ^ value >>> 33) * 0xff51afd7ed558ccdL;
+        h = (h ^ h >>> 33) * 0xc4ceb9fe1a85ec53L;
+        return h ^ h >>> 33;
+    }
+}

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import io.millrace.MillraceException.Code;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
+
+/** Reads one span of a segment in order, and retries until its store answers. */
+final class SegmentFetcher {
+    private static final int READ_BYTES_MAX = 1 << 20;
+    /** A store that is shutting down answers waiting reads without bytes. */
+    private static final long EMPTY_REPLY_PAUSE_NANOS = 10_000_000;
+
+    final SegmentSpan span;
+    /** Any thread may set this. */
+    volatile boolean stopped;
+
+    private final Core core;
+    private final StoreCalls stores;
+    private final Locations.Key key;
+    private final String name;
+    private final Retry retry;
+    private EventCutter cutter = new EventCutter();
+    /** The next byte to ask for. */
+    private long offset;
+
+    private boolean ended;
+    private boolean gone;
+    private long linksEnded;
+    private boolean storeWasAway;
+
+    /** Any thread. */
+    SegmentFetcher(Core core, StoreCalls stores, AtomicBoolean connected, StreamName stream, SegmentSpan span) {
+        this.core = core;
+        this.stores = stores;
+        this.span = span;
+        key = new Locations.Key(stream, span.segment());
+        name = stream.nameOf(span.segment());
+        retry = core.segmentRetry(connected);
+        offset = span.begin();
+    }
+
+    /** Fetches the next item, however long that takes. One call at a time. Every error is final. */
+    void fetch(int bytes, Consumer<SegmentReader.Item> deliver, Consumer<Throwable> fail) {
+        step(bytes).whenComplete((item, failure) -> {
+            if (failure != null) {
+                fail.accept(failure);
+            } else if (item.isPresent()) {
+                deliver.accept(item.get());
+            } else {
+                fetch(bytes, deliver, fail);
+            }
+        });
+    }
+
+    private CompletableFuture<Optional<SegmentReader.Item>> step(int bytes) {
+        boolean atEnd = offset >= span.end();
+        if (cutter.isDamaged() || (ended || atEnd) && cutter.pendingBytes() > 0) {
+            return CompletableFuture.failedFuture(new MillraceException(
+                    Code.CORRUPT,
+                    "segment " + name + " has no whole event at offset " + (offset - cutter.pendingBytes())));
+        }
+        if (atEnd) {
+            return CompletableFuture.completedFuture(Optional.of(new SegmentReader.End(span.segment(), List.of())));
+        }
+        if (ended) {
+            return core.successors(key.stream(), span.segment(), () -> stopped)
+                    .thenApply(successors -> Optional.of(new SegmentReader.End(span.segment(), successors)));
+        }
+        if (gone) return explainGone();
+        // The rest of an event must come into memory anyway, however small this segment's share is.
+        int length =
+                (int) Math.min(Math.min(Math.max(bytes, cutter.missingBytes()), READ_BYTES_MAX), span.end() - offset);
+        return retry.run(
+                        "reading segment " + name,
+                        () -> stopped,
+                        () -> checkLength()
+                                .thenCompose(nothing -> stores.call(
+                                        key,
+                                        Wire.read(name, offset, length),
+                                        retry,
+                                        StoreCalls.Wait.FOR_EVENTS,
+                                        (reply, store) -> take(reply, store, length)))
+                                .whenComplete((item, failure) -> storeWasAway |= failure != null))
+                .thenCompose(item -> item);
+    }
+
+    /**
+     * A store that was away may have been restored from a backup. A read beyond the end would wait until the segment
+     * has grown, and then begin inside an event.
+     */
+    private CompletableFuture<Void> checkLength() {
+        storeWasAway |= linksEnded != stores.links.ended();
+        linksEnded = stores.links.ended();
+        if (!storeWasAway) return CompletableFuture.completedFuture(null);
+        return ControllerCalls.ifFound(stores.info(key, retry)).thenAccept(info -> {
+            if (info.isPresent()) Positions.checkEnd(name, offset, info.get());
+            storeWasAway = false;
+        });
+    }
+
+    private CompletableFuture<Optional<SegmentReader.Item>> take(Wire.Reply reply, Endpoint store, int asked) {
+        SegmentReader.Item item = null;
+        Wire.Refusal refusal = reply instanceof Wire.Refusal refused ? refused : null;
+        if (refusal != null && refusal.why() == Wire.Why.SEALED) {
+            ended = true;
+        } else if (refusal != null && refusal.why() == Wire.Why.NO_SEGMENT) {
+            gone = true;
+        } else if (refusal != null && refusal.why() == Wire.Why.TRUNCATED) {
+            if (refusal.number() <= offset) throw Wire.malformed("a truncation that lies before the read");
+            cutter = new EventCutter();
+            offset = refusal.number();
+            item = new SegmentReader.Gap(span.segment(), offset);
+        } else {
+            Wire.Read read = StoreCalls.expect(Wire.Read.class, reply, store);
+            if (read.offset() != offset || read.data().length > asked) {
+                throw Wire.malformed("other bytes than were asked for");
+            }
+            if (read.data().length == 0 && !read.ended()) {
+                return core.loop.pause(EMPTY_REPLY_PAUSE_NANOS).thenApply(over -> Optional.empty());
+            }
+            long begin = offset - cutter.pendingBytes();
+            EventCutter.Run run = cutter.feed(read.data());
+            offset += read.data().length;
+            ended = read.ended();
+            if (run.length() > 0) item = new SegmentReader.Events(span.segment(), begin, run);
+        }
+        retry.worked();
+        return CompletableFuture.completedFuture(Optional.ofNullable(item));
+    }
+
+    /** A missing segment with successors was truncated as a whole. One without belongs to a deleted stream. */
+    private CompletableFuture<Optional<SegmentReader.Item>> explainGone() {
+        return ControllerCalls.ifFound(core.successors(key.stream(), span.segment(), () -> stopped))
+                .thenApply(successors -> {
+                    if (successors.orElse(List.of()).isEmpty()) {
+                        throw new MillraceException(
+                                Code.NOT_FOUND,
+                                "segment " + name + " is gone: its stream was deleted, and perhaps created again");
+                    }
+                    ended = true;
+                    offset -= cutter.pendingBytes();
+                    cutter = new EventCutter();
+                    return Optional.of(new SegmentReader.Gap(span.segment(), offset));
+                });
+    }
+}

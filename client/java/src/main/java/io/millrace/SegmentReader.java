@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import io.millrace.MillraceException.Code;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.Iterator;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.NoSuchElementException;
+import java.util.Queue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Reads any number of a stream's segments on one thread, for connectors. Each segment's items come in order. The caller
+ * decides which segments to read and when; {@link SegmentGraph} has the rule that keeps a key's events in order.
+ *
+ * <p>One thread at a time may use it, but any thread may call {@link #wakeUp} and {@link #close}.
+ */
+public final class SegmentReader implements AutoCloseable {
+    private static final int READ_BYTES_MIN = 4096;
+
+    /** What a reader found next in one segment. */
+    public sealed interface Item {
+        /** Returns the segment. */
+        SegmentId segment();
+    }
+
+    /** At least one event, in the segment's order. */
+    public static final class Events implements Item, Iterator<Event> {
+        private final SegmentId segment;
+        private final long begin;
+        private final byte[] bytes;
+        private final int length;
+        private int at;
+
+        Events(SegmentId segment, long begin, EventCutter.Run run) {
+            this.segment = segment;
+            this.begin = begin;
+            bytes = run.bytes();
+            length = run.length();
+        }
+
+        @Override
+        public SegmentId segment() {
+            return segment;
+        }
+
+        /** Returns the offset behind the events that {@link #next} has returned. */
+        public long offset() {
+            return begin + at;
+        }
+
+        @Override
+        public boolean hasNext() {
+            return at < length;
+        }
+
+        @Override
+        public Event next() {
+            if (!hasNext()) throw new NoSuchElementException();
+            int end = at + EventCutter.sizeAt(bytes, at);
+            Event event = new Event(Arrays.copyOfRange(bytes, at + Event.HEADER_BYTES, end), segment, offset());
+            at = end;
+            return event;
+        }
+    }
+
+    /** A truncation has deleted unread events. Reading continues at {@code offset}, or the segment ends. */
+    public record Gap(SegmentId segment, long offset) implements Item {}
+
+    /** The segment's last item. There are no successors at the end of a bounded span, or of a sealed stream. */
+    public record End(SegmentId segment, List<Successor> successors) implements Item {}
+
+    private record Arrival(SegmentFetcher from, Item item) {}
+
+    private final Core core;
+    private final StreamName stream;
+    /** Not shared, because only the end of its connection cancels a waiting read. */
+    private final StoreCalls stores;
+
+    private final AtomicBoolean connected = new AtomicBoolean();
+    private final Runnable closeWithClient = () -> stop(Loop.closedError());
+    private final Map<SegmentId, SegmentFetcher> fetchers = new HashMap<>();
+    /** At most one for each segment, because a fetcher continues only after poll() has taken its item. */
+    private final Queue<Arrival> arrivals = new ArrayDeque<>();
+
+    private @Nullable MillraceException failure;
+    private boolean woken;
+
+    SegmentReader(Core core, StreamName stream) {
+        this.core = core;
+        this.stream = stream;
+        stores = new StoreCalls(core);
+        core.register(closeWithClient);
+    }
+
+    /**
+     * Begins to read these spans, whose offsets must lie between events. Add many at once, so that they share the
+     * memory.
+     */
+    public synchronized void add(Collection<SegmentSpan> spans) {
+        Map<SegmentId, SegmentFetcher> added = new LinkedHashMap<>();
+        for (SegmentSpan span : spans) {
+            if (added.put(span.segment(), new SegmentFetcher(core, stores, connected, stream, span)) != null
+                    || fetchers.containsKey(span.segment())) {
+                throw MillraceException.invalid("the reader has segment " + span.segment() + " already");
+            }
+        }
+        if (failure != null) return;
+        fetchers.putAll(added);
+        added.values().forEach(this::fetch);
+    }
+
+    /** Stops reading a segment, and drops what the reader has fetched of it. To pause a segment, add it again later. */
+    public synchronized void remove(SegmentId segment) {
+        SegmentFetcher fetcher = fetchers.remove(segment);
+        if (fetcher != null) fetcher.stopped = true;
+        arrivals.removeIf(arrival -> arrival.from == fetcher);
+    }
+
+    /**
+     * Returns the next item, or null after the timeout or a {@link #wakeUp}.
+     *
+     * @throws MillraceException if the reader has failed for good, for example because the stream was deleted
+     */
+    public synchronized @Nullable Item poll(Duration timeout) {
+        long begin = System.nanoTime();
+        while (arrivals.isEmpty()) {
+            if (failure != null) throw failure.withEffect(false);
+            long left = TimeUnit.NANOSECONDS.convert(timeout.isNegative() ? Duration.ZERO : timeout)
+                    - (System.nanoTime() - begin);
+            if (woken || left <= 0) {
+                woken = false;
+                return null;
+            }
+            core.loop.checkMayBlock();
+            try {
+                TimeUnit.NANOSECONDS.timedWait(this, left);
+            } catch (InterruptedException interrupt) {
+                throw Loop.interrupted();
+            }
+        }
+        Arrival next = arrivals.remove();
+        if (next.item instanceof End) {
+            fetchers.remove(next.item.segment());
+        } else if (failure == null) {
+            fetch(next.from);
+        }
+        return next.item;
+    }
+
+    /** Makes the waiting poll return null, or else the next one that would wait. */
+    public synchronized void wakeUp() {
+        woken = true;
+        notifyAll();
+    }
+
+    @Override
+    public synchronized void close() {
+        arrivals.clear();
+        stop(new MillraceException(Code.CLOSED, "the reader is closed"));
+    }
+
+    /** Half of the memory is for the items that arrive, and half for those that the caller still works on. */
+    private void fetch(SegmentFetcher fetcher) {
+        int bytes = (int) Math.max(READ_BYTES_MIN, core.options.readerMemory / 2 / fetchers.size());
+        core.loop.execute(() -> fetcher.fetch(bytes, item -> arrive(fetcher, item), error -> fail(fetcher, error)));
+    }
+
+    private synchronized void arrive(SegmentFetcher from, Item item) {
+        if (from.stopped) return;
+        arrivals.add(new Arrival(from, item));
+        notifyAll();
+    }
+
+    private synchronized void fail(SegmentFetcher from, Throwable error) {
+        if (!from.stopped) stop(MillraceException.of(error));
+    }
+
+    private synchronized void stop(MillraceException why) {
+        if (failure != null) return;
+        failure = why;
+        fetchers.values().forEach(fetcher -> fetcher.stopped = true);
+        core.unregister(closeWithClient);
+        core.loop.execute(stores.links::close);
+        notifyAll();
+    }
+}

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import com.google.protobuf.MessageLite;
+import io.millrace.MillraceException.Code;
+import io.millrace.proto.Pb;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/** Questions about a stream's segments, for connectors. Each call waits for its answer. */
+public final class Segments {
+    private final Core core;
+    private final Positions positions;
+
+    Segments(Core core) {
+        this.core = core;
+        positions = new Positions(core);
+    }
+
+    /** Returns the segments that take events now, sorted by their keys. A sealed stream has none. */
+    public List<Segment> current(StreamName stream) {
+        return core.loop.await(() -> core.calls.current(stream, core.controllers.normally));
+    }
+
+    /**
+     * Returns the segments that took over this one's keys. There are none if it is current or ended with its stream.
+     */
+    public List<Successor> successors(StreamName stream, SegmentId segment) {
+        return core.loop.await(() -> core.calls.successors(stream, segment, core.controllers.normally));
+    }
+
+    /**
+     * Returns the stored bytes of each segment, in the given order. It omits segments that a truncation has deleted.
+     */
+    public List<SegmentSpan> stored(StreamName stream, Collection<SegmentId> segments) {
+        return core
+                .loop
+                .awaitEach(
+                        List.copyOf(segments),
+                        id -> positions
+                                .info(stream, id)
+                                .thenApply(
+                                        found -> found.map(info -> new SegmentSpan(id, info.start(), info.length()))))
+                .stream()
+                .flatMap(Optional::stream)
+                .toList();
+    }
+
+    /**
+     * Throws FAILED_PRECONDITION if a saved position does not fit its stream: the stream was deleted and created again,
+     * or the position lies beyond a segment's end or inside an event. A position before the head fits.
+     */
+    public void check(Position position) {
+        positions.check(position.stream(), position);
+    }
+
+    /**
+     * Returns the spans with events between two positions, oldest segment first. Reading them in this order keeps each
+     * key's events in order. Throws TRUNCATED if {@code from} lies before the head.
+     */
+    public List<SegmentSpan> between(Position from, Position until) {
+        return spans(from, positions.cutOf(from.stream(), until), true);
+    }
+
+    /** Returns the stored bytes behind a position, in its segments and all later ones. Each event has a header of 8. */
+    public long bytesAfter(Position position) {
+        return spans(position, Map.of(), false).stream()
+                .mapToLong(span -> span.end() - span.begin())
+                .sum();
+    }
+
+    /** An empty cut {@code to} stands for the newest segments. */
+    private List<SegmentSpan> spans(Position position, Map<Long, Long> to, boolean needsAll) {
+        StreamName stream = position.stream();
+        Map<Long, Long> from = positions.cutOf(stream, position);
+        MessageLite request = Pb.StreamCutRange.newBuilder()
+                .setStreamInfo(Messages.stream(stream))
+                .putAllFrom(from)
+                .putAllTo(to)
+                .build();
+        List<SegmentId> ids = core.loop.await(() -> core.controllers.call(
+                "getSegmentsBetween",
+                request,
+                Pb.StreamCutRangeResponse.parser(),
+                core.controllers.normally,
+                reply -> reply.getSegmentsList().stream()
+                        .map(Messages::id)
+                        .sorted()
+                        .toList()));
+        List<SegmentSpan> stored = stored(stream, ids);
+        boolean complete = stored.size() == ids.size();
+        List<SegmentSpan> spans = new ArrayList<>();
+        for (SegmentSpan all : stored) {
+            long begin = Math.max(0, from.getOrDefault(all.segment().value(), 0L));
+            long end = to.getOrDefault(all.segment().value(), all.end());
+            complete &= all.begin() <= begin;
+            begin = Math.max(begin, all.begin());
+            if (begin < end) spans.add(new SegmentSpan(all.segment(), begin, end));
+        }
+        if (complete || !needsAll) return spans;
+        throw new MillraceException(
+                Code.TRUNCATED, "the position to begin at lies before the head of stream " + stream);
+    }
+}

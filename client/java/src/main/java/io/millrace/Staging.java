@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.Deque;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Where the application's threads meet the client's: it routes events into the blocks of their segments, limits their
+ * memory, and tracks flushes. Any thread. It completes no future while it holds its lock.
+ */
+final class Staging {
+    private static final int FLUSH_MEMORY = 128;
+
+    /** The events between two flushes. */
+    static final class Generation {
+        private final CompletableFuture<Void> settled = new CompletableFuture<>();
+        private long events;
+    }
+
+    /** The unsent events of one segment. */
+    static final class Slot {
+        final Segment segment;
+        /** Only the client's thread uses this. */
+        @Nullable
+        SegmentWriter writer;
+
+        private final Deque<Block> blocks = new ArrayDeque<>(2);
+        private @Nullable Block open;
+        private long bytes;
+        /** The segment's writer wants to hear of this many bytes. */
+        private long wakeAt = 1;
+
+        private int lastBlockBytes;
+
+        private Slot(Segment segment) {
+            this.segment = segment;
+        }
+    }
+
+    private final long memoryMax;
+    private final Runnable wake;
+    private final Map<SegmentId, Slot> slots = new HashMap<>();
+    private final Deque<Generation> flushes = new ArrayDeque<>();
+    /** The keys up to highs[i] go to routes[i]. */
+    private double[] highs;
+
+    private Slot[] routes;
+    private List<Slot> woken = new ArrayList<>();
+    private Generation current = new Generation();
+    private long memory;
+    private @Nullable MillraceException refusal;
+    private @Nullable MillraceException failure;
+
+    /** The segments are sorted by their keys. {@code wake} asks for a call of takeWoken(). */
+    Staging(long memoryMax, List<Segment> segments, Runnable wake) {
+        this.memoryMax = memoryMax;
+        this.wake = wake;
+        highs = segments.stream().mapToDouble(segment -> segment.keys().high()).toArray();
+        routes = segments.stream().map(this::slotOf).toArray(Slot[]::new);
+    }
+
+    CompletableFuture<Void> write(double key, byte[] payload, boolean mayWait) {
+        CompletableFuture<Void> done = new CompletableFuture<>();
+        boolean mustWake;
+        synchronized (this) {
+            try {
+                while (memory >= memoryMax && mayWait && refusal == null) wait();
+            } catch (InterruptedException interrupt) {
+                throw Loop.interrupted();
+            }
+            if (refusal != null) throw refusal.withEffect(false);
+            mustWake = woken.isEmpty();
+            add(current, key, payload, 0, payload.length, done);
+            ++current.events;
+            mustWake &= !woken.isEmpty();
+        }
+        if (mustWake) wake.run();
+        return done;
+    }
+
+    synchronized boolean isFull() {
+        return memory >= memoryMax;
+    }
+
+    synchronized CompletableFuture<Void> flush() {
+        if (current.events > 0) {
+            flushes.add(current);
+            memory += FLUSH_MEMORY;
+            current = new Generation();
+        }
+        if (!flushes.isEmpty()) return flushes.getLast().settled.copy();
+        return failure == null ? CompletableFuture.completedFuture(null) : CompletableFuture.failedFuture(failure);
+    }
+
+    synchronized List<Slot> takeWoken() {
+        List<Slot> taken = woken;
+        woken = new ArrayList<>();
+        return taken;
+    }
+
+    /**
+     * Returns the slot's oldest block if it is complete or has {@code bytesMin}. Otherwise the slot wakes at that size.
+     */
+    synchronized @Nullable Block take(Slot slot, long bytesMin) {
+        boolean waits = slot.bytes < bytesMin && slot.blocks.size() < 2;
+        slot.wakeAt = waits ? bytesMin : Long.MAX_VALUE;
+        if (waits) return null;
+        Block block = slot.blocks.remove();
+        if (block == slot.open) slot.open = null;
+        slot.bytes -= block.bytes;
+        slot.lastBlockBytes = block.bytes;
+        return block;
+    }
+
+    /** If the slot is empty, its next event wakes it. */
+    synchronized boolean hasEvents(Slot slot) {
+        slot.wakeAt = slot.bytes == 0 ? 1 : Long.MAX_VALUE;
+        return slot.bytes > 0;
+    }
+
+    /** Completes the blocks' events, and then the flushes that waited for them. */
+    void settle(Collection<Block> blocks, @Nullable MillraceException outcome) {
+        blocks.forEach(block -> block.complete(outcome));
+        List<Generation> flushed = new ArrayList<>(0);
+        MillraceException failed;
+        synchronized (this) {
+            boolean wasFull = memory >= memoryMax;
+            for (Block block : blocks) {
+                memory -= block.memory();
+                block.generation.events -= block.events;
+            }
+            while (!flushes.isEmpty() && flushes.getFirst().events == 0) flushed.add(flushes.remove());
+            memory -= (long) FLUSH_MEMORY * flushed.size();
+            if (wasFull && memory < memoryMax) notifyAll();
+            failed = failure;
+        }
+        for (Generation generation : flushed) {
+            if (failed == null) {
+                generation.settled.complete(null);
+            } else {
+                generation.settled.completeExceptionally(failed);
+            }
+        }
+    }
+
+    /**
+     * Gives a sealed segment's keys, and then its unstored events in their order, to its successors. In a merge, the
+     * other predecessors keep their keys until their own events move.
+     */
+    void replace(Slot sealed, List<Block> unacknowledged, List<Segment> successors) {
+        synchronized (this) {
+            double[] newHighs = new double[routes.length + 2 * successors.size()];
+            Slot[] newRoutes = new Slot[newHighs.length];
+            int size = 0;
+            for (int i = 0; i < routes.length; ++i) {
+                if (routes[i] != sealed) {
+                    size = route(newHighs, newRoutes, size, highs[i], routes[i]);
+                    continue;
+                }
+                for (Segment next : successors) {
+                    if (next.keys().high() <= (i == 0 ? 0 : highs[i - 1])
+                            || next.keys().low() >= highs[i]) {
+                        continue;
+                    }
+                    size = route(newHighs, newRoutes, size, Math.min(next.keys().high(), highs[i]), slotOf(next));
+                }
+            }
+            highs = Arrays.copyOf(newHighs, size);
+            routes = Arrays.copyOf(newRoutes, size);
+            slots.remove(sealed.segment.id());
+            List<Block> moving = new ArrayList<>(unacknowledged);
+            moving.addAll(surrender(sealed));
+            for (Block block : moving) {
+                block.moveTo((key, source, offset, length, done) ->
+                        add(block.generation, key, source, offset, length, done));
+                memory -= block.memory();
+            }
+            notifyAll();
+        }
+        wake.run();
+    }
+
+    synchronized List<Block> surrender(Slot slot) {
+        List<Block> unsent = List.copyOf(slot.blocks);
+        slot.blocks.clear();
+        slot.open = null;
+        slot.bytes = 0;
+        slot.wakeAt = 1;
+        return unsent;
+    }
+
+    synchronized List<Slot> slots() {
+        return List.copyOf(slots.values());
+    }
+
+    /** Refuses further events. */
+    synchronized void refuse(MillraceException why) {
+        if (refusal == null) refusal = why;
+        notifyAll();
+    }
+
+    /** Completes all flushes of a writer that has stopped, even if its failure has left the counts incomplete. */
+    void endFlushes() {
+        synchronized (this) {
+            flushes.forEach(generation -> generation.events = 0);
+            current.events = 0;
+        }
+        settle(List.of(), null);
+    }
+
+    synchronized boolean hasUnsettled() {
+        return memory > 0;
+    }
+
+    /** Refuses further events, and makes all flushes fail from now on. */
+    synchronized void fail(MillraceException why) {
+        if (failure == null || why.mayHaveTakenEffect()) failure = why;
+        refuse(why);
+    }
+
+    /** Joins neighbours, or the table would keep every bound of every epoch. Returns the table's new size. */
+    private static int route(double[] highs, Slot[] routes, int size, double high, Slot slot) {
+        int at = size > 0 && routes[size - 1] == slot ? size - 1 : size;
+        highs[at] = high;
+        routes[at] = slot;
+        return at + 1;
+    }
+
+    private Slot slotOf(Segment segment) {
+        return slots.computeIfAbsent(segment.id(), id -> new Slot(segment));
+    }
+
+    private void add(
+            Generation generation, double key, byte[] source, int offset, int length, CompletableFuture<Void> done) {
+        // Keys are random, so this search avoids branches that the processor would mispredict.
+        int low = 0;
+        for (int size = highs.length; size > 1; size -= size / 2) low += highs[low + size / 2 - 1] < key ? size / 2 : 0;
+        Slot slot = routes[low];
+        Block block = slot.open;
+        boolean isNew = block == null || block.generation != generation || !block.hasRoom(length);
+        long before = isNew ? 0 : block.memory();
+        if (isNew) {
+            // The last block predicts the size of this one, which saves copies.
+            long likely = Math.min(
+                    slot.blocks.isEmpty() ? slot.lastBlockBytes : slot.blocks.getLast().bytes, Block.FULL_BYTES);
+            block = new Block(generation, (int)
+                    Math.max(Event.HEADER_BYTES + length, Math.min(likely, memoryMax / 4 / routes.length)));
+        }
+        block.add(key, source, offset, length, done);
+        if (isNew) {
+            slot.blocks.add(block);
+            slot.open = block;
+        }
+        memory += block.memory() - before;
+        slot.bytes += Event.HEADER_BYTES + length;
+        if (slot.bytes >= slot.wakeAt) {
+            slot.wakeAt = Long.MAX_VALUE;
+            woken.add(slot);
+        }
+    }
+}

@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import io.millrace.MillraceException.Code;
+import io.millrace.proto.Pb;
+import java.time.Duration;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A set of events that a stream gets completely or not at all. Readers see none of them before the commit. The client
+ * renews the transaction's lease in the background until this object is committed, aborted or closed.
+ */
+public final class Transaction implements AutoCloseable {
+    /** A transaction's state. The server remembers a finished one for a day. */
+    public enum Status {
+        /** It accepts events. */
+        OPEN,
+        /** The commit is final, and the events are becoming visible. */
+        COMMITTING,
+        /** Readers can see all events. */
+        COMMITTED,
+        /** The abort is final. */
+        ABORTING,
+        /** The events are gone. */
+        ABORTED;
+
+        boolean endsCommitted() {
+            return this == COMMITTING || this == COMMITTED;
+        }
+    }
+
+    private final Loop loop;
+    private final TransactionCalls calls;
+    private final UUID id;
+    private final Duration lease;
+    private final WriterCore writer;
+    private final EventWriter events;
+    private volatile boolean closed;
+    private volatile boolean flushed;
+    private volatile boolean committed;
+    private volatile boolean commitInDoubt;
+    private volatile @Nullable Future<?> nextPing;
+
+    private Transaction(Core core, StreamName stream, UUID id, Duration lease, List<Segment> parents) {
+        if (parents.isEmpty()) {
+            throw new MillraceException(Code.PROTOCOL, "the controller names no segments for transaction " + id);
+        }
+        this.id = id;
+        this.lease = lease;
+        loop = core.loop;
+        calls = new TransactionCalls(core, stream);
+        writer = new WriterCore(core, stream, parents, id, core.transactionsConnected);
+        events = new EventWriter(writer);
+    }
+
+    static Transaction begin(Core core, StreamName stream, Duration lease) {
+        checkLease(lease);
+        Pb.CreateTxnResponse created = core.loop.await(() -> new TransactionCalls(core, stream).create(lease));
+        UUID id = new UUID(created.getTxnId().getHighBits(), created.getTxnId().getLowBits());
+        Transaction begun = new Transaction(core, stream, id, lease, Messages.epoch(created.getActiveSegmentsList()));
+        core.loop.execute(() -> begun.pingAfter(lease.dividedBy(4)));
+        return begun;
+    }
+
+    static Transaction resume(Core core, StreamName stream, UUID id, Duration lease) {
+        checkLease(lease);
+        TransactionCalls calls = new TransactionCalls(core, stream);
+        // The lease may be about to expire.
+        Status status = core.loop.await(
+                () -> core.callRetry().run("resuming transaction " + id, () -> false, () -> calls.ping(id, lease)));
+        // A finished transaction routes no events, and the controller may have forgotten its epoch.
+        List<Segment> parents = status == Status.OPEN
+                ? core.loop.await(() -> core.calls.epoch(stream, (int) (id.getMostSignificantBits() >> 32)))
+                : List.of(new Segment(new SegmentId(0), KeyRange.ALL));
+        Transaction resumed = new Transaction(core, stream, id, lease, parents);
+        resumed.commitInDoubt = true;
+        if (status == Status.OPEN) {
+            core.loop.execute(() -> resumed.pingAfter(lease.dividedBy(4)));
+        } else {
+            resumed.writer.staging.refuse(resumed.refusal(status));
+        }
+        return resumed;
+    }
+
+    /** Returns the id for {@link MillraceClient#resumeTransaction}. Its text is the same in C++. */
+    public UUID id() {
+        return id;
+    }
+
+    /** Returns the writer of this transaction's events. An acknowledged event is durable in the transaction. */
+    public EventWriter events() {
+        return events;
+    }
+
+    /** Asks the server for the transaction's state. */
+    public Status status() {
+        return loop.await(() -> calls.status(id));
+    }
+
+    /**
+     * Flushes, then commits. Success is final, and the events become visible shortly afterwards. It never commits if an
+     * event has failed. After an error that {@link MillraceException#mayHaveTakenEffect may have taken effect}, repeat
+     * the call; that is always safe.
+     */
+    public void commit() {
+        if (committed) return;
+        writer.staging.refuse(refusal("takes no events after commit()"));
+        try {
+            if (!flushed) loop.join(events.flush());
+            flushed = true;
+            loop.await(() -> calls.decide("commitTransaction", id));
+        } catch (MillraceException failure) {
+            if (flushed && failure.mayHaveTakenEffect()) commitInDoubt = true;
+            resolve(failure);
+        }
+        committed = true;
+        close();
+    }
+
+    /** Waits until readers can see all events, and returns false after the timeout. Throws unless it is committed. */
+    public boolean awaitVisible(Duration timeout) {
+        return loop.poll(timeout, () -> {
+            Status now = status();
+            if (!now.endsCommitted()) throw refusal(now);
+            return now == Status.COMMITTED;
+        });
+    }
+
+    /** Discards the events. Repeating the call is safe. Throws if the transaction is committed. */
+    public void abort() {
+        close();
+        try {
+            loop.await(() -> calls.decide("abortTransaction", id));
+        } catch (MillraceException failure) {
+            if (failure.code() != Code.FAILED_PRECONDITION) throw failure;
+            Status now = status();
+            if (now.endsCommitted()) throw refusal(now);
+            if (now == Status.OPEN) throw failure;
+        }
+    }
+
+    /** Stops the pings, and abandons unflushed events. An open transaction can be resumed until its lease expires. */
+    @Override
+    public void close() {
+        closed = true;
+        Future<?> ping = nextPing;
+        if (ping != null) ping.cancel(false);
+        events.abandon();
+    }
+
+    private static void checkLease(Duration lease) {
+        if (lease.compareTo(Duration.ofSeconds(10)) >= 0 && lease.compareTo(Duration.ofDays(1)) <= 0) return;
+        throw MillraceException.invalid(
+                "the lease is " + lease + "; it can be 10 s up to the server's limit, 10 min by default");
+    }
+
+    /** Returns only if the transaction is committed with all its events. */
+    private void resolve(MillraceException failure) {
+        MillraceException reason = failure;
+        Status now = Status.OPEN;
+        try {
+            // Asking an unreachable controller would only double the wait.
+            if (failure.code() != Code.UNAVAILABLE) now = status();
+        } catch (MillraceException unknown) {
+            reason = unknown;
+        }
+        if (now.endsCommitted() && flushed) return;
+        if (now.endsCommitted()) {
+            throw refusal("was committed elsewhere before these events were flushed")
+                    .withEffect(true);
+        }
+        if (now != Status.OPEN) throw refusal(now);
+        throw reason.during(
+                        "transaction " + id + (commitInDoubt ? " may or may not be committed" : " is not committed"))
+                .withEffect(commitInDoubt);
+    }
+
+    private void pingAfter(Duration pause) {
+        if (!closed) nextPing = loop.thread.schedule(this::ping, pause.toNanos(), TimeUnit.NANOSECONDS);
+    }
+
+    private void ping() {
+        if (closed) return;
+        calls.ping(id, lease).whenComplete((status, failure) -> {
+            if (closed) return;
+            if (failure != null && MillraceException.of(failure).isTransient()) {
+                pingAfter(Duration.ofMillis(500));
+            } else if (failure != null) {
+                writer.fail(MillraceException.of(failure));
+            } else if (status == Status.OPEN) {
+                pingAfter(lease.dividedBy(4));
+            } else if (status.endsCommitted()) {
+                writer.staging.refuse(refusal(status));
+            } else {
+                writer.fail(refusal(status));
+            }
+        });
+    }
+
+    private MillraceException refusal(Status status) {
+        if (status == Status.OPEN) return refusal("is still open");
+        if (status.endsCommitted()) return refusal("is already committed");
+        return refusal("was aborted: on request, because its lease expired, or because the stream was sealed");
+    }
+
+    private MillraceException refusal(String fact) {
+        return new MillraceException(Code.FAILED_PRECONDITION, "transaction " + id + " " + fact);
+    }
+}

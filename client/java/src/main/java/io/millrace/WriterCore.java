@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import io.millrace.MillraceException.Code;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+
+/** The client thread's side of a writer. It runs a SegmentWriter for each segment, and follows the stream's scales. */
+final class WriterCore {
+    final Core core;
+    final StreamName stream;
+    final Staging staging;
+    final AtomicBoolean connected;
+    int blocksInFlight;
+
+    private final @Nullable UUID transaction;
+    private final SuccessorFinder successors;
+    private final Runnable closeWithClient = () -> stop(Loop.closedError());
+    private boolean stopped;
+
+    /** Any thread. With a transaction, the segments are its parents. */
+    WriterCore(
+            Core core, StreamName stream, List<Segment> segments, @Nullable UUID transaction, AtomicBoolean connected) {
+        this.core = core;
+        this.stream = stream;
+        this.transaction = transaction;
+        this.connected = connected;
+        successors = new SuccessorFinder(core, stream, this::isStopped);
+        Runnable drain = () -> guarded(this::drain);
+        staging = new Staging(core.options.writerMemory, segments, () -> core.loop.execute(drain));
+        core.register(closeWithClient);
+    }
+
+    static MillraceException sealedError(StreamName stream) {
+        return new MillraceException(Code.SEALED, "stream " + stream + " is sealed; it accepts no more events");
+    }
+
+    String nameOf(SegmentId segment) {
+        return stream.nameOf(segment)
+                + (transaction == null
+                        ? ""
+                        : "#transaction." + transaction.toString().replace("-", ""));
+    }
+
+    boolean isStopped() {
+        return stopped;
+    }
+
+    /** Moves a sealed segment's unstored events to its successors. {@code inDoubt}: some may be stored after all. */
+    void handOver(Staging.Slot slot, boolean behind, boolean inDoubt) {
+        if (transaction != null) {
+            // A scale does not affect a transaction's segments. They end only with the transaction.
+            fail(new MillraceException(
+                    Code.FAILED_PRECONDITION,
+                    "transaction " + transaction
+                            + " is no longer open: it was aborted, has expired, or was committed elsewhere"));
+            return;
+        }
+        successors
+                .find(slot.segment, behind)
+                .thenAccept(found -> {
+                    if (!stopped) move(slot, found, inDoubt);
+                })
+                .whenComplete((nothing, failure) -> {
+                    if (failure != null) fail(MillraceException.of(failure));
+                });
+    }
+
+    /** Ends the writer. Flushes fail only if that loses events. */
+    void stop(MillraceException why) {
+        staging.refuse(why);
+        if (staging.hasUnsettled()) {
+            fail(why);
+        } else {
+            end(why);
+        }
+    }
+
+    /** Fails all unacknowledged events, and all later calls. */
+    void fail(MillraceException why) {
+        if (stopped) return;
+        staging.fail(why.withEffect(false));
+        end(why);
+    }
+
+    private void move(Staging.Slot slot, List<Segment> found, boolean inDoubt) {
+        String name = nameOf(slot.segment.id());
+        // Sending the events to the successors could double them, and dropping them could lose them.
+        if (inDoubt) {
+            throw new MillraceException(
+                    Code.TRUNCATED, name + " was truncated away before the store confirmed the last events");
+        }
+        if (!found.isEmpty() && !Segment.cover(found, slot.segment.keys())) {
+            throw new MillraceException(
+                    Code.PROTOCOL, "the successors that the controller names for " + name + " do not cover its keys");
+        }
+        List<Block> unstored = Objects.requireNonNull(slot.writer).surrender();
+        unstored.addAll(staging.surrender(slot));
+        if (found.isEmpty()) {
+            // The stream is sealed. Its other segments may still have stored the events that are in flight.
+            staging.fail(sealedError(stream));
+            unstored.addAll(staging.surrender(slot));
+            // A predecessor may still hand events over to this slot, and they need a writer to learn their fate.
+            slot.writer = null;
+            staging.settle(unstored, sealedError(stream));
+            return;
+        }
+        try {
+            staging.replace(slot, unstored, found);
+        } catch (OutOfMemoryError failure) {
+            // These events belong to no slot any more, so the writer's end would miss them.
+            unstored.forEach(block -> block.complete(MillraceException.of(failure)));
+            throw failure;
+        }
+    }
+
+    private void end(MillraceException why) {
+        if (stopped) return;
+        stopped = true;
+        core.unregister(closeWithClient);
+        List<Block> sent = new ArrayList<>();
+        List<Block> unsent = new ArrayList<>();
+        for (Staging.Slot slot : staging.slots()) {
+            if (slot.writer != null) sent.addAll(slot.writer.surrender());
+            unsent.addAll(staging.surrender(slot));
+        }
+        if (!sent.isEmpty()) staging.fail(why.withEffect(true));
+        staging.settle(sent, why.withEffect(true));
+        staging.settle(unsent, why.withEffect(false));
+        staging.endFlushes();
+    }
+
+    private void drain() {
+        for (Staging.Slot slot : staging.takeWoken()) {
+            if (stopped) return;
+            if (slot.writer == null) slot.writer = new SegmentWriter(this, slot);
+            slot.writer.work();
+        }
+    }
+
+    /** A lack of memory must fail the writer, instead of leaving its events to wait for ever. */
+    private void guarded(Runnable step) {
+        try {
+            step.run();
+        } catch (RuntimeException | OutOfMemoryError failure) {
+            fail(MillraceException.of(failure));
+        }
+    }
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import static org.junit.Assert.assertEquals;
+import static org.junit.Assert.assertFalse;
+import static org.junit.Assert.assertThrows;
+import static org.junit.Assert.assertTrue;
+
+import io.millrace.MillraceException.Code;
+import java.nio.charset.StandardCharsets;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import org.junit.Test;
+
+public class StagingTest {
+    private static final Segment LOW = new Segment(SegmentId.of(0, 0), new KeyRange(0, 0.5));
+    private static final Segment HIGH = new Segment(SegmentId.of(0, 1), new KeyRange(0.5, 1));
+    private static final Segment MERGED = new Segment(SegmentId.of(1, 2), KeyRange.ALL);
+
+    private final Staging staging = new Staging(1 << 20, List.of(LOW, HIGH), () -> {});
+
+    private CompletableFuture<Void> write(double key, String text) {
+        return staging.write(key, text.getBytes(StandardCharsets.UTF_8), false);
+    }
+
+    private Staging.Slot slot(Segment segment) {
+        return staging.slots().stream()
+                .filter(slot -> slot.segment.equals(segment))
+                .findAny()
+                .orElseThrow();
+    }
+
+    private static String text(List<Block> blocks) {
+        StringBuilder text = new StringBuilder();
+        for (Block block : blocks) {
+            block.moveTo((key, source, offset, length, done) ->
+                    text.append(new String(source, offset, length, StandardCharsets.UTF_8)));
+        }
+        return text.toString();
+    }
+
+    @Test
+    public void aMergeMovesEachPredecessorsKeysWithItsEvents() {
+        write(0.1, "a");
+        write(0.9, "A");
+        Block low = staging.take(slot(LOW), 1);
+        Block high = staging.take(slot(HIGH), 1);
+        CompletableFuture<Void> flushed = staging.flush();
+        write(0.1, "b");
+        staging.replace(slot(LOW), List.of(low), List.of(MERGED));
+        write(0.1, "c");
+        write(0.9, "B");
+        staging.replace(slot(HIGH), List.of(high), List.of(MERGED));
+        write(0.9, "C");
+
+        List<Block> blocks = staging.surrender(slot(MERGED));
+        assertEquals("abcABC", text(blocks));
+        staging.settle(blocks.subList(0, 2), null);
+        assertFalse("the flush still waits for A", flushed.isDone());
+        staging.settle(blocks.subList(2, blocks.size()), null);
+        assertTrue(flushed.isDone());
+        assertFalse(staging.hasUnsettled());
+    }
+
+    @Test
+    public void emptyEventsAndFlushesCountAsMemory() {
+        int events = 0;
+        for (; !staging.isFull(); ++events) {
+            write(0.1, "");
+            staging.flush();
+        }
+        assertTrue(events + " events", events < 4000);
+    }
+
+    @Test
+    public void aFailureReleasesAWaitingWrite() throws InterruptedException {
+        while (!staging.isFull()) write(0.1, "x".repeat(1000));
+        CompletableFuture<Code> outcome = new CompletableFuture<>();
+        Thread thread = new Thread(() ->
+                outcome.complete(assertThrows(MillraceException.class, () -> staging.write(0.1, new byte[1], true))
+                        .code()));
+        thread.start();
+        while (thread.isAlive() && thread.getState() != Thread.State.WAITING) Thread.yield();
+        staging.fail(new MillraceException(Code.SEALED, "sealed"));
+        thread.join();
+        assertEquals(Code.SEALED, outcome.getNow(null));
+    }
+}
