@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Builds and runs the tests of changed C++ files with the sanitizers.
 
-A file's tests are the programs that have a source in its folder, or else in the nearest folder above it within its room,
-or else those that use its room. SANITIZER in a CMakeLists.txt says which sanitizer checks a program.
+A file's tests are the programs that have a source in its folder, or else in the nearest folder above it within its
+room, or else those that use its room. SANITIZER in a CMakeLists.txt says which sanitizer checks a program.
 Exits with 1 if a program fails or does not compile. scripts/nightly.sh runs all programs.
 """
 

@@ -80,7 +80,7 @@ def all_batches() -> list[Batch]:
 
 def choose(batches: list[Batch], names: set[str]) -> dict[Batch, set[str]]:
     """Returns a few batches that together see all `names`, each with the names that it adds."""
-    chosen = {}
+    chosen: dict[Batch, set[str]] = {}
     left = set(names)
     while True:
         best = max(batches, key=lambda batch: (len(batch.sources & left), len(batch.seen & left)))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Tests how a recovery reads its storage. tests/system/cluster/import_test.py and recover_test.py run the whole commands.
+// Tests how a recovery reads its storage. import_test.py and recover_test.py run the whole commands.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
