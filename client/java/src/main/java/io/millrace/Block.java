@@ -4,11 +4,11 @@ package io.millrace;
 import java.lang.invoke.MethodHandles;
 import java.lang.invoke.VarHandle;
 import java.nio.ByteOrder;
-import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** A batch of one segment's events that is sent, stored and acknowledged as a unit. One owner at a time. */
 final class Block {
@@ -16,15 +16,17 @@ final class Block {
     static final int FULL_BYTES = 256 << 10;
     /** A larger event does not fit into an append. */
     private static final int APPEND_BYTES_MAX = (8 << 20) + Event.HEADER_BYTES;
-    /** An event's future, and its share of the two arrays. */
-    private static final int EVENT_MEMORY = 48;
+    /** An event's future, and its places in the two arrays. */
+    private static final int EVENT_MEMORY = 40;
 
+    private static final Logger LOG = LoggerFactory.getLogger(Block.class);
     private static final int BLOCK_MEMORY = 256;
+    private static final int PREFETCH_EVENTS = 64;
     private static final VarHandle INTS = MethodHandles.byteArrayViewVarHandle(int[].class, ByteOrder.BIG_ENDIAN);
 
     /** Receives the events of a block that is taken apart. */
     interface Sink {
-        void add(double key, byte[] source, int offset, int length, CompletableFuture<Void> done);
+        void add(double key, byte[] source, int offset, int length, EventWriter.Callback done);
     }
 
     final Staging.Generation generation;
@@ -33,13 +35,15 @@ final class Block {
     int events;
     long lastEvent;
     /** The hash of each event's key, to route the event again if the segment is sealed. */
-    private double[] keys = new double[8];
+    private double[] keys;
 
-    private final List<CompletableFuture<Void>> futures = new ArrayList<>();
+    private EventWriter.Callback[] callbacks;
 
-    Block(Staging.Generation generation, int capacity) {
+    Block(Staging.Generation generation, int bytesLikely, int eventsLikely) {
         this.generation = generation;
-        data = new byte[capacity];
+        data = new byte[bytesLikely];
+        keys = new double[eventsLikely];
+        callbacks = new EventWriter.Callback[eventsLikely];
     }
 
     static int intAt(byte[] bytes, int offset) {
@@ -55,14 +59,17 @@ final class Block {
     }
 
     long memory() {
-        return BLOCK_MEMORY + data.length + (long) events * EVENT_MEMORY;
+        return BLOCK_MEMORY + data.length + (long) keys.length * EVENT_MEMORY;
     }
 
-    void add(double key, byte[] source, int offset, int length, CompletableFuture<Void> done) {
+    void add(double key, byte[] source, int offset, int length, EventWriter.Callback done) {
         int end = bytes + Event.HEADER_BYTES + length;
         if (end > data.length) data = Arrays.copyOf(data, Math.max(end, Math.min(2 * data.length, FULL_BYTES)));
-        if (events == keys.length) keys = Arrays.copyOf(keys, 2 * events);
-        futures.add(done);
+        if (events == keys.length) {
+            callbacks = Arrays.copyOf(callbacks, 2 * events);
+            keys = Arrays.copyOf(keys, 2 * events);
+        }
+        callbacks[events] = done;
         INTS.set(data, bytes + 4, length);
         System.arraycopy(source, offset, data, bytes + Event.HEADER_BYTES, length);
         bytes = end;
@@ -73,18 +80,26 @@ final class Block {
         int at = 0;
         for (int i = 0; i < events; ++i) {
             int length = intAt(data, at + 4);
-            sink.add(keys[i], data, at + Event.HEADER_BYTES, length, futures.get(i));
+            sink.add(keys[i], data, at + Event.HEADER_BYTES, length, callbacks[i]);
             at += Event.HEADER_BYTES + length;
         }
     }
 
-    /** Completes the futures in the order of their events. */
+    /** Calls the callbacks in the order of their events. */
     void complete(@Nullable MillraceException failure) {
-        for (CompletableFuture<Void> done : futures) {
-            if (failure == null) {
-                done.complete(null);
-            } else {
-                done.completeExceptionally(failure);
+        for (int from = 0; from < events; from += PREFETCH_EVENTS) {
+            int to = Math.min(events, from + PREFETCH_EVENTS);
+            // With many segments, a block's futures lie far apart. These reads wait for memory together, whereas the
+            // atomic operations of completing them would wait one after the other.
+            for (int i = from; i < to; ++i) {
+                if (callbacks[i] instanceof CompletableFuture<?> future) future.getNumberOfDependents();
+            }
+            for (int i = from; i < to; ++i) {
+                try {
+                    callbacks[i].done(failure);
+                } catch (RuntimeException | Error thrown) {
+                    LOG.error("an event's callback has thrown", thrown);
+                }
             }
         }
     }

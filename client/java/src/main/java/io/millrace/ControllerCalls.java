@@ -16,6 +16,8 @@ import java.util.concurrent.CompletableFuture;
 final class ControllerCalls {
     private final Controllers controllers;
     private final Limiter limiter;
+    /** Each of a merge's thousands of predecessors gets the list of them all, so they share one copy. */
+    private final Map<Pb.SuccessorResponse.SegmentEntry, Successor> recent = Core.cache(64);
 
     ControllerCalls(Controllers controllers, Limiter limiter) {
         this.controllers = controllers;
@@ -93,11 +95,13 @@ final class ControllerCalls {
                             throw new MillraceException(
                                     Code.PROTOCOL, "the controller names " + next.id() + " as successor of " + segment);
                         }
-                        all.add(new Successor(
-                                next,
-                                entry.getValueList().stream()
-                                        .map(SegmentId::new)
-                                        .toList()));
+                        all.add(recent.computeIfAbsent(
+                                entry,
+                                same -> new Successor(
+                                        next,
+                                        entry.getValueList().stream()
+                                                .map(SegmentId::new)
+                                                .toList())));
                     }
                     all.sort(Comparator.comparingDouble(
                             next -> next.segment().keys().low()));

@@ -2,8 +2,10 @@
 package io.millrace;
 
 import io.millrace.MillraceException.Code;
+import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Writes events to a stream. An acknowledged event is durable. Events are stored exactly once, and in order for each
@@ -13,6 +15,24 @@ import java.util.concurrent.ThreadLocalRandom;
  * event has failed, the writer accepts no more; open a new one.
  */
 public final class EventWriter implements AutoCloseable {
+    /** Receives an event's outcome, once, on the client's thread. It must not block. */
+    @FunctionalInterface
+    public interface Callback {
+        /** Takes null after the acknowledgement, or else the event's failure. */
+        void done(@Nullable MillraceException failure);
+    }
+
+    private static final class Outcome extends CompletableFuture<Void> implements Callback {
+        @Override
+        public void done(@Nullable MillraceException failure) {
+            if (failure == null) {
+                complete(null);
+            } else {
+                completeExceptionally(failure);
+            }
+        }
+    }
+
     private final WriterCore writer;
     private final Loop loop;
 
@@ -30,12 +50,26 @@ public final class EventWriter implements AutoCloseable {
      * @throws MillraceException if the event is above 1 GiB, or the writer has failed or is closed
      */
     public CompletableFuture<Void> write(String routingKey, byte[] payload) {
-        return stage(RoutingHash.of(routingKey), payload);
+        Outcome outcome = new Outcome();
+        write(routingKey, payload, outcome);
+        return outcome;
     }
 
     /** Like {@link #write(String, byte[])} for an event without a key, which goes to a random segment. */
     public CompletableFuture<Void> write(byte[] payload) {
-        return stage(ThreadLocalRandom.current().nextDouble(), payload);
+        Outcome outcome = new Outcome();
+        write(payload, outcome);
+        return outcome;
+    }
+
+    /** Like {@link #write(String, byte[])}, but cheaper if many events share one callback. */
+    public void write(String routingKey, byte[] payload, Callback callback) {
+        stage(RoutingHash.of(routingKey), payload, callback);
+    }
+
+    /** Like {@link #write(byte[])}, but cheaper if many events share one callback. */
+    public void write(byte[] payload, Callback callback) {
+        stage(ThreadLocalRandom.current().nextDouble(), payload, callback);
     }
 
     /** Returns whether a write would wait now. */
@@ -71,10 +105,10 @@ public final class EventWriter implements AutoCloseable {
         return new MillraceException(Code.CLOSED, "the writer is closed");
     }
 
-    private CompletableFuture<Void> stage(double key, byte[] payload) {
+    private void stage(double key, byte[] payload, Callback callback) {
         if (payload.length > Event.MAX_BYTES) {
             throw MillraceException.invalid("an event has " + payload.length + " bytes; the limit is 1 GiB");
         }
-        return writer.staging.write(key, payload, !loop.thread.inEventLoop());
+        writer.staging.write(key, payload, Objects.requireNonNull(callback), !loop.thread.inEventLoop());
     }
 }

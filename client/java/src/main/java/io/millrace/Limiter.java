@@ -28,9 +28,10 @@ final class Limiter {
         }
         return turn.thenCompose(nothing -> call.get()).whenComplete((value, failure) -> {
             CompletableFuture<Void> next = waiting.poll();
-            if (next == null) --running;
-            // Calls that fail at once would otherwise nest until the stack overflows.
-            else {
+            if (next == null) {
+                --running;
+            } else {
+                // Calls that fail at once would otherwise nest until the stack overflows.
                 loop.execute(() -> next.complete(null));
             }
         });

@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Function;
 import java.util.function.Predicate;
 
 /** A pool of connections to segment stores. */
@@ -43,6 +44,10 @@ final class Links {
 
     void close() {
         closed = true;
-        open.values().stream().flatMap(List::stream).toList().forEach(link -> link.shut(Loop.closedError()));
+        shutAll(link -> Loop.closedError());
+    }
+
+    void shutAll(Function<Link, MillraceException> reason) {
+        open.values().stream().flatMap(List::stream).toList().forEach(link -> link.shut(reason.apply(link)));
     }
 }

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashSet;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
+import java.util.Queue;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
@@ -26,14 +28,17 @@ public final class SegmentGraph {
      */
     public record Change(List<SegmentId> begin, List<SegmentId> forget) {}
 
+    /** A merge may have thousands of predecessors, so each one that is read leaves the queue for good. */
+    private record Waiting(List<SegmentId> predecessors, Queue<SegmentId> unread) {}
+
     /** The segments that a position names, with their predecessors. Those of a first segment are unknown, and empty. */
     private final TreeMap<SegmentId, List<SegmentId>> named = new TreeMap<>();
 
     private final TreeSet<SegmentId> active = new TreeSet<>();
     /** The named segments that have ended, with their successors. */
     private final TreeMap<SegmentId, List<SegmentId>> ended = new TreeMap<>();
-    /** The segments that wait, with their predecessors. */
-    private final TreeMap<SegmentId, List<SegmentId>> pending = new TreeMap<>();
+    /** The segments that wait for a predecessor. */
+    private final TreeMap<SegmentId, Waiting> pending = new TreeMap<>();
 
     private final Set<SegmentId> unwanted = new HashSet<>();
 
@@ -57,7 +62,8 @@ public final class SegmentGraph {
             if (!wanted.test(next.segment())) {
                 unwanted.add(id);
             } else if (!named.containsKey(id)) {
-                pending.putIfAbsent(id, next.predecessors());
+                pending.computeIfAbsent(
+                        id, same -> new Waiting(next.predecessors(), new ArrayDeque<>(next.predecessors())));
             }
         }
         if (!successors.isEmpty()) {
@@ -70,12 +76,16 @@ public final class SegmentGraph {
         Change change = new Change(new ArrayList<>(), new ArrayList<>());
         for (Iterator<SegmentId> ids = pending.keySet().iterator(); ids.hasNext(); ) {
             SegmentId id = ids.next();
-            if (!pending.get(id).stream().allMatch(this::isRead)) continue;
-            named.put(id, pending.get(id));
+            Waiting waiting = pending.get(id);
+            while (!waiting.unread.isEmpty() && isRead(waiting.unread.peek())) waiting.unread.remove();
+            if (!waiting.unread.isEmpty()) continue;
+            named.put(id, waiting.predecessors);
             active.add(id);
             change.begin.add(id);
             ids.remove();
         }
+        // Only a segment that begins or is forgotten can release another one.
+        if (change.begin.isEmpty() && (successors.isEmpty() || !mayForget(segment, ended.get(segment)))) return change;
         for (Iterator<Map.Entry<SegmentId, List<SegmentId>>> all =
                         ended.entrySet().iterator();
                 all.hasNext(); ) {

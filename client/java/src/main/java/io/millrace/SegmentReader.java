@@ -25,6 +25,8 @@ import org.jspecify.annotations.Nullable;
  */
 public final class SegmentReader implements AutoCloseable {
     private static final int READ_BYTES_MIN = 4096;
+    /** The read of a removed segment may wait for ever, here and in the store, unless its connection ends. */
+    private static final int ABANDONED_READS_MAX = 1000;
 
     /** What a reader found next in one segment. */
     public sealed interface Item {
@@ -93,6 +95,7 @@ public final class SegmentReader implements AutoCloseable {
 
     private @Nullable MillraceException failure;
     private boolean woken;
+    private int abandonedReads;
 
     SegmentReader(Core core, StreamName stream) {
         this.core = core;
@@ -121,8 +124,11 @@ public final class SegmentReader implements AutoCloseable {
     /** Stops reading a segment, and drops what the reader has fetched of it. To pause a segment, add it again later. */
     public synchronized void remove(SegmentId segment) {
         SegmentFetcher fetcher = fetchers.remove(segment);
-        if (fetcher != null) fetcher.stopped = true;
-        arrivals.removeIf(arrival -> arrival.from == fetcher);
+        if (fetcher == null) return;
+        fetcher.stopped = true;
+        if (arrivals.removeIf(arrival -> arrival.from == fetcher) || ++abandonedReads < ABANDONED_READS_MAX) return;
+        abandonedReads = 0;
+        core.loop.execute(() -> stores.links.shutAll(link -> link.error("lost a connection that the client retired")));
     }
 
     /**

@@ -210,9 +210,10 @@ final class SegmentWriter implements Link.Flow {
                 && appended.writer().equals(id)
                 && appended.previous() <= first.lastEvent - first.events
                 && endsBlock(appended.event());
-        if (fits) owner.blocksInFlight -= acknowledge(sent, appended.event());
-        // A new set-up resolves any disagreement about what was sent.
-        else {
+        if (fits) {
+            owner.blocksInFlight -= acknowledge(sent, appended.event());
+        } else {
+            // A new set-up resolves any disagreement about what was sent.
             onEnd(Wire.malformed("an acknowledgement of other events than were sent"));
         }
     }

@@ -67,8 +67,7 @@ final class Staging {
         routes = segments.stream().map(this::slotOf).toArray(Slot[]::new);
     }
 
-    CompletableFuture<Void> write(double key, byte[] payload, boolean mayWait) {
-        CompletableFuture<Void> done = new CompletableFuture<>();
+    void write(double key, byte[] payload, EventWriter.Callback done, boolean mayWait) {
         boolean mustWake;
         synchronized (this) {
             try {
@@ -83,7 +82,6 @@ final class Staging {
             mustWake &= !woken.isEmpty();
         }
         if (mustWake) wake.run();
-        return done;
     }
 
     synchronized boolean isFull() {
@@ -239,21 +237,17 @@ final class Staging {
     }
 
     private void add(
-            Generation generation, double key, byte[] source, int offset, int length, CompletableFuture<Void> done) {
+            Generation generation, double key, byte[] source, int offset, int length, EventWriter.Callback done) {
         // Keys are random, so this search avoids branches that the processor would mispredict.
         int low = 0;
-        for (int size = highs.length; size > 1; size -= size / 2) low += highs[low + size / 2 - 1] < key ? size / 2 : 0;
+        for (int size = highs.length; size > 1; size -= size / 2) {
+            low += (size / 2) & (int) (Double.doubleToRawLongBits(highs[low + size / 2 - 1] - key) >> 63);
+        }
         Slot slot = routes[low];
         Block block = slot.open;
         boolean isNew = block == null || block.generation != generation || !block.hasRoom(length);
         long before = isNew ? 0 : block.memory();
-        if (isNew) {
-            // The last block predicts the size of this one, which saves copies.
-            long likely = Math.min(
-                    slot.blocks.isEmpty() ? slot.lastBlockBytes : slot.blocks.getLast().bytes, Block.FULL_BYTES);
-            block = new Block(generation, (int)
-                    Math.max(Event.HEADER_BYTES + length, Math.min(likely, memoryMax / 4 / routes.length)));
-        }
+        if (isNew) block = newBlock(slot, generation, Event.HEADER_BYTES + length);
         block.add(key, source, offset, length, done);
         if (isNew) {
             slot.blocks.add(block);
@@ -265,5 +259,13 @@ final class Staging {
             slot.wakeAt = Long.MAX_VALUE;
             woken.add(slot);
         }
+    }
+
+    /** The last block predicts the size of this one, which saves copies. The guess takes a part of the slot's share. */
+    private Block newBlock(Slot slot, Generation generation, int firstBytes) {
+        long last = slot.blocks.isEmpty() ? slot.lastBlockBytes : slot.blocks.getLast().bytes;
+        long likely = Math.min(Math.min(last + last / 4, Block.FULL_BYTES), memoryMax / 4 / routes.length);
+        int bytes = (int) Math.max(firstBytes, likely);
+        return new Block(generation, bytes, bytes / Math.max(firstBytes, 64) + 1);
     }
 }

@@ -8,6 +8,7 @@ import static org.junit.Assert.assertTrue;
 
 import io.millrace.MillraceException.Code;
 import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.junit.Test;
@@ -19,8 +20,8 @@ public class StagingTest {
 
     private final Staging staging = new Staging(1 << 20, List.of(LOW, HIGH), () -> {});
 
-    private CompletableFuture<Void> write(double key, String text) {
-        return staging.write(key, text.getBytes(StandardCharsets.UTF_8), false);
+    private void write(double key, String text) {
+        staging.write(key, text.getBytes(StandardCharsets.UTF_8), failure -> {}, false);
     }
 
     private Staging.Slot slot(Segment segment) {
@@ -63,6 +64,25 @@ public class StagingTest {
     }
 
     @Test
+    public void aKeyOnABoundGoesToTheLowerSegment() {
+        for (double key : new double[] {0, Math.nextDown(0.5), 0.5, Math.nextUp(0.5), Math.nextDown(1.0)}) {
+            write(key, "x");
+        }
+        assertEquals("xxx", text(staging.surrender(slot(LOW))));
+        assertEquals("xx", text(staging.surrender(slot(HIGH))));
+    }
+
+    @Test
+    public void aCallbackThatThrowsAffectsNoOtherEvent() {
+        List<String> calls = new ArrayList<>();
+        staging.write(0.1, new byte[0], failure -> calls.get(0), false);
+        staging.write(0.1, new byte[0], failure -> calls.add("second"), false);
+        staging.settle(staging.surrender(slot(LOW)), null);
+        assertEquals(List.of("second"), calls);
+        assertFalse(staging.hasUnsettled());
+    }
+
+    @Test
     public void emptyEventsAndFlushesCountAsMemory() {
         int events = 0;
         for (; !staging.isFull(); ++events) {
@@ -76,8 +96,8 @@ public class StagingTest {
     public void aFailureReleasesAWaitingWrite() throws InterruptedException {
         while (!staging.isFull()) write(0.1, "x".repeat(1000));
         CompletableFuture<Code> outcome = new CompletableFuture<>();
-        Thread thread = new Thread(() ->
-                outcome.complete(assertThrows(MillraceException.class, () -> staging.write(0.1, new byte[1], true))
+        Thread thread = new Thread(() -> outcome.complete(
+                assertThrows(MillraceException.class, () -> staging.write(0.1, new byte[1], failure -> {}, true))
                         .code()));
         thread.start();
         while (thread.isAlive() && thread.getState() != Thread.State.WAITING) Thread.yield();
