@@ -34,6 +34,14 @@ if [[ $("$root/build/lint/bin/ruff" --version 2>/dev/null) != "ruff $ruff_versio
     "$root/build/lint/bin/pip" install --quiet "ruff==$ruff_version"
 fi
 
+java_lint=$root/build/java-lint
+if ! cmp -s "$root/client/java/lint/pom.xml" "$java_lint/pom.xml"; then
+    say "Java's formatter and linter: installing into build/java-lint"
+    rm -rf "$java_lint"
+    mvn -q -B -f "$root/client/java/lint/pom.xml" dependency:copy-dependencies -DoutputDirectory="$java_lint/lib"
+    cp "$root/client/java/lint/pom.xml" "$java_lint/pom.xml"
+fi
+
 moto=moto==5.2.7
 if [[ $("$root/build/moto/bin/pip" freeze 2>/dev/null) != *"$moto"* ]]; then
     say "$moto: installing into build/moto"

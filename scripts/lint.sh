@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Checks format, types and common mistakes in the C++, shell, Python and TypeScript code of the tree.
+# Checks format, types and common mistakes in the C++, Java, shell, Python and TypeScript code of the tree.
 # scripts/install-tests.sh installs the tools. clang-tidy needs a build, so scripts/tidy.py runs it.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
@@ -12,7 +12,7 @@ typed=({cli,client,cmake,common,controller,docker,proto,scripts,segmentstore,ser
     tests/system/{cluster/cluster_script,packaging/compose}_test.py)
 # The other tests and benchmarks need no type annotations.
 mapfile -t untyped < <(find tests -name '*.py')
-shell=({scripts,docker,tests}/**/*.sh)
+shell=({client,scripts,docker,tests}/**/*.sh)
 # The programs in tests/released stay as they were released.
 mapfile -t cpp < <(find cli client cmake common controller proto segmentstore server tests \
     -path tests/released -prune -o \( -name '*.h' -o -name '*.cc' \) -print)
@@ -31,6 +31,7 @@ check ruff format "${ruff_options[@]}" --diff "${typed[@]}" "${untyped[@]}"
 # The tests call a harness that has no annotations.
 check mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir build/lint/mypy "${typed[@]}"
 check shellcheck --external-sources --source-path=SCRIPTDIR "${shell[@]}"
+check client/java/lint/run.sh
 check clang-format-19 --dry-run -Werror "${cpp[@]}"
 # Biome looks for its settings in the current directory. There, `biome check --write` corrects the format.
 cd server/console

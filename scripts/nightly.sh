@@ -15,6 +15,7 @@
 #   soak        a cluster under mild faults for 30 minutes: nothing may grow
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
+#   java_client our Java client: ten kills, a cluster with dead and silent nodes, 10,000 segments, a million fuzzed inputs
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   security    Java and Python with tokens that expire often, also on a cluster; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, and the screenshot of the docs
@@ -26,7 +27,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java s3 security console upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client s3 security console upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -107,6 +108,13 @@ night_java() {
     JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 python3 -B "$system/clients/java_test.py"
     python3 -B "$system/clients/cluster_clients_test.py"
 }
+night_java_client() {
+    scripts/build.sh release millrace millrace_check_history
+    export JAVA_CLIENT_BUILD=$root/build/release/java-client
+    mvn -q -B -f client/java -Dmillrace.build="$JAVA_CLIENT_BUILD" -Dfuzz.rounds=200000 -Dfuzz.seed="$RANDOM" test
+    JAVA_CLIENT_LONG=1 python3 -B "$system/clients/java_client_test.py"
+}
+
 night_s3() {
     scripts/build.sh release millrace millrace_check_history
     for server in swift moto; do S3_SERVER=$server S3_MIB=256 python3 -B "$system/server/s3_test.py"; done

@@ -7,7 +7,7 @@
 #   quick    the executable, and a first verdict: a server takes and returns events, also through the command line's errors
 #   lint     format, types and common mistakes (scripts/lint.sh)
 #   system   real servers, the command line, the console and the packages
-#   java     the unmodified Java client against a server
+#   java     our Java client and Pravega's, unmodified, against a server
 #   cluster  the long tests of real clusters: kills, moves and partitions
 #   unit     unit tests, simulations and conformance tests
 # Without PART, all of these. The following parts run only if you name them:
@@ -84,7 +84,7 @@ stop_compiling() {
 trap stop_compiling EXIT
 
 quick='^system\.(usage|no_server|standalone|stream|data)$'
-java='^system\.java$'
+java='^system\.java(_client)?$'
 cluster='^system\.(cluster.*|moves)$'
 # This test compiles the whole client library again, so only scripts/nightly.sh runs it.
 nightly='^system\.embedding$'

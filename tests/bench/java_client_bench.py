@@ -1,0 +1,228 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""java_client_bench.py DIRECTORY: Millrace's Java client against its speed targets, in one run. Needs root.
+
+The client takes turns with Kafka's producer on a Kafka that does not sync, with Pravega's client on Millrace, and with
+the C++ client. The peers have the settings of peers_bench.py. Each line gives the median of the rounds. The exit code
+is 1 if a target is missed.
+"""
+
+import argparse
+import contextlib
+import itertools
+import json
+import os
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+from bench_server import measured
+from lib import ROOT, maven, namespaces
+from lib.harness import spawn
+from lib.nodes import NUMBERS, Nodes
+from peers_bench import CLASSPATH, KEYS, JavaClient, kafka_producer, obstacle, settle
+from peers_loads import JAVA, Load
+from peers_servers import BUILD, PROJECTS, JavaProcesses, Kafka, Millrace, jars, properties
+
+OUR_BUILD = BUILD / "java-client"
+OUR_CLASSPATH = f"{OUR_BUILD}/bench:{OUR_BUILD}/classes:{OUR_BUILD}/lib/*"
+PARTS = ("write", "lone", "read", "history", "failover")
+
+
+class OurClient(JavaProcesses):
+    """A running OurClient.java, with the heap and the collector of the other Java clients."""
+
+    ask = JavaClient.ask
+
+    def __init__(self, directory):
+        super().__init__(directory, OUR_CLASSPATH, "-Xms2g", "-Xmx2g", "-XX:+UseParallelGC")
+        self.process = self.launch("client", "millrace.bench.OurClient", talks=True)
+
+
+class Bench:
+    def __init__(self, arguments, directory, stack):
+        self.arguments, self.directory, self.stack = arguments, directory, stack
+        self.server = self.make(Millrace, "millrace").start()
+        self.ours = self.make(OurClient, "ours")
+        self.missed = 0
+
+    def make(self, kind, name, *options, **settings):
+        return self.stack.enter_context(contextlib.closing(kind(f"{self.directory}/{name}", *options, **settings)))
+
+    def stream(self, name, segments):
+        stream = self.server.stream(name, segments)
+        self.ours.ask("stream", stream, self.server.controller)
+        return stream
+
+    def cpp(self, *command):
+        return measured("bench", *map(str, command), controller=self.server.controller)
+
+    def report(self, what, values, detail, least=-float("inf"), most=float("inf")):
+        value = statistics.median(values)
+        met = least <= value <= most
+        self.missed += not met
+        target = f"at least {least}" if most == float("inf") else f"at most {most}"
+        spread = f"{min(values):.2f} to {max(values):.2f}"
+        print(f"{'met   ' if met else 'MISSED'} {what}: {value:.2f} ({spread}; {target}); {detail}", flush=True)
+
+    def take_turns(self, events_min, **runs):
+        """Each run takes a number of events. Returns each one's results, without those of the warm-ups."""
+        events = dict.fromkeys(runs, events_min)
+        results = {name: [] for name in runs}
+        for round_ in range(-self.arguments.warm_ups, self.arguments.rounds):
+            for name, run in runs.items():
+                done = run(events[name])
+                done["rate"] = done["events"] / done["seconds"]
+                events[name] = max(events_min, int(done["rate"] * self.arguments.seconds))
+                results[name] += [done] if round_ >= 0 else []
+                settle(self.arguments.seconds)
+        return results
+
+    def write(self):
+        kafka = self.make(Kafka, "kafka")
+        kafka.start()
+        producer, pravega = self.make(JavaClient, "producer"), self.make(JavaClient, "pravega")
+        for segments in self.arguments.segments:
+            load, keys = Load(f"write-{segments}", JAVA, segments), KEYS if segments > 1 else 0
+            stream = self.stream(load.name, segments)
+            producer.ask("topic", load.name, segments, False, *properties(kafka_producer(load)))
+            runs = {
+                "callbacks": lambda events: self.ours.ask("write", stream, events, keys),
+                "futures": lambda events: self.ours.ask("futures", stream, events, keys),
+                "Kafka": lambda events: producer.ask("write", load.name, events, keys),
+            }
+            if segments == 100:
+                pravega.ask("stream", load.name, self.server.controller, *stream.split("/"), True)
+                runs["Pravega"] = lambda events: pravega.ask("write", load.name, events, keys)
+            results = self.take_turns(load.events_min, **runs)
+            for peer, form in itertools.product(list(runs)[2:], ("callbacks", "futures")):
+                ratios = [a["rate"] / b["rate"] for a, b in zip(results[form], results[peer], strict=True)]
+                detail = f"ours {summary(results[form])}, {peer} {summary(results[peer])}"
+                what = f"rate with {form} / {peer}'s, {load.title.partition(', ')[0]}"
+                self.report(what, ratios, detail, least=1.5 if peer == "Kafka" else 5)
+            # Each stream takes gigabytes.
+            for step in ("seal", "delete"):
+                measured("stream", step, stream, controller=self.server.controller)
+        for processes in (kafka, producer, pravega):
+            processes.close()
+
+    def lone(self):
+        stream = self.stream("lone", 1)
+        # The compiler needs some ten thousand calls, which one round would not give it.
+        self.ours.ask("latency", stream, 10_000 * self.arguments.warm_ups + 1)
+        results = self.take_turns(
+            200,
+            ours=lambda events: self.ours.ask("latency", stream, events),
+            cpp=lambda events: self.cpp("latency", stream, "--events", events),
+        )
+        ours, cpp = ([done["latency_us"]["p50"] for done in results[name]] for name in ("ours", "cpp"))
+        detail = f"ours {statistics.median(ours):.0f} us, C++ {statistics.median(cpp):.0f} us"
+        self.report(
+            "latency of a lone event / C++'s", [a / b for a, b in zip(ours, cpp, strict=True)], detail, most=1.3
+        )
+
+    def read(self):
+        stream = self.stream("read", 1)
+        events = self.ours.ask("write", stream, 1_000_000, 0)["events"]
+        results = self.take_turns(
+            0, ours=lambda _: self.read_all("read", stream, events), cpp=lambda _: self.cpp("read", stream)
+        )
+        detail = f"ours {summary(results['ours'])}, C++ {summary(results['cpp'])}"
+        self.report("million events read a second", [done["rate"] / 1e6 for done in results["ours"]], detail, least=2)
+
+    def read_all(self, command, stream, events):
+        done = self.ours.ask(command, stream)
+        if done["events"] != events:
+            raise SystemExit(f"read {done['events']} of the {events} events of {stream}")
+        return done
+
+    def history(self):
+        stream, epochs = self.stream("history", 1), self.arguments.epochs
+        events = self.ours.ask("scale", stream, epochs)["events"]
+        seconds = [self.read_all("replay", stream, events)["seconds"] for _ in range(self.arguments.rounds)]
+        detail = f"{epochs} epochs; the first read took {seconds[0]:.2f} s"
+        self.report("seconds to read 1,000 epochs", [one * 1000 / epochs for one in seconds], detail, most=10)
+
+    def failover(self):
+        nodes = self.make(Nodes, "cluster", "--rebalance-after-seconds", "1").start()
+        measured("scope", "create", "s", controller=nodes.controllers)
+        measured("stream", "create", "s/t", "--segments", "16", controller=nodes.controllers)
+        self.ours.ask("stream", "s/t", nodes.controllers)
+        for fault, number in (("kill -9", signal.SIGKILL), ("a freeze", signal.SIGSTOP)):
+            pauses = [self.pauses(nodes, number) for _ in range(max(1, self.arguments.rounds // 3))]
+            ours, cpp = (statistics.median(column) for column in zip(*pauses, strict=True))
+            detail = f"ours {ours:.1f} s, C++ {cpp:.1f} s"
+            self.report(f"seconds of pause beyond C++'s, after {fault}", [a - b for a, b in pauses], detail, most=1)
+
+    def pauses(self, nodes, signal_number):
+        """Returns the longest wait of each client while the leader fails."""
+        self.ours.ask("steady", "s/t")
+        load = ("--events", "2000", "--rate", "400", "--keys", "64", "--output", "json")
+        cpp = spawn("bench", "write", "s/t", *load, controller=nodes.controllers, stdout=subprocess.PIPE)
+        self.stack.callback(cpp.kill)
+        leader = nodes.status()["leader"]
+        time.sleep(2)  # the fault falls into the five seconds of its events
+        nodes[leader].process.send_signal(signal_number)
+        theirs = json.loads(cpp.communicate(timeout=180)[0])
+        ours = self.ours.ask()
+        nodes.kill(leader)
+        nodes.restart(leader)
+        nodes.wait_until_shared_by(*NUMBERS)
+        return [done["latency_us"]["max"] / 1e6 for done in (ours, theirs)]
+
+
+def summary(results):
+    rate = statistics.median(done["rate"] for done in results)
+    cpu = statistics.median(done["client_cpu_seconds"] / done["events"] for done in results)
+    return f"{rate:,.0f}/s at {cpu * 1e9:,.0f} ns of client CPU"
+
+
+def parse():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("directory", metavar="DIRECTORY", help="on the disk to measure")
+    parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS, help="default: all")
+    parser.add_argument("--segments", nargs="+", type=int, default=(1, 100, 1000), help="default: 1 100 1000")
+    parser.add_argument("--rounds", type=int, default=5, help="a third as many for failovers; default: 5")
+    parser.add_argument("--seconds", type=float, default=1.0, help="length of one measurement; default: 1")
+    parser.add_argument("--warm-ups", type=int, default=4, help="rounds that do not count; default: 4")
+    parser.add_argument("--epochs", type=int, default=1000, help="default: 1000")
+    arguments = parser.parse_args()
+    if min(arguments.rounds, arguments.seconds, arguments.epochs, *arguments.segments) <= 0 or arguments.warm_ups < 0:
+        parser.error("the numbers must be above 0; --warm-ups may be 0")
+    if not os.path.isdir(arguments.directory):
+        parser.error(f"'{arguments.directory}' is not a directory")
+    if not namespaces.is_isolated() and (reason := obstacle()):
+        parser.error(reason)
+    return arguments
+
+
+def build(with_peers):
+    """Runs outside the namespace, because it downloads."""
+    if with_peers:
+        jars("kafka")
+        os.environ[CLASSPATH] = maven.build(PROJECTS.parent / "java", BUILD / "client")
+    maven.build(ROOT / "client/java", OUR_BUILD)
+    source = PROJECTS.parent / "java_client" / "OurClient.java"
+    subprocess.run(["javac", "-cp", OUR_CLASSPATH, "-d", OUR_BUILD / "bench", source], check=True)
+
+
+def main():
+    arguments = parse()
+    if not namespaces.is_isolated():
+        build("write" in arguments.parts)
+        return namespaces.run_isolated()
+    # The first process of a namespace ignores signals that it does not handle.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
+        bench = Bench(arguments, directory, stack)
+        for part in arguments.parts:
+            getattr(bench, part)()
+    return 1 if bench.missed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
