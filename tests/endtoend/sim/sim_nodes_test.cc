@@ -60,6 +60,7 @@ TEST(SimClusterOfNodesRun, ReachesFailovers) {
               std::vector<const char*>{});
 }
 
+// A cluster sends too few calls to fill a queue of messages, so faults_test.cc reaches those two faults.
 TEST(SimClusterOfNodesRun, ReachesEveryFault) {
     const std::vector<const char*> faults{"sim.disk.call_stalled",
                                           "sim.disk.corrupted_at_crash",
@@ -75,8 +76,6 @@ TEST(SimClusterOfNodesRun, ReachesEveryFault) {
                                           "sim.disk.write_torn",
                                           "sim.message.blocked",
                                           "sim.message.dropped",
-                                          "sim.message.network_full",
-                                          "sim.message.queue_full",
                                           "sim.message.reordered",
                                           "sim.message.repeated",
                                           "sim.message.returned",
