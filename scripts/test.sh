@@ -59,13 +59,19 @@ run_ctest() {
     local directory=$1
     shift
     ctest --test-dir "$root/build/$directory" --output-on-failure --no-tests=error -j "$jobs" "$@" | tee -a "$ctest_log"
+    # ctest counts a Python program as passed although it has skipped some of its cases.
+    awk '/^[0-9]+\/[0-9]+ Test: / { name = $3 } /^OK \(skipped=/ { print "\t0 - " name " (Some cases skipped)" }' \
+        "$root/build/$directory/Testing/Temporary/LastTest.log" >>"$ctest_log"
 }
 # A failure would otherwise be lost among the lines of a thousand tests that passed.
 repeat_failures() {
     awk '/Test +#[0-9]+: / { failed = /\*\*\*/ && !/Skipped/ } /^ +Start +[0-9]+: |tests passed, / { failed = 0 } failed' "$ctest_log" | tail -n 150
 }
 name_skipped() {
-    sed -nE 's/^\s+[0-9]+ - (.*) \(Skipped\)$/== cannot run on this machine: \1/p' "$ctest_log"
+    sed -nE 's/^\s+[0-9]+ - (system\..*) \(Skipped\)$/== cannot run on this machine: \1/p' "$ctest_log"
+    local partly
+    partly=$(sed -nE '/ - system\..*\(Skipped/d; s/^\s+[0-9]+ - (system\.\S+|[^.]+).* \((Some cases s|S)kipped\)$/\1/p' "$ctest_log" | sort -u | xargs)
+    [[ -z $partly ]] || say "== with cases that run only at night, or do not apply here: $partly"
 }
 
 # Real servers leave the processors idle for much of the time. The unit tests compile in those gaps: the kernel runs a
