@@ -22,6 +22,7 @@ final class Block {
     private static final Logger LOG = LoggerFactory.getLogger(Block.class);
     private static final int BLOCK_MEMORY = 256;
     private static final int PREFETCH_EVENTS = 64;
+    private static final EventWriter.Callback MOVED = failure -> {};
     private static final VarHandle INTS = MethodHandles.byteArrayViewVarHandle(int[].class, ByteOrder.BIG_ENDIAN);
 
     /** Receives the events of a block that is taken apart. */
@@ -76,11 +77,17 @@ final class Block {
         keys[events++] = key;
     }
 
+    double firstKey() {
+        return keys[0];
+    }
+
+    /** If the sink throws, this block keeps the callbacks of only those events that have not moved. */
     void moveTo(Sink sink) {
         int at = 0;
         for (int i = 0; i < events; ++i) {
             int length = intAt(data, at + 4);
             sink.add(keys[i], data, at + Event.HEADER_BYTES, length, callbacks[i]);
+            callbacks[i] = MOVED;
             at += Event.HEADER_BYTES + length;
         }
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import java.net.InetAddress;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -18,6 +19,7 @@ public final class ClientOptions implements Cloneable {
     long readerMemory = 16 << 20;
     boolean tls;
     boolean allowPlaintext;
+    Names.Lookup lookup = InetAddress::getAllByName;
 
     @Nullable
     Path authorities;

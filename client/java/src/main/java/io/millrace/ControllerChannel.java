@@ -102,9 +102,12 @@ final class ControllerChannel {
         return new MillraceException(Code.UNAVAILABLE, "controller " + address + " " + fact);
     }
 
+    // The replacement for nameResolverFactory() is a registry that the whole process shares.
+    @SuppressWarnings("deprecation")
     private ManagedChannel connect() {
         if (channel != null) return channel;
-        NettyChannelBuilder builder = NettyChannelBuilder.forAddress(address.host(), address.port())
+        NettyChannelBuilder builder = NettyChannelBuilder.forTarget(GrpcNames.TARGET)
+                .nameResolverFactory(new GrpcNames(core, address))
                 .eventLoopGroup(core.loop.thread)
                 .channelType(NioSocketChannel.class)
                 .executor(core.loop)

@@ -15,6 +15,7 @@ final class Core {
     final ClientOptions options;
     final Tls tls;
     final Loop loop;
+    final Names names;
     final Controllers controllers;
     final ControllerCalls calls;
     final Locations locations;
@@ -35,6 +36,7 @@ final class Core {
         this.options = options;
         tls = new Tls(options);
         loop = new Loop();
+        names = new Names(this);
         controllers = new Controllers(this);
         calls = new ControllerCalls(controllers, new Limiter(loop));
         locations = new Locations(this);

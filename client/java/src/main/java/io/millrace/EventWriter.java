@@ -11,8 +11,9 @@ import org.jspecify.annotations.Nullable;
  * Writes events to a stream. An acknowledged event is durable. Events are stored exactly once, and in order for each
  * routing key, through reconnects, failovers and scales.
  *
- * <p>Futures complete on the client's thread, in order for each key. A stage that runs there must not block. Once an
- * event has failed, the writer accepts no more; open a new one.
+ * <p>Futures complete on the client's thread, in order for each key. A stage that runs there must not block, and a
+ * wait for one of these futures throws IllegalStateException there. Once an event has failed, the writer accepts no
+ * more; open a new one.
  */
 public final class EventWriter implements AutoCloseable {
     /** Receives an event's outcome, once, on the client's thread. It must not block. */
@@ -22,7 +23,7 @@ public final class EventWriter implements AutoCloseable {
         void done(@Nullable MillraceException failure);
     }
 
-    private static final class Outcome extends CompletableFuture<Void> implements Callback {
+    private static final class Outcome extends ClientFuture<Void> implements Callback {
         @Override
         public void done(@Nullable MillraceException failure) {
             if (failure == null) {

@@ -16,7 +16,7 @@ import io.netty.channel.socket.nio.NioSocketChannel;
 import io.netty.handler.codec.ByteToMessageDecoder;
 import io.netty.handler.ssl.SslHandler;
 import java.io.IOException;
-import java.net.InetSocketAddress;
+import java.net.InetAddress;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -73,6 +73,7 @@ final class Link extends ByteToMessageDecoder {
     private final Set<UUID> writers = new HashSet<>();
     private final Queue<Long> waitingForRoom = new ArrayDeque<>();
     private final List<ByteBuf> early = new ArrayList<>();
+    private @Nullable InetAddress address;
     private @Nullable Channel channel;
     private @Nullable ByteBuf out;
     private long lastId;
@@ -91,8 +92,8 @@ final class Link extends ByteToMessageDecoder {
         core.register(closeWithClient);
         ticker = core.loop.every(1_000_000_000, this::tick);
         send(Wire.hello(), 0, "");
-        core.loop
-                .offload(() -> new InetSocketAddress(store.host(), store.port()))
+        core.names
+                .next(store)
                 .thenAcceptAsync(this::connect, core.loop)
                 .whenCompleteAsync(
                         (nothing, failure) -> {
@@ -170,6 +171,7 @@ final class Link extends ByteToMessageDecoder {
         if (over) return;
         over = true;
         ticker.cancel(false);
+        if (address != null && !connected) core.names.failed(store, address);
         core.unregister(closeWithClient);
         if (out != null) out.release();
         out = null;
@@ -189,9 +191,9 @@ final class Link extends ByteToMessageDecoder {
         flows.clear();
     }
 
-    private void connect(InetSocketAddress address) {
+    private void connect(InetAddress found) {
         if (over) return;
-        if (address.isUnresolved()) throw error("has an unknown host name");
+        address = found;
         silentSeconds = 0;
         SslHandler tls = core.options.tls ? core.tls.forStore(ByteBufAllocator.DEFAULT, store) : null;
         ChannelFuture connecting = new Bootstrap()
@@ -209,7 +211,7 @@ final class Link extends ByteToMessageDecoder {
                         created.pipeline().addLast(Link.this);
                     }
                 })
-                .connect(address);
+                .connect(found, store.port());
         // A channel that got no socket cannot even be closed.
         if (connecting.cause() != null) throw error("cannot be reached: " + connecting.cause());
         channel = connecting.channel();

@@ -5,6 +5,7 @@ import io.millrace.MillraceException.Code;
 import io.netty.channel.EventLoop;
 import io.netty.channel.nio.NioEventLoopGroup;
 import io.netty.util.concurrent.DefaultThreadFactory;
+import io.netty.util.concurrent.FastThreadLocalThread;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -14,8 +15,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
-import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
@@ -25,22 +26,37 @@ import java.util.function.Supplier;
 /** The client's thread, and the ways onto it. Any thread may call these methods. */
 final class Loop implements Executor {
     private static final int AT_ONCE = 64;
+    private static final int BLOCKED_MAX = 256;
 
-    final EventLoop thread = new NioEventLoopGroup(1, new DefaultThreadFactory("millrace-client", true)).next();
-    /** Name lookups and token sources may block. A connection or a login has at most one such task. */
+    /** Lets a future recognize the thread of any client, without a field for it. */
+    static final class ClientThread extends FastThreadLocalThread {
+        ClientThread(Runnable task, String name) {
+            super(task, name);
+        }
+    }
+
+    private static final DefaultThreadFactory THREADS = new DefaultThreadFactory("millrace-client", true) {
+        @Override
+        protected Thread newThread(Runnable task, String name) {
+            return new ClientThread(task, name);
+        }
+    };
+
+    final EventLoop thread = new NioEventLoopGroup(1, THREADS).next();
+    /** Name lookups and the token source may block, so none may queue behind another. A host has one at a time. */
     private final ThreadPoolExecutor blocking = new ThreadPoolExecutor(
-            16,
-            16,
+            0,
+            BLOCKED_MAX,
             10,
             TimeUnit.SECONDS,
-            new LinkedBlockingQueue<>(),
+            new SynchronousQueue<>(),
             new DefaultThreadFactory("millrace-lookup", true));
 
     private final Set<CompletableFuture<?>> awaited = ConcurrentHashMap.newKeySet();
     private volatile boolean closed;
 
-    Loop() {
-        blocking.allowCoreThreadTimeOut(true);
+    static IllegalStateException mustNotWait() {
+        return new IllegalStateException("a callback on the client's thread must not wait; use an ...Async stage");
     }
 
     static MillraceException closedError() {
@@ -73,13 +89,16 @@ final class Loop implements Executor {
 
     <T> CompletableFuture<T> offload(Supplier<T> work) {
         if (closed) return CompletableFuture.failedFuture(closedError());
-        return CompletableFuture.supplyAsync(work, blocking).whenCompleteAsync((value, failure) -> {}, this);
+        try {
+            return CompletableFuture.supplyAsync(work, blocking).whenCompleteAsync((value, failure) -> {}, this);
+        } catch (RejectedExecutionException full) {
+            return CompletableFuture.failedFuture(
+                    new MillraceException(Code.UNAVAILABLE, BLOCKED_MAX + " name lookups have not returned"));
+        }
     }
 
     void checkMayBlock() {
-        if (thread.inEventLoop()) {
-            throw new IllegalStateException("a callback on the client's thread must not wait; use an ...Async stage");
-        }
+        if (thread.inEventLoop()) throw mustNotWait();
     }
 
     /** Starts the work on the client's thread, and waits for its result. */

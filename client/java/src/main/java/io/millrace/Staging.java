@@ -21,7 +21,7 @@ final class Staging {
 
     /** The events between two flushes. */
     static final class Generation {
-        private final CompletableFuture<Void> settled = new CompletableFuture<>();
+        private final CompletableFuture<Void> settled = new ClientFuture<>();
         private long events;
     }
 
@@ -155,6 +155,8 @@ final class Staging {
      */
     void replace(Slot sealed, List<Block> unacknowledged, List<Segment> successors) {
         synchronized (this) {
+            // Each event stays in a slot throughout, where the writer's end finds it if memory runs out.
+            for (int i = unacknowledged.size() - 1; i >= 0; --i) sealed.blocks.addFirst(unacknowledged.get(i));
             double[] newHighs = new double[routes.length + 2 * successors.size()];
             Slot[] newRoutes = new Slot[newHighs.length];
             int size = 0;
@@ -173,14 +175,9 @@ final class Staging {
             }
             highs = Arrays.copyOf(newHighs, size);
             routes = Arrays.copyOf(newRoutes, size);
+            for (; !sealed.blocks.isEmpty(); sealed.blocks.remove()) move(sealed.blocks.getFirst());
+            surrender(sealed);
             slots.remove(sealed.segment.id());
-            List<Block> moving = new ArrayList<>(unacknowledged);
-            moving.addAll(surrender(sealed));
-            for (Block block : moving) {
-                block.moveTo((key, source, offset, length, done) ->
-                        add(block.generation, key, source, offset, length, done));
-                memory -= block.memory();
-            }
             notifyAll();
         }
         wake.run();
@@ -236,14 +233,31 @@ final class Staging {
         return slots.computeIfAbsent(segment.id(), id -> new Slot(segment));
     }
 
-    private void add(
-            Generation generation, double key, byte[] source, int offset, int length, EventWriter.Callback done) {
+    private void move(Block block) {
+        if (block.isLarge()) {
+            // A copy would need the event's memory a second time, and keep the client's thread busy.
+            Slot slot = slotFor(block.firstKey());
+            slot.blocks.add(block);
+            slot.open = null;
+            grow(slot, block.bytes);
+            return;
+        }
+        block.moveTo((key, source, offset, length, done) -> add(block.generation, key, source, offset, length, done));
+        memory -= block.memory();
+    }
+
+    private Slot slotFor(double key) {
         // Keys are random, so this search avoids branches that the processor would mispredict.
         int low = 0;
         for (int size = highs.length; size > 1; size -= size / 2) {
             low += (size / 2) & (int) (Double.doubleToRawLongBits(highs[low + size / 2 - 1] - key) >> 63);
         }
-        Slot slot = routes[low];
+        return routes[low];
+    }
+
+    private void add(
+            Generation generation, double key, byte[] source, int offset, int length, EventWriter.Callback done) {
+        Slot slot = slotFor(key);
         Block block = slot.open;
         boolean isNew = block == null || block.generation != generation || !block.hasRoom(length);
         long before = isNew ? 0 : block.memory();
@@ -254,7 +268,11 @@ final class Staging {
             slot.open = block;
         }
         memory += block.memory() - before;
-        slot.bytes += Event.HEADER_BYTES + length;
+        grow(slot, Event.HEADER_BYTES + length);
+    }
+
+    private void grow(Slot slot, int bytes) {
+        slot.bytes += bytes;
         if (slot.bytes >= slot.wakeAt) {
             slot.wakeAt = Long.MAX_VALUE;
             woken.add(slot);

@@ -205,8 +205,7 @@ public final class Streams {
         Positions positions = new Positions(core);
         Map<SegmentId, Long> offsets = new HashMap<>();
         // During a scale, writers use the successors of a sealed segment before the controller lists them as current.
-        // So
-        // the first such list misses events, but any later epoch has them.
+        // So the first such list misses events, but any later epoch has them.
         Set<SegmentId> replaced = new HashSet<>();
         boolean found = core.loop.poll(core.options.connectTimeout, () -> {
             List<SegmentId> ids = newestSegments(stream);

@@ -99,7 +99,6 @@ final class WriterCore {
                     Code.PROTOCOL, "the successors that the controller names for " + name + " do not cover its keys");
         }
         List<Block> unstored = Objects.requireNonNull(slot.writer).surrender();
-        unstored.addAll(staging.surrender(slot));
         if (found.isEmpty()) {
             // The stream is sealed. Its other segments may still have stored the events that are in flight.
             staging.fail(sealedError(stream));
@@ -109,13 +108,7 @@ final class WriterCore {
             staging.settle(unstored, sealedError(stream));
             return;
         }
-        try {
-            staging.replace(slot, unstored, found);
-        } catch (OutOfMemoryError failure) {
-            // These events belong to no slot any more, so the writer's end would miss them.
-            unstored.forEach(block -> block.complete(MillraceException.of(failure)));
-            throw failure;
-        }
+        staging.replace(slot, unstored, found);
     }
 
     private void end(MillraceException why) {

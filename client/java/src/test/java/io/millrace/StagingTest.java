@@ -3,6 +3,7 @@ package io.millrace;
 
 import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertFalse;
+import static org.junit.Assert.assertSame;
 import static org.junit.Assert.assertThrows;
 import static org.junit.Assert.assertTrue;
 
@@ -61,6 +62,37 @@ public class StagingTest {
         staging.settle(blocks.subList(2, blocks.size()), null);
         assertTrue(flushed.isDone());
         assertFalse(staging.hasUnsettled());
+    }
+
+    @Test
+    public void aScaleMovesALargeEventInOrderAndWithoutACopy() {
+        write(0.1, "a");
+        write(0.1, "x".repeat(9 << 20));
+        write(0.1, "b");
+        Block small = staging.take(slot(LOW), 1);
+        Block large = staging.take(slot(LOW), 1);
+        staging.replace(slot(LOW), List.of(small, large), List.of(MERGED));
+
+        List<Block> blocks = staging.surrender(slot(MERGED));
+        assertSame(large, blocks.get(1));
+        assertEquals("ab", text(List.of(blocks.get(0), blocks.get(2))));
+        staging.settle(blocks, null);
+        assertFalse(staging.hasUnsettled());
+    }
+
+    @Test
+    public void aMoveThatRunsOutOfMemoryCompletesEachEventOnce() {
+        List<String> calls = new ArrayList<>();
+        staging.write(0.1, new byte[0], failure -> calls.add("moved"), false);
+        staging.write(0.1, new byte[1], failure -> calls.add("left"), false);
+        List<Block> blocks = staging.surrender(slot(LOW));
+        Block.Sink sink = (key, source, offset, length, done) -> {
+            if (length > 0) throw new OutOfMemoryError();
+            done.done(null);
+        };
+        assertThrows(OutOfMemoryError.class, () -> blocks.forEach(block -> block.moveTo(sink)));
+        staging.settle(blocks, null);
+        assertEquals(List.of("moved", "left"), calls);
     }
 
     @Test
