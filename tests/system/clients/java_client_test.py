@@ -56,10 +56,10 @@ def setUpModule():
 class Driver:
     """A running Driver.java."""
 
-    def __init__(self, log_path):
+    def __init__(self, log_path, *java_options):
         self.log = Path(log_path)
         with self.log.open("wb") as log:
-            command = [*JAVA, f"-Dseed={SEED}", "-cp", CLASSPATH, "millrace.driver.Driver"]
+            command = [*JAVA, *java_options, f"-Dseed={SEED}", "-cp", CLASSPATH, "millrace.driver.Driver"]
             self.process = subprocess.Popen(
                 command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True
             )
@@ -92,8 +92,8 @@ class JavaTest(SystemTest):
         super().setUp()
         self.java = self.driver("driver")
 
-    def driver(self, name):
-        driver = Driver(self.path(f"{name}.log"))
+    def driver(self, name, *java_options):
+        driver = Driver(self.path(f"{name}.log"), *java_options)
         self.addCleanup(driver.kill)
         return driver
 
@@ -175,6 +175,12 @@ class StandaloneTest(SecureCase):
     @only_long
     def test_long_cases(self):
         self.run_cases("pings", "manySegments")
+
+    @only_long
+    def test_an_event_of_100_mib(self):
+        # The case keeps the event, and the reader needs twice its size.
+        self.java = self.driver("roomy", "-Xmx640m")
+        self.run_cases("hugeEvent")
 
     def test_kills_scales_and_truncation_with_short_tokens(self):
         server = self.secure_server("--token-life-seconds", "2")

@@ -93,7 +93,8 @@ final class Cases {
 
     /** Replaces one to three neighbours with one to three new segments. */
     static void scaleAtRandom(MillraceClient client, StreamName stream, Random random) {
-        for (int tries = 1; ; ++tries) {
+        long begin = System.nanoTime();
+        while (true) {
             List<Segment> current = client.segments().current(stream);
             int first = random.nextInt(current.size());
             List<Segment> old = current.subList(first, Math.min(current.size(), first + 1 + random.nextInt(3)));
@@ -107,8 +108,9 @@ final class Cases {
                                 split(low, high, (old.size() == 1 ? 2 : 1) + random.nextInt(2)));
                 return;
             } catch (MillraceException failure) {
-                // The commit of an older transaction scales the stream too.
-                if (failure.code() != Code.FAILED_PRECONDITION || tries == 100) throw failure;
+                // The commit of an older transaction scales the stream too, and takes long on a busy machine.
+                boolean late = System.nanoTime() - begin > Driver.PATIENCE.toNanos();
+                if (failure.code() != Code.FAILED_PRECONDITION || late) throw failure;
             }
         }
     }
@@ -346,7 +348,9 @@ final class Cases {
         EventWriter writer = client.writer(stream);
         EventWriter abandoned = client.writer(stream);
         EventReader reader = client.reader(stream);
-        writer.write(bytes("first")).join();
+        writer.write(bytes("first"));
+        // An event's own future completes before its memory is free, which could make room in the full writer below.
+        writer.flush().join();
         Driver.fault("freeze");
         List<Integer> acknowledged = new ArrayList<>();
         int count = 0;
@@ -376,6 +380,24 @@ final class Cases {
         refused(Code.CLOSED, () -> reader.next(Driver.PATIENCE));
         refused(Code.CLOSED, writer::close);
         Driver.fault("thaw");
+    }
+
+    /** The writer learns of the scale only when the store refuses the event. */
+    void hugeEvent() {
+        streams.create(stream, StreamConfig.of(1));
+        byte[] huge = new byte[100 << 20];
+        new Random(1).nextBytes(huge);
+        try (EventWriter writer = client.writer(stream)) {
+            writer.write("key", bytes("before")).join();
+            rescale(2);
+            writer.write("key", huge);
+            writer.write("key", bytes("after"));
+        }
+        try (EventReader reader = client.reader(streams.head(stream), streams.tail(stream))) {
+            equal(List.of("before"), take(reader, 1));
+            check(Arrays.equals(huge, reader.next(Driver.PATIENCE).payload()), "the event is intact");
+            equal(List.of("after"), take(reader, 2));
+        }
     }
 
     /** A connection takes fewer writers than this stream has segments. */
