@@ -40,7 +40,7 @@ x-node: &node
       - >-
         if [ "$$MILLRACE_SECURITY" = off ]; then set -- --proto-default http;
         else set -- --proto-default https --cacert /secrets/ca.pem; fi;
-        curl -fsS --noproxy '*' "$$@" 127.0.0.1:$$MILLRACE_HTTP_PORT/health
+        curl -fsS --noproxy '*' "$$@" 127.0.0.1:$${MILLRACE_HTTP_PORT:-10080}/health
   depends_on:
     zookeeper: {condition: service_healthy}
 
@@ -93,11 +93,13 @@ services:
       MILLRACE_ADVERTISE_INSIDE: node1
       MILLRACE_CONTROLLER_PORT: ${NODE1_CONTROLLER_PORT:-9090}
       MILLRACE_SEGMENTSTORE_PORT: ${NODE1_SEGMENTSTORE_PORT:-12345}
-      MILLRACE_HTTP_PORT: ${NODE1_HTTP_PORT:-10080}
+      # Without a value, the node serves HTTP on 10080, which browsers block, and on 10090.
+      MILLRACE_HTTP_PORT: "${NODE1_HTTP_PORT:-}"
     ports:
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_CONTROLLER_PORT:-9090}:${NODE1_CONTROLLER_PORT:-9090}
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_SEGMENTSTORE_PORT:-12345}:${NODE1_SEGMENTSTORE_PORT:-12345}
       - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_HTTP_PORT:-10080}:${NODE1_HTTP_PORT:-10080}
+      - ${CLUSTER_BIND:-127.0.0.1}:${NODE1_CONSOLE_PORT:-10090}:${NODE1_HTTP_PORT:-10090}
     volumes: ["node1:/data", "storage:/storage", "secrets:/secrets"]
 
   node2:

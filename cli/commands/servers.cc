@@ -134,6 +134,7 @@ void add_standalone_command(CLI::App& root, CommandLine& line) {
         "Prints one line 'ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT' once it is\n"
         "serving. SIGTERM and SIGINT stop it cleanly. If the journal's disk fails, the server exits with 74\n"
         "and you must restart it.\n"
+        "The log on stderr names the address of the web console, by default http://127.0.0.1:10090/.\n"
         "Examples:\n"
         "  millrace standalone --data-dir /var/lib/millrace\n"
         "  millrace standalone --data-dir ./data --controller-port 0 --segmentstore-port 0 --http-port 0\n"

@@ -79,6 +79,7 @@ def start(directory: Path, arguments: list[str]) -> None:
         cluster.start()
         # The next start must not inherit options that failed.
         state.save(directory)
+    say(f"the console is at {cluster.console}")
     if state.secure:
         say(f"to act as the administrator: export MILLRACE_PROFILE={shlex.quote(str(cluster.admin_profile))}")
     print(f"ready controllers={cluster.controllers}")

@@ -19,6 +19,8 @@ from .state import State
 NUMBERS = (1, 2, 3)
 BOOKIES_NEEDED = 2
 JAVA_MEMORY_MB = 512
+# The Python and Rust clients cannot check a certificate against an address.
+SECURE_HOST = "localhost"
 
 
 def say(message: str) -> None:
@@ -37,6 +39,8 @@ class Cluster:
         self.bookies = {n: Daemon(directory, f"bookie{n}", [first + 9 + n]) for n in NUMBERS if state.bookkeeper}
         self.daemons = [self.zookeeper, *self.bookies.values(), *self.nodes.values()]
         self.controllers = ",".join(node.address for node in self.nodes.values())
+        site = f"https://{SECURE_HOST}" if state.secure else f"http://{HOST}"
+        self.console = f"{site}:{self.nodes[1].ports[3]}/"
         self.admin_profile = directory / "secrets" / "admin.profile"
 
     def start(self) -> None:
@@ -165,8 +169,7 @@ class Cluster:
             "--log": "bookkeeper" if self.bookies else "built-in",
         }
         if self._state.secure:
-            # The Python and Rust clients cannot check a certificate against an address.
-            settings |= {"--security": "on", "--secrets-dir": self.admin_profile.parent, "--advertise": "localhost"}
+            settings |= {"--security": "on", "--secrets-dir": self.admin_profile.parent, "--advertise": SECURE_HOST}
         for option in self._state.node_options:
             if option.partition("=")[0] in settings:
                 raise ClusterError(f"the script chooses {option.partition('=')[0]} itself. Leave this option out.")

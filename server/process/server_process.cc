@@ -2,6 +2,7 @@
 #include "server/process/server_process.h"
 
 #include <algorithm>
+#include <array>
 #include <map>
 #include <string>
 #include <utility>
@@ -29,6 +30,27 @@ constexpr std::chrono::milliseconds kLogFlushTimeout{1000};
 // How long a start may go on after a signal.
 constexpr std::chrono::seconds kEndStartTimeout{5};
 constexpr std::chrono::seconds kSampleEvery{5};
+// Browsers block the default of http-port, which probes and scrapers rely on.
+constexpr std::uint16_t kSecondHttpPort = 10090;
+
+// The "bad ports" of https://fetch.spec.whatwg.org/#port-blocking.
+bool browsers_block(std::uint16_t port) {
+    constexpr auto kBlocked = std::to_array<std::uint16_t>(
+        {1,    7,    9,    11,   13,   15,   17,   19,   20,   21,   22,   23,   25,   37,   42,   43,   53,
+         69,   77,   79,   87,   95,   101,  102,  103,  104,  109,  110,  111,  113,  115,  117,  119,  123,
+         135,  137,  139,  143,  161,  179,  389,  427,  465,  512,  513,  514,  515,  526,  530,  531,  532,
+         540,  548,  554,  556,  563,  587,  601,  636,  989,  990,  993,  995,  1719, 1720, 1723, 2049, 3659,
+         4045, 4190, 5060, 5061, 6000, 6566, 6665, 6666, 6667, 6668, 6669, 6679, 6697, 10080});
+    return std::ranges::binary_search(kBlocked, port);
+}
+
+bool wants_second_http_port(const ServerSettings& settings) {
+    // The HTTP ports open first, and must not take a port that the user has chosen for another part.
+    const auto claims_it = [](const config::SettingBase* setting) {
+        return setting->name().ends_with("-port") && setting->text() == std::to_string(kSecondHttpPort);
+    };
+    return !settings.http_port.given() && std::ranges::none_of(settings.all(), claims_it);
+}
 
 std::map<std::string, telemetry::HttpServer::Handler> health_pages(
     const std::function<const telemetry::Health&()>& health) {
@@ -149,14 +171,35 @@ Task<Result<void>> ServerProcess::start_pages() {
     pages["/metrics"] = metrics;
     // Some scrapers of stream stores expect this path.
     pages["/prometheus"] = metrics;
-    auto http = co_await telemetry::HttpServer::start(security_.http_runtime(),
-                                                      {.host = *settings_.bind, .port = port_of(settings_.http_port)},
-                                                      std::move(pages), std::move(options));
+    // The ports share the hook and the service, and so their limits.
+    const auto listen_at = [&](std::uint16_t port) {
+        return telemetry::HttpServer::start(security_.http_runtime(), {*settings_.bind, port}, pages, options);
+    };
+    auto http = co_await listen_at(port_of(settings_.http_port));
     if (!http) co_return port_error("health and metrics", settings_.http_port, std::move(http).error());
     http_ = std::move(http).value();
     // All ports listen on the same address, and this one opens first.
     security_.listens_at(http_->local());
+    if (!wants_second_http_port(settings_)) co_return ok();
+    if (auto second = co_await listen_at(kSecondHttpPort)) {
+        second_http_ = std::move(second).value();
+    } else {
+        MR_LOG_WARN("the second HTTP port stays closed", {"reason", second.error()});
+    }
     co_return ok();
+}
+
+void ServerProcess::log_browser_address(bool has_controller) const {
+    const std::uint16_t port = (second_http_ ? second_http_ : http_)->local().port;
+    const std::string url = (security_.certificate() != nullptr ? "https://" : "http://") +
+                            Endpoint{security_.host_for_clients(), port}.to_string() + "/";
+    if (browsers_block(port)) {
+        MR_LOG_WARN("browsers block the only HTTP port; choose another with --http-port", {"port", port});
+    } else if (has_controller && settings_.http_api->word == "on") {
+        MR_LOG_INFO("the console is ready", {"url", url});
+    } else if (second_http_) {
+        MR_LOG_INFO("the second HTTP port is ready", {"url", url + "health"});
+    }
 }
 
 Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::SegmentStoreOptions options) {
@@ -187,6 +230,7 @@ void ServerProcess::started() {
 
 void ServerProcess::print_ready_line(const std::optional<Endpoint>& controller, const std::optional<Endpoint>& store,
                                      const std::optional<Endpoint>& bookie) const {
+    log_browser_address(controller.has_value());
     std::string line = "ready";
     if (controller) line += " controller=" + controller->to_string();
     if (store) line += " segmentstore=" + store->to_string();
@@ -217,12 +261,14 @@ void ServerProcess::repeat(std::chrono::seconds pause, std::function<Task<void>(
 Task<void> ServerProcess::stop() {
     health_.stopping();
     co_await assembly_->close();
+    if (second_http_) co_await second_http_->close();
     if (http_) co_await http_->close();
     co_await security_.close();
     gate_.shut();
     stopping_.notify_all();
     co_await gate_.close();
     assembly_.reset();
+    second_http_.reset();
     http_.reset();
     lock_.reset();
 }

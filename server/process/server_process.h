@@ -73,7 +73,7 @@ public:
     // Tells systemd that the start has succeeded.
     void started();
     // Prints "ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT bookie=HOST:PORT", without the ports
-    // that are absent.
+    // that are absent. Logs the console's address: scripts match the whole ready line, so it takes no new word.
     void print_ready_line(const std::optional<Endpoint>& controller, const std::optional<Endpoint>& store,
                           const std::optional<Endpoint>& bookie = std::nullopt) const;
 
@@ -98,6 +98,7 @@ private:
     Task<int> serve(AsioRuntime& asio, const Assemble& assemble);
     Task<void> end_on_signal();
     Task<Result<void>> start_pages();
+    void log_browser_address(bool has_controller) const;
     Task<void> stop();
 
     const Runtime runtime_;
@@ -113,6 +114,7 @@ private:
     telemetry::ProcessMetrics metrics_;
     std::unique_ptr<DirectoryLock> lock_;
     std::unique_ptr<telemetry::HttpServer> http_;
+    std::unique_ptr<telemetry::HttpServer> second_http_;  // the same pages on a port that browsers allow; may be null
     std::unique_ptr<Assembly> assembly_;
     Signal stopping_;
     Gate gate_;

@@ -30,7 +30,7 @@ namespace {
 constexpr std::chrono::seconds kRefreshEvery{1};
 
 // A server that runs out of descriptors cannot open its next journal file, and exits. So strangers must not get them
-// all: the data port may take a half, the controller a quarter, and the handshakes of four ports an eighth.
+// all: the data port may take a half, the controller a quarter, and the handshakes of five ports a sixth.
 constexpr std::size_t kDataPortDivisor = 2;
 constexpr std::size_t kControllerDivisor = 4;
 constexpr std::size_t kHandshakesDivisor = 32;

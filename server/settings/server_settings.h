@@ -75,7 +75,8 @@ struct ServerSettings : config::SettingsSet {
     Number http_port{*this,
                      "http-port",
                      10080,
-                     "HTTP port for the console, REST, /health and /metrics; 0 picks a free port",
+                     "HTTP port for the console, REST, /health and /metrics; 0 picks a free port. Unless you give this "
+                     "setting, port 10090 serves the same pages, because browsers block 10080",
                      {.max = kPortMax, .placeholder = "PORT"}};
     config::Setting<config::Choice> http_api{
         *this,
@@ -212,8 +213,8 @@ struct ServerSettings : config::SettingsSet {
                                               config::Choice{"info"},
                                               "Lowest level of the messages logged to stderr",
                                               {.words = {"debug", "info", "warn", "error"}}};
-    Number http_connections =
-        number_setting("http-connections-max", Http::kConnectionsMax, "Maximum number of connections on the HTTP port");
+    Number http_connections = number_setting("http-connections-max", Http::kConnectionsMax,
+                                             "Maximum number of connections on each HTTP port");
     Time http_request = time_setting("http-request-timeout-seconds", Http::kRequestTime,
                                      "Time limit from accepting an HTTP connection to the end of the response");
     Time stop_grace = time_setting("stop-grace-seconds", Control::kStopGrace,

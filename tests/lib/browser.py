@@ -31,7 +31,7 @@ FLAGS = (
     "--disable-sync",
     "--no-proxy-server",
     # The browser reaches nothing but the test's server, so the console must work offline.
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*",
 )
 
 

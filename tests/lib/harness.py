@@ -14,6 +14,7 @@ import time
 import unittest
 import urllib.error
 import urllib.request
+from pathlib import Path
 
 from lib import ROOT
 
@@ -78,7 +79,7 @@ def bytes_below(directory):
 
 
 class Server:
-    """A standalone server. Stopped and forgotten by close()."""
+    """A standalone server. Stopped and forgotten by close(). With --bind, an HTTP port of None means the default."""
 
     COMMAND = ("standalone",)
 
@@ -112,8 +113,7 @@ class Server:
                     *self.store_options(),
                     "--controller-port",
                     str(self.ports[0]),
-                    "--http-port",
-                    str(self.ports[2]),
+                    *(() if self.ports[2] is None else ("--http-port", str(self.ports[2]))),
                     *self.options,
                 ],
                 stdin=subprocess.DEVNULL,
@@ -142,6 +142,14 @@ class Server:
     def log_tail(self):
         with open(self.log_path, errors="replace") as log:
             return log.read()[-2000:]
+
+    def logged(self, pattern):
+        """Waits until the log matches, and returns the match."""
+        return wait_for(lambda: re.search(pattern, Path(self.log_path).read_text(errors="replace")), pattern)
+
+    def console(self):
+        """Returns the console's address, as the server has logged it."""
+        return self.logged(r"the console is ready +url=(\S+)\s")[1]
 
     def kill(self):
         self.process.kill()

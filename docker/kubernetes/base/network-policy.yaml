@@ -15,7 +15,7 @@ spec:
         - podSelector: {}
         - namespaceSelector:
             matchLabels: {millrace-client: "true"}
-      ports: [{port: 9090}, {port: 12345}, {port: 10080}]
+      ports: [{port: 9090}, {port: 12345}, {port: 10080}, {port: 10090}]
     - from:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: millrace}

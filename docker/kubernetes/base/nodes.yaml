@@ -10,6 +10,8 @@ spec:
   ports:
     - {name: controller, port: 9090}
     - {name: https, port: 10080}
+    # The same pages, because browsers block 10080.
+    - {name: console, port: 10090}
 ---
 apiVersion: v1
 kind: Service
@@ -24,6 +26,7 @@ spec:
     - {name: controller, port: 9090}
     - {name: data, port: 12345}
     - {name: https, port: 10080}
+    - {name: console, port: 10090}
     - {name: bookie, port: 3181}
 ---
 # Two of three nodes must have an event before it is acknowledged.
@@ -128,6 +131,7 @@ spec:
             - {name: controller, containerPort: 9090}
             - {name: data, containerPort: 12345}
             - {name: https, containerPort: 10080}
+            - {name: console, containerPort: 10090}
             - {name: bookie, containerPort: 3181}
           # A node counts as live while it replays its journal or waits for ZooKeeper, so it needs no startup probe.
           livenessProbe:

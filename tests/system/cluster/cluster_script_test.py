@@ -67,7 +67,10 @@ class ClusterScriptTest(SystemTest):
 
     def start_with_one_event(self, *options: str, processes: int) -> str:
         """Returns the controllers."""
-        ready = self.done(self.cluster("start", *options, *SHORT_WAITS)).out
+        started = self.done(self.cluster("start", *options, *SHORT_WAITS))
+        (console,) = re.findall(r"the console is at (\S+)", started.err)
+        self.assertIn(f"url={console}", Path(self.directory, CLUSTER, "node1.log").read_text())
+        ready = started.out
         self.assertRegex(ready, r"\Aready controllers=127\.0\.0\.1:\d+(,127\.0\.0\.1:\d+){2}\n\Z")
         everything = self.running()
         self.assertEqual(len(everything), processes)

@@ -31,7 +31,8 @@ class LocalComposeTest(SystemTest):
 
         services = {}
         for file in files:
-            text = re.sub(r"\$\{(\w+):-([^}]*)\}", lambda m: variables.get(m[1], m[2]), (DOCKER / file).read_text())
+            text = (DOCKER / file).read_text()
+            text = re.sub(r"(?<!\$)\$\{(\w+):-([^}]*)\}", lambda m: variables.get(m[1], m[2]), text)
             for name, service in yaml.safe_load(text.replace("$$", "$"))["services"].items():
                 services.setdefault(name, service).setdefault("environment", {}).update(service.get("environment", {}))
         return services
@@ -139,6 +140,13 @@ class LocalComposeTest(SystemTest):
         services = self.load(["compose.yml"], {"CLUSTER_BIND": "0.0.0.0"})
         for name in ("prometheus", "grafana"):
             self.assertEqual([port.split(":")[0] for port in services[name]["ports"]], ["127.0.0.1"])
+
+    def test_the_published_console_port_leads_to_node_1(self):
+        for given, inside in (("", "10090"), ("20080", "20080")):
+            node = self.load(["compose.yml"], {"NODE1_HTTP_PORT": given} if given else {})["node1"]
+            # An empty variable counts as not given, so the node opens its second port.
+            self.assertEqual(node["environment"]["MILLRACE_HTTP_PORT"], given)
+            self.assertIn(f"127.0.0.1:10090:{inside}", node["ports"])
 
     def test_tls_and_users_are_on(self):
         self.up()

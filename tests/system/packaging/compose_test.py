@@ -40,6 +40,7 @@ class ComposeTest(SystemTest):
         self.files = ["-f", "docker/compose.yml"]
         self.project = f"millrace-test-{os.getpid()}-{port}"
         self.variables = {"CLUSTER_IMAGE": self.project, "CLUSTER_BIND": "127.0.0.1", "CLUSTER_SESSION_SECONDS": "4"}
+        self.variables["NODE1_CONSOLE_PORT"] = str(port)
         for node in (1, 2, 3):
             self.variables[f"NODE{node}_HOST"] = "127.0.0.1"
             for index, name in enumerate(("CONTROLLER", "SEGMENTSTORE", "HTTP")):

@@ -14,7 +14,9 @@ import unittest
 
 from selenium.webdriver import ActionChains, Keys
 
+from lib.bookies import new_address
 from lib.browser import DESKTOP, PHONE, Browser
+from lib.harness import SystemTest
 from lib.raw_calls import OK, Http2, field
 from lib.secure import SecureTest
 from lib.shell_user import ShellTest
@@ -228,6 +230,14 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.screenshot("console-wide")
         browser.click("Scale")
         browser.see("go from 1 segment to 2", "dialog")
+
+
+class DefaultPortsTest(InBrowser, SystemTest):
+    def test_the_logged_address_opens(self):
+        # With a loopback address of its own, the server can have the default ports beside other tests.
+        server = self.server("--bind", new_address(), ports=(9090, 12345, None))
+        self.visit(server.console())
+        browser.see("1 of 1", ".tiles")
 
 
 class LoginTest(InBrowser, SecureTest):
