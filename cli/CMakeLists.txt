@@ -9,15 +9,15 @@ millrace_library(cli
     commands/bench.cc commands/cluster_command.cc commands/completion_command.cc commands/group.cc
     commands/metrics_command.cc commands/migrate_commands.cc commands/read.cc commands/reader_lock.cc commands/scope.cc
     commands/secrets_command.cc commands/servers.cc commands/settings_command.cc commands/stream.cc
-    commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_policy.cc commands/table.cc
-    commands/top_command.cc commands/transaction.cc commands/user_command.cc commands/user_command_io.cc
-    commands/version_command.cc commands/wire_check.cc commands/write.cc completion.cc controller_call.cc
-    input/arguments.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc input/secret_file.cc
-    input/stream_place.cc input/table_input.cc input/table_text.cc input/wire_capture.cc input/wire_stream.cc
-    reference_page.cc render/admin_table.cc render/cluster_status.cc render/epoch_picture.cc render/event_printer.cc
-    render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc render/heatmap_view.cc
-    render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc render/top_view.cc
-    render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
+    commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_policy.cc commands/stream_scale.cc
+    commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
+    commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc commands/write.cc completion.cc
+    controller_call.cc input/arguments.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc
+    input/secret_file.cc input/stream_place.cc input/table_input.cc input/table_text.cc input/wire_capture.cc
+    input/wire_stream.cc reference_page.cc render/admin_table.cc render/cluster_status.cc render/epoch_picture.cc
+    render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
+    render/heatmap_view.cc render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc
+    render/top_view.cc render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
     transfer/atomic_write.cc transfer/group_read.cc transfer/stream_read.cc transfer/stream_write.cc
     transfer/write_run.cc wall_time.cc
   USES access auth base bookie client cluster config controller frontend http inspect keyvalue_rocksdb limits load log
@@ -39,9 +39,9 @@ add_dependencies(millrace_system_tests millrace)
 install(TARGETS millrace RUNTIME COMPONENT server)
 
 millrace_test(cli
-  SOURCES cli_test.cc command_tree_test.cc commands/stream_policy_test.cc commands/wire_check_test.cc
-    input/event_input_test.cc render/epoch_picture_test.cc render/heatmap_view_test.cc render/output_test.cc
-    settings_test.cc wall_time_test.cc
+  SOURCES cli_test.cc command_tree_test.cc commands/stream_policy_test.cc commands/stream_scale_test.cc
+    commands/wire_check_test.cc input/event_input_test.cc render/epoch_picture_test.cc render/heatmap_view_test.cc
+    render/output_test.cc settings_test.cc wall_time_test.cc
   USES cli config telemetry
   SANITIZER none)
 # The generated pages are compared with those of the tree.

@@ -221,10 +221,10 @@ exec 3>"$work/pipe"
 feed 0 20
 feed 20 40
 announce "splitting segment 0 while it is being written"
-"$millrace" stream scale "$stream" --seal 0 --ranges 0-0.125,0.125-0.25 | indent
+"$millrace" stream scale "$stream" --split 0.0 | indent
 feed 40 60
 announce "merging segments 2 and 3 while they are being written"
-"$millrace" stream scale "$stream" --seal 2,3 --ranges 0.5-1 | indent
+"$millrace" stream scale "$stream" --merge 0.2,0.3 | indent
 announce "looking at the epochs of the stream"
 "$millrace" stream epochs "$stream" | indent
 [[ -z $cluster ]] || victim=$(busiest_node)

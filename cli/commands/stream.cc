@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // millrace stream create|list|describe|update|scale|truncate|seal|delete
-#include <charconv>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -10,6 +10,7 @@
 
 #include "cli/commands.h"
 #include "cli/commands/stream_policy.h"
+#include "cli/commands/stream_scale.h"
 #include "cli/input/arguments.h"
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
@@ -21,22 +22,23 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
+struct ScaleWords {
+    std::size_t segments = 0;  // 0: not given
+    std::optional<std::string> split;
+    std::size_t into = 2;
+    std::optional<std::string> merge;
+    std::optional<std::string> seal;
+    std::string ranges;
+};
+
 struct StreamArguments {
     std::string stream;  // a stream's name, or a scope's
     std::int32_t segments = 1;
-    std::string seal;
-    std::string ranges;
+    ScaleWords scale;
     std::string at;
     PolicyWords policy;
     bool if_not_exists = false;
 };
-
-// Returns the shortest text that parses back to the same number.
-std::string exact(double number) {
-    char text[32];
-    const auto [end, error] = std::to_chars(text, text + sizeof text, number);
-    return {text, end};
-}
 
 int print_done(const CommandLine& line, const StreamName& name, const char* what) {
     const std::string text = line.json() ? Json{{"scope", name.scope}, {"stream", name.stream}, {what, true}}.dump()
@@ -85,10 +87,9 @@ int print_description(const CommandLine& line, const StreamName& name, const Str
     if (!stream.segments.empty()) {
         std::vector<std::vector<std::string>> rows{{"ID", "EPOCH.NUMBER", "MIN_KEY", "MAX_KEY", "START", "LENGTH"}};
         for (const SegmentDescription& segment : stream.segments) {
-            rows.push_back({std::to_string(segment.id.value),
-                            std::to_string(segment.id.epoch().number()) + "." + std::to_string(segment.id.number()),
-                            exact(segment.range.low), exact(segment.range.high), std::to_string(segment.start_offset),
-                            std::to_string(segment.length)});
+            rows.push_back({std::to_string(segment.id.value), spell_segment(segment.id),
+                            spell_exactly(segment.range.low), spell_exactly(segment.range.high),
+                            std::to_string(segment.start_offset), std::to_string(segment.length)});
         }
         text += "\n" + format_table(rows);
     }
@@ -103,13 +104,42 @@ int describe_stream(const CommandLine& line, const StreamArguments& arguments) {
     });
 }
 
+Result<ScaleRequest> parse_scale(const ScaleWords& words) {
+    using enum ScaleRequest::Kind;
+    if (words.segments != 0) return ScaleRequest{.kind = kEven, .parts = words.segments};
+    if (!words.split && !words.merge && !words.seal) {
+        return Error{ErrorCode::kInvalidArgument, "give --segments, --split, --merge, or --seal with --ranges"};
+    }
+    MR_TRY(const std::vector<SegmentId> segments, parse_segment_ids(words.split   ? *words.split
+                                                                    : words.merge ? *words.merge
+                                                                                  : *words.seal));
+    if (words.split) return ScaleRequest{.kind = kSplit, .segments = segments, .parts = words.into};
+    if (words.merge) {
+        if (segments.size() < 2) return Error{ErrorCode::kInvalidArgument, "--merge needs two or more segments"};
+        return ScaleRequest{.kind = kMerge, .segments = segments};
+    }
+    MR_TRY(std::vector<KeyRange> ranges, parse_key_ranges(words.ranges));
+    return ScaleRequest{.kind = kRanges, .segments = segments, .ranges = std::move(ranges)};
+}
+
+Result<void> carry_out_scale(const StreamName& name, StreamManager& streams, const ScaleRequest& request) {
+    MR_TRY(StreamDescription stream, streams.describe(name));
+    // Each update takes a manual stream back to its minimum, so a lasting number of segments must be the minimum.
+    if (request.kind == ScaleRequest::Kind::kEven && !stream.sealed &&
+        stream.config.scaling.by == ScalingPolicy::By::kHand) {
+        stream.config.min_segments = static_cast<std::int32_t>(request.parts);
+        MR_TRY_VOID(streams.update_configuration(name, stream.config));
+        MR_TRY(stream, streams.describe(name));
+    }
+    MR_TRY(const ScaleStep step, plan_scale(name, stream, request));
+    return step.sealed.empty() ? ok() : streams.scale(name, step.sealed, step.ranges);
+}
+
 int scale_stream(const CommandLine& line, const StreamArguments& arguments) {
-    const auto sealed = parse_segment_ids(arguments.seal);
-    if (!sealed) return fail_usage(line, sealed.error());
-    const auto ranges = parse_key_ranges(arguments.ranges);
-    if (!ranges) return fail_usage(line, ranges.error());
+    const auto request = parse_scale(arguments.scale);
+    if (!request) return fail_usage(line, request.error());
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
-        if (const auto scaled = streams.scale(name, *sealed, *ranges); !scaled) return fail(line, scaled.error());
+        if (const auto scaled = carry_out_scale(name, streams, *request); !scaled) return fail(line, scaled.error());
         if (standard_output_closed()) return kDone;
         const auto description = streams.describe(name);
         if (!description) return fail(line, description.error());
@@ -166,6 +196,33 @@ int delete_stream(const CommandLine& line, const StreamArguments& arguments) {
     });
 }
 
+void add_scale_options(CLI::App& command, ScaleWords& words) {
+    CLI::Option* segments = command
+                                .add_option("--segments", words.segments,
+                                            "Divide the keys evenly among N segments. Without a scaling policy, N "
+                                            "also becomes the stream's minimum")
+                                ->check(CLI::Range(1, kStreamSegmentsMax))
+                                ->type_name("N");
+    CLI::Option* split =
+        add_text_option(command, "--split", words.split, "Split each of these segments into even parts")
+            ->type_name("ID,...")
+            ->excludes(segments);
+    command.add_option("--into", words.into, "Number of parts for --split")
+        ->check(CLI::Range(2, kStreamSegmentsMax))
+        ->type_name("N")
+        ->capture_default_str()
+        ->needs(split);
+    CLI::Option* merge = add_text_option(command, "--merge", words.merge, "Merge these neighbouring segments into one")
+                             ->type_name("ID,...")
+                             ->excludes(segments, split);
+    CLI::Option* seal = add_text_option(command, "--seal", words.seal, "Segments to replace by those of --ranges")
+                            ->type_name("ID,...")
+                            ->excludes(segments, split, merge);
+    seal->needs(command.add_option("--ranges", words.ranges, "Key ranges of the new segments")
+                    ->type_name("LOW-HIGH,...")
+                    ->needs(seal));
+}
+
 }  // namespace
 
 void add_stream_commands(CLI::App& root, CommandLine& line) {
@@ -195,7 +252,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
     create
         ->add_option("--segments", arguments->segments,
                      "Initial number of segments, and the minimum that scaling keeps")
-        ->check(CLI::Range(1, 10'000))
+        ->check(CLI::Range(1, kStreamSegmentsMax))
         ->capture_default_str();
     create->add_flag("--if-not-exists", arguments->if_not_exists,
                      "Succeed if the stream already exists, and leave it unchanged");
@@ -209,23 +266,23 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
         "  millrace stream describe logs/dpkg --output json | jq '.segments[].id'",
         describe_stream);
 
-    CLI::App* scale = add("scale", "Split or merge segments by replacing them with new ones that cover the same keys",
-                          "Examples:\n"
-                          "  Split segment 0 of four in two:\n"
-                          "    millrace stream scale logs/dpkg --seal 0 --ranges 0-0.125,0.125-0.25\n"
-                          "  Merge segments 2 and 3:\n"
-                          "    millrace stream scale logs/dpkg --seal 2,3 --ranges 0.5-1",
-                          scale_stream);
-    scale->add_option("--seal", arguments->seal, "Segments to seal, by id or EPOCH.NUMBER")
-        ->required()
-        ->type_name("ID,...");
-    scale->add_option("--ranges", arguments->ranges, "Key ranges of the new segments")
-        ->required()
-        ->type_name("LOW-HIGH,...");
+    CLI::App* scale =
+        add("scale", "Change the number of segments, or split or merge some of them",
+            "Name a segment by its id or as EPOCH.NUMBER, as 'millrace stream describe' shows it. No scale may leave\n"
+            "fewer segments than the stream's minimum, which 'millrace stream update --min-segments' changes.\n"
+            "If the stream has a scaling policy, the server later merges segments that the load does not need.\n"
+            "Examples:\n"
+            "  millrace stream scale logs/dpkg --segments 4\n"
+            "  millrace stream scale logs/dpkg --split 0.1 --into 3\n"
+            "  millrace stream scale logs/dpkg --merge 0.2,0.3\n"
+            "  millrace stream scale logs/dpkg --seal 0.0 --ranges 0-0.05,0.05-0.25",
+            scale_stream);
+    add_scale_options(*scale, arguments->scale);
 
     CLI::App* update =
         add("update", "Change a stream's configuration; options that you omit keep their values",
-            "The server adds segments if the stream has fewer than --min-segments. With a scaling policy, it\n"
+            "Without a scaling policy, every update splits or merges the stream to exactly --min-segments, which\n"
+            "undoes 'millrace stream scale --split'. With a policy, the server adds segments if there are fewer,\n"
             "splits busy segments and merges idle ones. With a retention policy, it deletes the oldest events\n"
             "automatically unless the stream is sealed. The command prints the stream's description.\n"
             "Examples:\n"
@@ -235,7 +292,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
             update_stream);
     update
         ->add_option("--min-segments", arguments->policy.min_segments, "Minimum number of segments that scaling keeps")
-        ->check(CLI::Range(1, 10'000))
+        ->check(CLI::Range(1, kStreamSegmentsMax))
         ->type_name("N");
     add_policy_options(*update, arguments->policy);
 

@@ -2,6 +2,7 @@
 """Updates, truncates and inspects streams, and deletes scopes, from the command line."""
 
 import json
+import re
 import unittest
 
 from lib.harness import SystemTest, run
@@ -10,7 +11,7 @@ from lib.harness import SystemTest, run
 class StreamTest(SystemTest):
     def setUp(self):
         super().setUp()
-        self.at = self.server().controller
+        self.at = self.server("--scaling", "off").controller
         self.done(self.cli("scope", "create", "s"))
         self.done(self.cli("stream", "create", "s/t", "--segments", "4"))
 
@@ -72,6 +73,44 @@ class StreamTest(SystemTest):
         )
         self.done(self.cli("stream", "seal", "s/t"))
         self.refused(self.cli("stream", "update", "s/t", "--min-segments", "2"), 1, "sealed")
+
+    def scale(self, *options):
+        """Returns the lower bounds of the new segments."""
+        scaled = json.loads(self.done(self.cli("stream", "scale", "s/t", *options, "--output", "json")).out)
+        return [segment["min_key"] for segment in scaled["segments"]]
+
+    def test_segments_split_and_merge_without_ranges(self):
+        self.assertEqual(self.scale("--split", "0.0"), [0, 0.125, 0.25, 0.5, 0.75])
+        self.assertEqual(self.scale("--merge", "0.2,0.3"), [0, 0.125, 0.25, 0.5])
+        self.assertEqual(self.scale("--segments", "4"), [0, 0.25, 0.5, 0.75])
+        self.assertEqual(self.scale("--split", "0.1", "--into", "4"), [0, 0.25, 0.3125, 0.375, 0.4375, 0.5, 0.75])
+        self.done(self.cli("stream", "seal", "s/t"))
+        self.refused(self.cli("stream", "scale", "s/t", "--segments", "2"), 1, "is sealed; it cannot be scaled")
+
+    def test_a_number_of_segments_lasts(self):
+        for count in (2, 7):
+            self.assertEqual(self.scale("--segments", str(count)), [n * (1 / count) for n in range(count)])
+            segments = self.described()["segments"]
+            self.done(self.cli("stream", "update", "s/t", "--writer-timeout", str(count)))
+            self.scale("--segments", str(count))
+            self.assertEqual(self.described()["segments"], segments)
+
+    def test_the_advice_of_a_refused_scale_works(self):
+        def follow_advice(*options):
+            refusal = self.cli("stream", "scale", "s/t", *options)
+            self.refused(refusal, 1, "but the stream's minimum is")
+            self.done(self.cli(*re.search("'millrace (.*?)'", refusal.err)[1].split()))
+
+        follow_advice("--merge", "0.0,0.1")
+        self.assertEqual(len(self.described()["segments"]), 3)
+        refusal = self.cli("stream", "scale", "s/t", "--seal", "1.4,1.6", "--ranges", "0-0.333333,0.666667-1")
+        self.refused(refusal, 1, "which are")
+        self.assertEqual(self.scale("--seal", "1.4,1.6", "--ranges", refusal.err.split()[-1]), [0, 1 / 3, 2 / 3])
+        # A stream with a scaling policy keeps its minimum.
+        self.done(self.cli("stream", "update", "s/t", "--scaling", "events", "--target-rate", "1000"))
+        follow_advice("--segments", "2")
+        self.assertEqual(self.scale("--segments", "4"), [0, 0.25, 0.5, 0.75])
+        self.assertEqual(self.described()["min_segments"], 2)
 
     def test_streams_are_truncated(self):
         self.done(self.cli("write", "s/t", "--key", "k", stdin=b"one\ntwo\nthree\n"))

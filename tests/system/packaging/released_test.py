@@ -46,7 +46,8 @@ class Command:
 
     def __init__(self, section):
         usage = re.search(r"^    millrace (.*)$", section, re.MULTILINE).group(1)
-        self.required = re.sub(r"\[.*?\]", "", usage).split()
+        # An option and its value count as one word, because they become optional together.
+        self.required = re.findall(r"--\S+(?: [^-\s]\S*)?|\S+", re.sub(r"\[.*?\]", "", usage))
         # A link to a part of the settings page stands for all settings of that part.
         self.groups_of_settings = set(re.findall(r"\(settings\.md#([a-z-]+)\)", section))
         settings = re.search(r"^\[Settings\]\(.*?\): (.*)$", section, re.MULTILINE)
