@@ -38,6 +38,7 @@ struct StreamArguments {
     std::string at;
     PolicyWords policy;
     bool if_not_exists = false;
+    bool seals_first = false;
 };
 
 int print_done(const CommandLine& line, const StreamName& name, const char* what) {
@@ -191,7 +192,14 @@ int seal_stream(const CommandLine& line, const StreamArguments& arguments) {
 
 int delete_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
-        if (const auto removed = streams.remove(name); !removed) return fail(line, removed.error());
+        if (arguments.seals_first) {
+            if (const auto sealed = streams.seal(name); !sealed) return fail(line, sealed.error());
+        }
+        if (const auto removed = streams.remove(name); !removed) {
+            const Error& error = removed.error();
+            const bool is_active = error.detail().ends_with("seal it before deleting it");
+            return fail(line, is_active ? Error{error.code(), error.detail() + ", or add --seal"} : error);
+        }
         return print_done(line, name, "deleted");
     });
 }
@@ -315,8 +323,9 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
 
     add("seal", "Seal a stream: it accepts no more events but stays readable",
         "Examples:\n  millrace stream seal logs/dpkg", seal_stream);
-    add("delete", "Delete a sealed stream and its events",
-        "Examples:\n  millrace stream seal logs/dpkg && millrace stream delete logs/dpkg", delete_stream);
+    add("delete", "Delete a stream and its events; it must be sealed unless you give --seal",
+        "Examples:\n  millrace stream delete logs/dpkg --seal", delete_stream)
+        ->add_flag("--seal", arguments->seals_first, "Seal the stream first; its writers fail");
     add_stream_epochs_command(*stream, line);
     add_stream_heatmap_command(*stream, line);
 }

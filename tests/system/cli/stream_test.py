@@ -34,6 +34,15 @@ class StreamTest(SystemTest):
         )
         self.refused(self.cli("scope", "delete", "a b"), 2, "a b")
 
+    def test_one_flag_seals_and_deletes(self):
+        self.refused(self.cli("stream", "delete", "s/t"), 1, "is not sealed", "add --seal")
+        self.assertEqual(self.described()["state"], "active")
+        self.assertEqual(self.done(self.cli("stream", "delete", "s/t", "--seal")).out, b"stream s/t deleted\n")
+        self.refused(self.cli("stream", "delete", "s/t", "--seal"), 1, "s/t does not exist")
+        for command in (("create", "s/t"), ("seal", "s/t"), ("delete", "s/t", "--seal")):
+            self.done(self.cli("stream", *command))
+        self.assertEqual(self.done(self.cli("stream", "list", "s")).out, b"")
+
     def test_configurations_change(self):
         self.refused(self.cli("stream", "update", "s/t"), 2, "nothing to change")
         self.refused(self.cli("stream", "update", "s/nothing", "--min-segments", "2"), 1, "s/nothing")
