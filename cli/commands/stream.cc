@@ -255,7 +255,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
 
     CLI::App* create = add("create", "Create a stream in an existing scope",
                            "Examples:\n  millrace stream create logs/dpkg --segments 4\n"
-                           "  millrace stream create logs/web --scaling events --target-rate 1000",
+                           "  millrace stream create logs/web --target-rate 1000events/s --retention 7d",
                            create_stream);
     create
         ->add_option("--segments", arguments->segments,
@@ -295,8 +295,8 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
             "automatically unless the stream is sealed. The command prints the stream's description.\n"
             "Examples:\n"
             "  millrace stream update logs/dpkg --min-segments 8\n"
-            "  millrace stream update logs/dpkg --scaling events --target-rate 10000\n"
-            "  millrace stream update logs/dpkg --retention time --keep-at-least 7d --keep-at-most 30d",
+            "  millrace stream update logs/dpkg --target-rate 5MiB/s\n"
+            "  millrace stream update logs/dpkg --keep-at-least 7d --keep-at-most 30d",
             update_stream);
     update
         ->add_option("--min-segments", arguments->policy.min_segments, "Minimum number of segments that scaling keeps")

@@ -4,6 +4,8 @@
 #include <CLI/CLI.hpp>
 #include <chrono>
 
+#include "cli/command.h"
+#include "common/base/text.h"
 #include "common/config/units.h"
 
 namespace millrace::cli {
@@ -42,6 +44,126 @@ CLI::Validator positive_count() {
     return {check, range.get_description()};
 }
 
+Error wrong_policy(std::string detail) { return {ErrorCode::kInvalidArgument, std::move(detail)}; }
+
+struct TargetRate {
+    std::int32_t amount = 0;
+    std::optional<Scaling> unit;
+};
+
+// "1000", "1000events/s" or "5MiB/s". The "/s" is optional.
+Result<TargetRate> parse_target_rate(const std::string& given) {
+    std::string_view text = given;
+    if (text.ends_with("/s")) text.remove_suffix(2);
+    std::optional<Scaling> unit;
+    if (text.ends_with("events")) {
+        text.remove_suffix(text.ends_with(" events") ? 7 : 6);
+        unit = Scaling::kEvents;
+    }
+    std::optional<std::uint64_t> amount = parse_number<std::uint64_t>(text);
+    if (const auto size = config::parse_byte_size(text); size && !amount && !unit) {
+        amount = size->bytes / 1024;
+        unit = Scaling::kKibibytes;
+    }
+    if (amount && *amount >= 1 && *amount <= INT32_MAX) return TargetRate{static_cast<std::int32_t>(*amount), unit};
+    return wrong_policy("--target-rate '" + given +
+                        "': it should be a whole number from 1 to 2147483647 of events or KiB, such as 1000events/s or "
+                        "5MiB/s");
+}
+
+Result<ScalingPolicy> apply_scaling(const PolicyWords& words, ScalingPolicy policy) {
+    TargetRate rate;
+    if (words.target_rate) {
+        MR_TRY(rate, parse_target_rate(*words.target_rate));
+    }
+    const Scaling type = !words.scaling              ? rate.unit.value_or(policy.by)
+                         : *words.scaling == "fixed" ? Scaling::kHand
+                         : *words.scaling == "kib"   ? Scaling::kKibibytes
+                                                     : Scaling::kEvents;
+    if (rate.unit && *rate.unit != type) {
+        return wrong_policy("--target-rate " + *words.target_rate + " does not go with --scaling " + *words.scaling);
+    }
+    // Reset the target rate when its unit changes.
+    if (type != policy.by) policy = {.by = type, .target_rate = 0, .split_max = type == Scaling::kHand ? 0 : 2};
+    if (type == Scaling::kHand && words.target_rate && !words.scaling) {
+        const std::string amount = std::to_string(rate.amount);
+        return wrong_policy("--target-rate " + *words.target_rate + " has no unit; write " + amount + "events/s or " +
+                            amount + "KiB/s, or add --scaling");
+    }
+    if (type == Scaling::kHand && (words.target_rate || words.scale_factor)) {
+        return wrong_policy("--target-rate and --scale-factor need --scaling kib or --scaling events");
+    }
+    if (words.target_rate) policy.target_rate = rate.amount;
+    if (words.scale_factor) policy.split_max = *words.scale_factor;
+    if (type != Scaling::kHand && policy.target_rate == 0) {
+        return wrong_policy("--scaling " + words.scaling.value_or("") + " needs --target-rate");
+    }
+    return policy;
+}
+
+// Nothing for a bare number, which could be either, and for what is no amount.
+std::optional<Retention> type_of_amount(const std::string& text) {
+    if (text.empty() || (text.back() >= '0' && text.back() <= '9')) return std::nullopt;
+    if (config::parse_byte_size(text)) return Retention::kBytes;
+    if (config::parse_duration(text, config::TimeUnit::kSeconds)) return Retention::kMilliseconds;
+    return std::nullopt;
+}
+
+Result<Retention> choose_retention(const PolicyWords& words, Retention current) {
+    if (words.retention) {
+        if (*words.retention == "none") return Retention::kNothing;
+        if (*words.retention == "time") return Retention::kMilliseconds;
+        if (*words.retention == "size") return Retention::kBytes;
+        if (const auto type = type_of_amount(*words.retention)) return *type;
+        return wrong_policy("--retention '" + *words.retention +
+                            "': it should be an age such as 7d, a size such as 10GiB, or none, time or size");
+    }
+    // A bound alone never changes the type, because that would discard the other bound.
+    if (current != Retention::kNothing || (!words.keep_at_least && !words.keep_at_most)) return current;
+    for (const auto& bound : {words.keep_at_least, words.keep_at_most}) {
+        if (const auto type = type_of_amount(bound.value_or(""))) return *type;
+    }
+    return wrong_policy(
+        "--keep-at-least and --keep-at-most need a unit, as in 7d or 10GiB, or --retention time or size");
+}
+
+Result<RetentionPolicy> apply_retention(const PolicyWords& words, RetentionPolicy policy) {
+    MR_TRY(const Retention type, choose_retention(words, policy.by));
+    const bool is_new = type != policy.by;
+    if (is_new) policy = {.by = type, .least = 0, .most = 0};
+    const auto set_bound = [&](const std::string& option, const std::optional<std::string>& text,
+                               std::int64_t& bound) -> Result<void> {
+        if (!text) return ok();
+        if (type == Retention::kNothing) return wrong_policy(option + " does not go with --retention none");
+        if (!is_new && !words.retention && type_of_amount(*text).value_or(type) != type) {
+            return wrong_policy(
+                option + " " + *text + ": the stream's retention is by " +
+                (type == Retention::kBytes ? "size; add --retention time" : "time; add --retention size") +
+                " to replace it");
+        }
+        MR_TRY(bound, parse_kept(option, *text, type));
+        return ok();
+    };
+    const bool names_amount = words.retention && type_of_amount(*words.retention);
+    if (names_amount && words.keep_at_least) {
+        return wrong_policy("--retention " + *words.retention +
+                            " already says how much to keep at least; leave out --keep-at-least");
+    }
+    if (names_amount) MR_TRY_VOID(set_bound("--retention", words.retention, policy.least));
+    MR_TRY_VOID(set_bound("--keep-at-least", words.keep_at_least, policy.least));
+    MR_TRY_VOID(set_bound("--keep-at-most", words.keep_at_most, policy.most));
+    if ((words.retention || is_new) && type != Retention::kNothing && policy.least == 0 && policy.most == 0) {
+        return wrong_policy(words.retention && !names_amount
+                                ? "--retention " + *words.retention + " needs --keep-at-least or --keep-at-most"
+                                : "a retention needs an amount above 0; --retention none keeps everything");
+    }
+    if (policy.most != 0 && policy.most < policy.least) {
+        return wrong_policy("--keep-at-most is less than --keep-at-least: " + spell_kept(policy.most, type) + " and " +
+                            spell_kept(policy.least, type));
+    }
+    return policy;
+}
+
 }  // namespace
 
 bool PolicyWords::empty() const {
@@ -55,28 +177,27 @@ void add_policy_options(CLI::App& command, PolicyWords& words) {
                     "Scale manually (fixed), or automatically by the KiB/s or events/s of each segment")
         ->check(CLI::IsMember({"fixed", "kib", "events"}).description(""))
         ->type_name("fixed|kib|events");
-    command
-        .add_option("--target-rate", words.target_rate,
-                    "With --scaling kib|events: the load per second above which a segment splits")
-        ->check(positive_count())
-        ->type_name("N");
+    add_text_option(command, "--target-rate", words.target_rate,
+                    "Scale automatically: the load above which a segment splits, such as 1000events/s or 5MiB/s. A "
+                    "bare number has the unit of --scaling")
+        ->type_name("RATE");
     command
         .add_option("--scale-factor", words.scale_factor,
-                    "With --scaling kib|events: the most parts per split on a server that runs with "
+                    "With a target rate: the most parts per split on a server that runs with "
                     "--scaling slow; by default, a segment splits into as many parts as its load needs")
         ->check(positive_count())
         ->type_name("N");
-    command.add_option("--retention", words.retention, "Truncate the stream automatically, by age or by size")
-        ->check(CLI::IsMember({"none", "time", "size"}).description(""))
-        ->type_name("none|time|size");
+    add_text_option(
+        command, "--retention", words.retention,
+        "Truncate the stream automatically, by age or by size. An amount such as 7d or 10GiB is the minimum to keep")
+        ->type_name("AMOUNT|none|time|size");
     command
-        .add_option(
-            "--keep-at-least", words.keep_at_least,
-            "With --retention: the minimum to keep, such as 7d or 10GiB; the server permanently deletes the rest")
+        .add_option("--keep-at-least", words.keep_at_least,
+                    "The minimum to keep, such as 7d or 10GiB; the server permanently deletes the rest")
         ->type_name("AMOUNT");
     command
         .add_option("--keep-at-most", words.keep_at_most,
-                    "With --retention: the maximum to keep. Without --keep-at-least, the server keeps this much; 0 "
+                    "The maximum to keep. Without --keep-at-least, the server keeps this much; 0 "
                     "means no limit")
         ->type_name("AMOUNT");
     command
@@ -87,51 +208,13 @@ void add_policy_options(CLI::App& command, PolicyWords& words) {
 }
 
 Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config) {
-    const auto wrong = [](std::string detail) { return Error{ErrorCode::kInvalidArgument, std::move(detail)}; };
     if (words.min_segments) config.min_segments = *words.min_segments;
     if (words.writer_timeout) {
         MR_TRY(const std::int64_t ms, parse_kept("--writer-timeout", *words.writer_timeout, Retention::kMilliseconds));
         config.writer_timeout.emplace(ms);
     }
-    if (words.scaling) {
-        const Scaling type = *words.scaling == "fixed" ? Scaling::kHand
-                             : *words.scaling == "kib" ? Scaling::kKibibytes
-                                                       : Scaling::kEvents;
-        // Reset the target rate when its unit changes.
-        if (type != config.scaling.by)
-            config.scaling = {.by = type, .target_rate = 0, .split_max = type == Scaling::kHand ? 0 : 2};
-    }
-    if (config.scaling.by == Scaling::kHand && (words.target_rate || words.scale_factor)) {
-        return wrong("--target-rate and --scale-factor need --scaling kib or --scaling events");
-    }
-    if (words.target_rate) config.scaling.target_rate = *words.target_rate;
-    if (words.scale_factor) config.scaling.split_max = *words.scale_factor;
-    if (config.scaling.by != Scaling::kHand && config.scaling.target_rate == 0) {
-        return wrong("--scaling " + words.scaling.value_or("") + " needs --target-rate");
-    }
-
-    if (words.retention) {
-        const Retention type = *words.retention == "none"   ? Retention::kNothing
-                               : *words.retention == "time" ? Retention::kMilliseconds
-                                                            : Retention::kBytes;
-        if (type != config.retention.by) config.retention = {.by = type, .least = 0, .most = 0};
-    }
-    RetentionPolicy& retention = config.retention;
-    if (retention.by == Retention::kNothing && (words.keep_at_least || words.keep_at_most)) {
-        return wrong("--keep-at-least and --keep-at-most need --retention time or --retention size");
-    }
-    if (words.keep_at_least) {
-        MR_TRY(retention.least, parse_kept("--keep-at-least", *words.keep_at_least, retention.by));
-    }
-    if (words.keep_at_most) {
-        MR_TRY(retention.most, parse_kept("--keep-at-most", *words.keep_at_most, retention.by));
-    }
-    if (words.retention && retention.by != Retention::kNothing && retention.least == 0 && retention.most == 0) {
-        return wrong("--retention " + *words.retention + " needs --keep-at-least or --keep-at-most");
-    }
-    if (retention.most != 0 && retention.most < retention.least) {
-        return wrong("--keep-at-most is less than --keep-at-least");
-    }
+    MR_TRY(config.scaling, apply_scaling(words, config.scaling));
+    MR_TRY(config.retention, apply_retention(words, config.retention));
     return config;
 }
 

@@ -19,7 +19,7 @@ namespace millrace::cli {
 struct PolicyWords {
     std::optional<std::int32_t> min_segments;
     std::optional<std::string> scaling;
-    std::optional<std::int32_t> target_rate;
+    std::optional<std::string> target_rate;
     std::optional<std::int32_t> scale_factor;
     std::optional<std::string> retention;
     std::optional<std::string> keep_at_least;

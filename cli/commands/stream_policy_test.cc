@@ -23,7 +23,7 @@ TEST(StreamPolicy, LeavesWhatWasNotSaid) {
 TEST(StreamPolicy, ReadsRatesAndAmounts) {
     PolicyWords words;
     words.scaling = "events";
-    words.target_rate = 100;
+    words.target_rate = "100";
     words.retention = "time";
     words.keep_at_least = "7d";
     words.keep_at_most = "3600";
@@ -52,6 +52,53 @@ TEST(StreamPolicy, ReadsRatesAndAmounts) {
     EXPECT_EQ(changed->scaling, ScalingPolicy{});
 }
 
+using PolicyWord = std::pair<std::optional<std::string> PolicyWords::*, std::string>;
+constexpr auto kRateWord = &PolicyWords::target_rate;
+constexpr auto kRetentionWord = &PolicyWords::retention;
+constexpr auto kLeastWord = &PolicyWords::keep_at_least;
+constexpr auto kMostWord = &PolicyWords::keep_at_most;
+
+// Returns both policies, or the error.
+std::string policies_after(const std::vector<PolicyWord>& given, const StreamConfig& before = kPlain) {
+    PolicyWords words;
+    for (const auto& [option, text] : given) words.*option = text;
+    const auto config = apply(words, before);
+    return config ? spelled(config->scaling) + ", " + spelled(config->retention) : config.error().detail();
+}
+
+TEST(StreamPolicy, AUnitChoosesThePolicy) {
+    const std::vector<std::pair<std::vector<PolicyWord>, std::string>> cases{
+        {{{kRateWord, "100events/s"}}, "split at 100 events/s (scale factor 2)"},
+        {{{kRateWord, "100 events"}}, "split at 100 events/s"},
+        {{{kRateWord, "5MiB/s"}}, "split at 5120 KiB/s"},
+        {{{kRateWord, "100B/s"}}, "whole number from 1"},
+        {{{kRateWord, "5MiBevents"}}, "whole number from 1"},
+        {{{kRateWord, "5MiB/s"}, {&PolicyWords::scaling, "events"}}, "does not go with --scaling events"},
+        {{{kRetentionWord, "7d"}}, "to keep at least 168h"},
+        {{{kRetentionWord, "1GiB"}, {kMostWord, "2GiB"}}, "at least 1GiB and at most 2GiB"},
+        {{{kMostWord, "7d"}}, "at least 0s and at most 168h"},
+        {{{kLeastWord, "1024"}, {kMostWord, "1MiB"}}, "at least 1KiB and at most 1MiB"},
+        {{{kRetentionWord, "7"}}, "an age such as 7d, a size such as 10GiB"},
+        {{{kRetentionWord, "10M"}}, "an age such as 7d, a size such as 10GiB"},
+        {{{kRetentionWord, "0s"}}, "an amount above 0"},
+        {{{kRetentionWord, "7d"}, {kLeastWord, "1d"}}, "leave out --keep-at-least"},
+        {{{kRetentionWord, "none"}, {kLeastWord, "1d"}}, "does not go with --retention none"},
+        {{{kLeastWord, "1d"}, {kMostWord, "1GiB"}}, "--keep-at-most 1GiB: it should be a number of seconds"},
+    };
+    for (const auto& [given, expected] : cases) {
+        EXPECT_NE(policies_after(given).find(expected), std::string::npos) << policies_after(given);
+    }
+}
+
+TEST(StreamPolicy, OnlyTheOptionRetentionReplacesARetention) {
+    const StreamConfig before{.scaling = {ScalingPolicy::By::kKibibytes, 9, 3},
+                              .retention = {RetentionPolicy::By::kBytes, 1024, 2048}};
+    EXPECT_EQ(policies_after({{kMostWord, "7d"}}, before),
+              "--keep-at-most 7d: the stream's retention is by size; add --retention time to replace it");
+    EXPECT_EQ(policies_after({{kRetentionWord, "7d"}, {kRateWord, "5"}}, before),
+              "to be split at 5 KiB/s (scale factor 3), to keep at least 168h");
+}
+
 TEST(StreamPolicy, RefusesWhatDoesNotGoTogether) {
     const auto detail = [](auto fill) {
         PolicyWords words;
@@ -59,9 +106,10 @@ TEST(StreamPolicy, RefusesWhatDoesNotGoTogether) {
         const auto config = apply(words, kPlain);
         return config.ok() ? std::string{} : config.error().detail();
     };
-    EXPECT_NE(detail([](PolicyWords& w) { w.target_rate = 5; }).find("--scaling"), std::string::npos);
+    EXPECT_NE(detail([](PolicyWords& w) { w.target_rate = "5"; }).find("5events/s or 5KiB/s, or add --scaling"),
+              std::string::npos);
     EXPECT_NE(detail([](PolicyWords& w) { w.scaling = "kib"; }).find("--target-rate"), std::string::npos);
-    EXPECT_NE(detail([](PolicyWords& w) { w.keep_at_least = "1d"; }).find("--retention"), std::string::npos);
+    EXPECT_NE(detail([](PolicyWords& w) { w.keep_at_least = "1"; }).find("--retention"), std::string::npos);
     EXPECT_NE(detail([](PolicyWords& w) { w.retention = "time"; }).find("--retention time needs"), std::string::npos);
     EXPECT_EQ(detail([](PolicyWords& w) { w.retention = "none"; }), "");
     EXPECT_NE(detail([](PolicyWords& w) {

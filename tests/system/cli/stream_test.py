@@ -83,6 +83,17 @@ class StreamTest(SystemTest):
         self.done(self.cli("stream", "seal", "s/t"))
         self.refused(self.cli("stream", "update", "s/t", "--min-segments", "2"), 1, "sealed")
 
+    def test_a_unit_chooses_the_policy(self):
+        self.done(self.cli("stream", "create", "s/u", "--retention", "7d", "--target-rate", "100events/s"))
+        self.assertIn(
+            b"100 events/s (scale factor 2), to keep at least 168h\n", self.cli("stream", "describe", "s/u").out
+        )
+        updated = self.done(self.cli("stream", "update", "s/t", "--keep-at-most", "1GiB", "--target-rate", "5MiB/s"))
+        self.assertIn(b"5120 KiB/s (scale factor 2), to keep at least 0B and at most 1GiB\n", updated.out)
+        # A script's unset variable must not create a stream without its policy.
+        for option in ("--retention", "--target-rate"):
+            self.refused(self.cli("stream", "create", "s/v", option, ""), 2, f"{option} ''")
+
     def scale(self, *options):
         """Returns the lower bounds of the new segments."""
         scaled = json.loads(self.done(self.cli("stream", "scale", "s/t", *options, "--output", "json")).out)
