@@ -12,6 +12,21 @@
 #include "server/os/output.h"
 
 namespace millrace::cli {
+namespace {
+
+// A user who has named a controller has a server already.
+std::string controller_advice(const ControllersSetting& controller) {
+    if (!controller.given()) {
+        return "'millrace standalone --data-dir DIR' starts a server; --controller HOST:PORT or MILLRACE_CONTROLLER "
+               "names another one.";
+    }
+    const bool by_flag = controller.origin() == config::Origin::kFlag;
+    return "Check that the server runs, and that " + (by_flag ? controller.flag() : controller.origin_text()) +
+           " has its address." +
+           (controller.get().size() == 1 ? " For a cluster, list all nodes there, separated by commas." : "");
+}
+
+}  // namespace
 
 void add_output_option(CLI::App& command, CommandLine& line) { add_setting_flag(command, line, line.client.output); }
 
@@ -36,9 +51,7 @@ int fail(const CommandLine& line, const Error& error) {
     std::cerr << "millrace" << (line.command.empty() ? "" : " ") << line.command << ": " << error.detail() << std::endl;
     const bool asked_controller = line.settings == &line.client && error.detail().starts_with("controller");
     if (asked_controller && error.is(ErrorCode::kUnavailable)) {
-        std::cerr << "'millrace standalone --data-dir DIR' starts a server; --controller HOST:PORT or "
-                     "MILLRACE_CONTROLLER names another one."
-                  << std::endl;
+        std::cerr << controller_advice(line.client.controller) << std::endl;
     }
     if (const std::string advice = login_advice(line, error); !advice.empty()) std::cerr << advice << std::endl;
     return kFailed;

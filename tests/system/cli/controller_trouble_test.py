@@ -4,10 +4,13 @@
 import socket
 import unittest
 
-from lib.harness import SystemTest, run, wait_for
+from lib.harness import SystemTest, reserve_port, run, wait_for
+from lib.namespaces import in_own_network
+from lib.secure import write_private
 from lib.strange_controllers import DiesInACall, Mute, OtherVersion, Web
 
-HOW_TO_GO_ON = "'millrace standalone --data-dir DIR' starts a server"
+HOW_TO_GO_ON = "Check that the server runs, and that --controller has its address."
+START_ONE = "'millrace standalone --data-dir DIR' starts a server"
 
 
 class ControllerTroubleTest(SystemTest):
@@ -29,6 +32,21 @@ class ControllerTroubleTest(SystemTest):
         with socket.socket() as taken:  # bound but not listening, so the port stays reserved
             taken.bind(("127.0.0.1", 0))
             self.commands_fail(f"127.0.0.1:{taken.getsockname()[1]}", "nothing listens at", HOW_TO_GO_ON)
+
+    @in_own_network
+    def test_a_user_without_a_controller_learns_how_to_start_one(self):
+        self.refused(run("scope", "list", "--timeout", "0.3"), 1, START_ONE)
+
+    def test_the_advice_names_the_source_of_the_address(self):
+        address = f"127.0.0.1:{reserve_port()}"
+        profile = write_private(self.path("profile"), f"controller = {address}\n")
+        for source, variables in (
+            (f"{profile}:1", {"MILLRACE_PROFILE": profile}),
+            ("MILLRACE_CONTROLLER", {"MILLRACE_CONTROLLER": address}),
+        ):
+            result = run("scope", "list", "--timeout", "0.3", environment=variables)
+            self.refused(result, 1, f"{source} has its address. For a cluster, list all nodes")
+            self.assertNotIn(START_ONE, result.err)
 
     def test_name_that_nobody_knows(self):
         self.commands_fail(
