@@ -5,6 +5,7 @@ import contextlib
 import dataclasses
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -60,6 +61,8 @@ class Cluster:
                     node.launch(self._node_command(number))
             say("waiting until the nodes share the containers")
             self._wait_until_serving(NUMBERS, evenly=True)
+        if self._state.secure:
+            self._list_all_nodes_in_profile()
 
     def kill(self, number: int) -> None:
         running = [daemon for daemon in self._machine(number) if daemon.runs()]
@@ -109,6 +112,14 @@ class Cluster:
                 shutil.rmtree(self._directory / daemon.name)
         for bookie in self.bookies.values():
             (self._directory / f"{bookie.name}.conf").unlink(missing_ok=True)
+
+    def _list_all_nodes_in_profile(self) -> None:
+        """The node that made the profile knew only its own address, and may be down later."""
+        controllers = ",".join(f"{SECURE_HOST}:{node.ports[0]}" for node in self.nodes.values())
+        text = self.admin_profile.read_text()
+        complete = re.sub(rf"(?m)^controller = tls://{SECURE_HOST}:\d+$", f"controller = tls://{controllers}", text)
+        if complete != text:
+            self.admin_profile.write_text(complete)
 
     def _machine(self, number: int) -> list[Daemon]:
         return [self.nodes[number], *([self.bookies[number]] if self.bookies else [])]

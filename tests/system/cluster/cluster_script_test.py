@@ -108,7 +108,8 @@ class ClusterScriptTest(SystemTest):
         controllers = started.out.strip().partition("=")[2]
         profile = str(Path(self.directory, CLUSTER, "secrets/admin.profile").resolve())
         self.assertIn(f"export MILLRACE_PROFILE='{profile}'", started.err)
-        self.done(run("scope", "create", "a", "--profile", profile, controller=controllers))
+        self.assertIn(f"= tls://{controllers.replace('127.0.0.1', 'localhost')}\n", Path(profile).read_text())
+        self.done(run("scope", "create", "a", "--profile", profile))
         self.refused(self.cluster("start", "--security=off"), 1, "other options")
         self.done(self.cluster("stop"))
         self.done(self.cluster("start", "--log-level", "debug", *SHORT_WAITS))

@@ -12,7 +12,7 @@ import unittest
 from pathlib import Path
 
 from lib import ROOT
-from lib.harness import MILLRACE, PATIENCE_S, Result, SystemTest, reserve_port, wait_for
+from lib.harness import MILLRACE, PATIENCE_S, Result, SystemTest, reserve_port, run, wait_for
 from lib.monitoring import HAS_PROMETHEUS, Prometheus
 from lib.nodes import ensemble_for, needs_apache_bookies, needs_zookeeper
 from lib.secure import only_long, write_private
@@ -20,6 +20,11 @@ from lib.storage_servers import KEYS, S3Server, isolate_from_aws
 
 DOCKER = ROOT / "docker"
 NODES = ("node1", "node2", "node3")
+
+
+def blocks_of(heading):
+    section = (ROOT / "docs/operate/docker.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
 
 
 @needs_zookeeper
@@ -155,19 +160,32 @@ class LocalComposeTest(SystemTest):
         scraper = write_private(self.path("scraper"), Path(self.path("prometheus-config/password")).read_text())
         as_scraper = ("--tls-ca", "/secrets/ca.pem", "--user", "compose-prometheus", "--password-file", scraper)
         self.refused(self.execute("cli", "millrace", "read", "a/b", *as_scraper), 1, "READ")
-        password = self.done(self.cli("user", "add", "shop", "--write", "a", "--generate")).out.decode()
-        login = ("--user", "shop", "--password-file", write_private(self.path("shop.password"), password))
-        as_shop = ("millrace", "stream", "describe", "a/b", "--tls-ca", "/secrets/ca.pem", *login)
-        wait_for(lambda: self.execute("cli", *as_shop).code == 0, "the nodes to know the new user", pause_s=0.5)
+        self.follow_users_and_secrets()
 
-        # The page's way to give credentials to a client on the host.
-        (copy,) = re.findall(r"--entrypoint (tar) cli (.*?) \|", (DOCKER.parent / "docs/operate/docker.md").read_text())
-        os.mkdir(self.path("host"))
-        archive = self.done(self.execute("cli", *" ".join(copy).split())).out
-        subprocess.run(["tar", "-x", "-C", self.path("host")], input=archive, check=True)
-        self.assertNotIn("ca.key", os.listdir(self.path("host")))
-        listed = self.execute("cli", "millrace", "scope", "list", "--profile", self.path("host/admin.profile"))
-        self.assertEqual(self.done(listed).out, b"a\n")
+    def follow_users_and_secrets(self):
+        """Runs the commands of the page's section, while node 1 is down."""
+        # Stands for `docker compose run --rm -T [--entrypoint PROGRAM] cli`.
+        functions = (
+            'docker() { shift 4; if [ $1 = --entrypoint ]; then "$2" "${@:4}"; else command millrace "${@:2}"; fi; }\n'
+            'millrace() { docker compose run --rm -T cli "$@"; }\n'
+        )
+        commands = "".join(blocks_of("Users and secrets")).replace("--write demo", "--write a")
+        commands = commands.replace(":10080", f":{self.services['node2']['environment']['MILLRACE_HTTP_PORT']}")
+        # The node that made the profile in the volume has named itself. Let that be the one that is down.
+        in_volume = Path(self.path("secrets/admin.profile"))
+        first, *_ = controllers = self.services["cli"]["environment"]["MILLRACE_CONTROLLER"].split(",")
+        in_volume.write_text(re.sub(r"tls://.*", f"tls://{first}", in_volume.read_text()))
+        clone = self.path("clone")
+        os.mkdir(clone)
+        self.done(self.execute("cli", "bash", "-e", "-o", "pipefail", "-c", f"cd {clone}\n{functions}{commands}"))
+
+        copied = Path(self.path("millrace-secrets"))
+        self.assertNotIn("ca.key", os.listdir(copied))
+        self.assertIn(f"controller = tls://{','.join(controllers)}\n", (copied / "admin.profile").read_text())
+        profile = ("--profile", str(copied / "admin.profile"))
+        self.assertEqual(self.done(run("scope", "list", *profile)).out, b"a\n")
+        as_shop = ("stream", "describe", "a/b", *profile, "--user", "shop", "--password-file", f"{clone}/shop.password")
+        wait_for(lambda: run(*as_shop).code == 0, "the nodes to know the new user", pause_s=0.5)
 
     @only_long
     def test_one_variable_turns_them_off(self):
