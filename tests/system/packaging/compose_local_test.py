@@ -180,11 +180,21 @@ class LocalComposeTest(SystemTest):
         self.done(self.execute("cli", "bash", "-e", "-o", "pipefail", "-c", f"cd {clone}\n{functions}{commands}"))
 
         copied = Path(self.path("millrace-secrets"))
-        self.assertNotIn("ca.key", os.listdir(copied))
+        self.assertEqual(os.listdir(clone), [])
+        self.assertCountEqual(os.listdir(copied), ["ca.pem", "admin.password", "admin.profile", "shop.password"])
         self.assertIn(f"controller = tls://{','.join(controllers)}\n", (copied / "admin.profile").read_text())
         profile = ("--profile", str(copied / "admin.profile"))
         self.assertEqual(self.done(run("scope", "list", *profile)).out, b"a\n")
-        as_shop = ("stream", "describe", "a/b", *profile, "--user", "shop", "--password-file", f"{clone}/shop.password")
+        as_shop = (
+            "stream",
+            "describe",
+            "a/b",
+            *profile,
+            "--user",
+            "shop",
+            "--password-file",
+            f"{copied}/shop.password",
+        )
         wait_for(lambda: run(*as_shop).code == 0, "the nodes to know the new user", pause_s=0.5)
 
     @only_long
