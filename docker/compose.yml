@@ -32,7 +32,14 @@ x-check: &check
 
 x-node: &node
   <<: *server
-  command: [millrace, node]
+  command:
+    - sh
+    - -c
+    # All nodes share their settings, but only the node whose volume is lost may get --replace-node.
+    - >-
+      [ "$$CLUSTER_REPLACE_NODE" != "$$MILLRACE_NODE_ID" ] || set -- --replace-node "$$MILLRACE_NODE_ID" "$$@";
+      exec millrace node "$$@"
+    - millrace
   healthcheck:
     <<: *check
     test:
@@ -53,6 +60,7 @@ x-node-settings: &node-settings
   MILLRACE_SECURITY: ${CLUSTER_SECURITY:-on}
   # The first node to start makes the secrets for all.
   MILLRACE_SECRETS_DIR: /secrets
+  CLUSTER_REPLACE_NODE: "${CLUSTER_REPLACE_NODE:-}"
 
 x-monitoring: &monitoring
   profiles: [monitoring]

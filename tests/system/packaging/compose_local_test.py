@@ -7,6 +7,7 @@ Volumes become directories, and all services share 127.0.0.1. compose_test.py co
 import importlib.util
 import os
 import re
+import shutil
 import subprocess
 import unittest
 from pathlib import Path
@@ -81,13 +82,19 @@ class LocalComposeTest(SystemTest):
                 "MILLRACE_ADVERTISE_INSIDE": "127.0.0.1",
                 "MILLRACE_LEDGER_PORT": reserve_port(),
             }
-            with open(self.path(f"{name}.log"), "wb") as log_file:
-                arguments = self.process(name, self.services[name]["command"])
-                self.processes[name] = subprocess.Popen(**arguments, stdout=log_file, stderr=log_file)
-            self.addCleanup(self.processes[name].wait)
-            self.addCleanup(self.processes[name].kill)
+            self.launch(name)
         for name in NODES:
-            wait_for(lambda: self.is_healthy(name) or self.assert_runs(name), f"{name} to be healthy", pause_s=0.3)
+            self.wait_until_healthy(name)
+
+    def launch(self, name):
+        with open(self.path(f"{name}.log"), "wb") as log_file:
+            arguments = self.process(name, self.services[name]["command"])
+            self.processes[name] = subprocess.Popen(**arguments, stdout=log_file, stderr=log_file)
+        self.addCleanup(self.processes[name].wait)
+        self.addCleanup(self.processes[name].kill)
+
+    def wait_until_healthy(self, name):
+        wait_for(lambda: self.is_healthy(name) or self.assert_runs(name), f"{name} to be healthy", pause_s=0.3)
 
     def assert_runs(self, name):
         self.assertIsNone(self.processes[name].poll(), Path(self.path(f"{name}.log")).read_text()[-2000:])
@@ -161,6 +168,23 @@ class LocalComposeTest(SystemTest):
         as_scraper = ("--tls-ca", "/secrets/ca.pem", "--user", "compose-prometheus", "--password-file", scraper)
         self.refused(self.execute("cli", "millrace", "read", "a/b", *as_scraper), 1, "READ")
         self.follow_users_and_secrets()
+        self.replace_the_volume_of_node_1()
+
+    def replace_the_volume_of_node_1(self):
+        shutil.rmtree(self.path("node1"))
+        (variable,) = re.findall(r"^(\w+)=2 docker compose up", *blocks_of("Replace a lost volume"))
+        node = self.services["node1"]
+
+        def name_lost_node(number):
+            """Passes on to node 1 what the variable changes in the file."""
+            before, after = (self.load(["compose.yml"], each)["node1"] for each in ({}, {variable: number}))
+            node["environment"] |= dict(after["environment"].items() - before["environment"].items())
+
+        name_lost_node("2")
+        self.refused(self.execute("node1", *node["command"]), 1, "has no journal")
+        name_lost_node("1")
+        self.launch("node1")
+        self.wait_until_healthy("node1")
 
     def follow_users_and_secrets(self):
         """Runs the commands of the page's section, while node 1 is down."""
