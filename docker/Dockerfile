@@ -1,22 +1,34 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# One image for all parts of a cluster: millrace, ZooKeeper and BookKeeper. Build it in the root of the repository:
-#   docker build -f docker/Dockerfile -t millrace-cluster .
+# The images of a cluster. The target "node" has millrace, the target "apache" has ZooKeeper and BookKeeper with Java,
+# and a build without a target has all of them. Build in the root of the repository:
+#   docker build -f docker/Dockerfile --target node -t millrace-node .
 # To skip the compilation, copy an executable that was built on the Debian release of BASE to docker/millrace, and add
 #   --build-arg EXECUTABLE=docker/millrace
-# The file uses no feature of BuildKit, because Debian 12 builds without it.
+# The file uses no feature of BuildKit, because Debian 12 builds without it. That builder runs every stage above its
+# target, so "apache" stands above the compilation.
 ARG BASE=debian:bookworm-slim
 
 FROM ${BASE} AS runtime
 COPY scripts/packages.sh scripts/install-runtime.sh /tmp/millrace/scripts/
-# Java's package needs the directory of manual pages, which slim images lack.
-RUN mkdir -p /usr/share/man/man1 \
-    && /tmp/millrace/scripts/install-runtime.sh \
-    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends curl default-jre-headless \
+RUN /tmp/millrace/scripts/install-runtime.sh \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends curl \
     && apt-get clean \
     && rm -rf /tmp/millrace /var/lib/apt/lists/*
+# A new volume takes its owner from the directory that it covers.
+RUN useradd --uid 10001 --user-group --home-dir /data --shell /usr/sbin/nologin millrace \
+    && install -d -o millrace -g millrace /data /storage \
+    && install -d -o millrace -g millrace -m 700 /secrets
 
-FROM runtime AS bookkeeper
+FROM runtime AS java
+# Java's package needs the directory of manual pages, which slim images lack.
+RUN mkdir -p /usr/share/man/man1 \
+    && apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends default-jre-headless \
+    && apt-get clean \
+    && rm -rf /var/lib/apt/lists/*
+
+FROM java AS bookkeeper
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends maven
 COPY scripts/bookkeeper/pom.xml /opt/bookkeeper/
 RUN mvn -q -B -f /opt/bookkeeper/pom.xml dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=lib
@@ -24,26 +36,33 @@ COPY scripts/bookkeeper/ docker/service.sh /opt/bookkeeper/
 # The files of a clone may be readable for their owner only.
 RUN chmod -R a+rX /opt/bookkeeper
 
+FROM java AS apache
+RUN ln -s /opt/bookkeeper/service.sh /usr/local/bin/apache-service
+COPY --from=bookkeeper /opt/bookkeeper /opt/bookkeeper
+USER 10001:10001
+WORKDIR /data
+
 FROM ${BASE} AS build
+# binutils has strip.
+RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends binutils
 ARG EXECUTABLE=
 WORKDIR /src
 COPY scripts/packages.sh scripts/install-build.sh scripts/
 RUN [ -n "$EXECUTABLE" ] || scripts/install-build.sh
 COPY . .
 RUN { [ -n "$EXECUTABLE" ] || CCACHE_DISABLE=1 scripts/build.sh release millrace; } \
-    && install -m 755 "${EXECUTABLE:-build/release/bin/millrace}" /millrace \
+    && install --strip -m 755 "${EXECUTABLE:-build/release/bin/millrace}" /millrace \
     && rm -rf build
 
-FROM runtime
-# A new volume takes its owner from the directory that it covers.
-RUN useradd --uid 10001 --user-group --home-dir /data --shell /usr/sbin/nologin millrace \
-    && install -d -o millrace -g millrace /data /storage \
-    && install -d -o millrace -g millrace -m 700 /secrets \
-    && ln -s /opt/bookkeeper/service.sh /usr/local/bin/apache-service
-COPY --from=bookkeeper /opt/bookkeeper /opt/bookkeeper
+FROM runtime AS node
 COPY --from=build /millrace /usr/local/bin/millrace
 USER 10001:10001
 WORKDIR /data
 # An executable of another Debian release fails here, and not in a restart loop.
 RUN millrace --version
+CMD ["millrace", "help"]
+
+# For Kubernetes overlays that name one image for all pods.
+FROM apache
+COPY --from=node /usr/local/bin/millrace /usr/local/bin/millrace
 CMD ["millrace", "help"]

@@ -5,7 +5,7 @@
 
 # YAML shares no anchors between files, so this repeats x-server of compose.yml, which gives the reasons.
 x-bookie: &bookie
-  image: ${CLUSTER_IMAGE:-millrace-cluster}
+  image: ${CLUSTER_IMAGE:-millrace-cluster}-apache
   pull_policy: never
   init: true
   cap_drop: [ALL]

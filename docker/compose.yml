@@ -12,6 +12,13 @@ x-image: &image
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
+x-build: &build
+  context: ..
+  dockerfile: docker/Dockerfile
+  args:
+    BASE: ${CLUSTER_BASE:-debian:bookworm-slim}
+    EXECUTABLE: ${CLUSTER_EXECUTABLE:-}
+
 x-server: &server
   <<: *image
   restart: unless-stopped
@@ -49,6 +56,7 @@ x-node: &node
         else set -- --proto-default https --cacert /secrets/ca.pem; fi;
         curl -fsS --noproxy '*' "$$@" 127.0.0.1:$${MILLRACE_HTTP_PORT:-10080}/health
   depends_on:
+    node-image: {condition: service_completed_successfully}
     zookeeper: {condition: service_healthy}
 
 x-node-settings: &node-settings
@@ -74,15 +82,22 @@ x-monitoring: &monitoring
     monitoring-setup: {condition: service_completed_successfully}
 
 services:
+  # Builds the image of the nodes and the command line, and exits. With a build in each node, Compose could compile
+  # the server three times.
+  node-image:
+    <<: *image
+    build:
+      <<: *build
+      target: node
+    command: [millrace, --version]
+    network_mode: none
+
   zookeeper:
     <<: *server
-    # Only the first service builds the image, so that Compose compiles the server once.
+    image: ${CLUSTER_IMAGE:-millrace-cluster}-apache
     build:
-      context: ..
-      dockerfile: docker/Dockerfile
-      args:
-        BASE: ${CLUSTER_BASE:-debian:bookworm-slim}
-        EXECUTABLE: ${CLUSTER_EXECUTABLE:-}
+      <<: *build
+      target: apache
     command: [apache-service, zookeeper]
     healthcheck:
       <<: *check

@@ -153,6 +153,19 @@ class LocalComposeTest(SystemTest):
         for name in ("prometheus", "grafana"):
             self.assertEqual([port.split(":")[0] for port in services[name]["ports"]], ["127.0.0.1"])
 
+    def test_one_dependency_builds_each_image(self):
+        """docker-compose 1.29 looks for images in the order of the dependencies, and pulls a missing one."""
+        services = self.load(["compose.yml", "compose.bookkeeper.yml"], {})
+        for name in (*NODES, "bookie1"):
+            service = services[name]
+            (builder,) = (
+                key for key, each in services.items() if "build" in each and each["image"] == service["image"]
+            )
+            self.assertIn(builder, service["depends_on"])
+            target = services[builder]["build"]["target"]
+            self.assertEqual(target, "node" if name in NODES else "apache")
+            self.assertIn(f" AS {target}\n", (DOCKER / "Dockerfile").read_text())
+
     def test_the_published_console_port_leads_to_node_1(self):
         for given, inside in (("", "10090"), ("20080", "20080")):
             node = self.load(["compose.yml"], {"NODE1_HTTP_PORT": given} if given else {})["node1"]

@@ -54,7 +54,7 @@ class ComposeTest(SystemTest):
         self.variables["CLUSTER_BASE"] = base
         self.context = ROOT if os.environ.get("IMAGE_FROM_SOURCE") else self.context_with_executable()
         # The layers stay, so the next run downloads nothing.
-        self.addCleanup(succeeds, "docker", "image", "rm", "--no-prune", self.project)
+        self.addCleanup(succeeds, "docker", "image", "rm", "--no-prune", self.project, f"{self.project}-apache")
         self.addCleanup(self.compose, "down", "--volumes", "--timeout", "1")
 
     def require(self, condition: bool, otherwise: str) -> None:
@@ -82,13 +82,15 @@ class ComposeTest(SystemTest):
     def millrace(self, *arguments: str, stdin: str = "") -> str:
         return self.compose("run", "--rm", "-T", "cli", *arguments, "--timeout", "2m", stdin=stdin)
 
-    def inspect(self, field: str, *services: str) -> list[str]:
-        containers = self.compose("ps", "-a", "-q", *services).split()
-        return subprocess.check_output(["docker", "inspect", "-f", "{{" + field + "}}", *containers], text=True).split()
+    def inspect(self, template: str) -> list[str]:
+        containers = self.compose("ps", "-a", "-q").split()
+        return subprocess.check_output(["docker", "inspect", "-f", template, *containers], text=True).split()
 
     def up(self, services: int) -> None:
         self.compose("up", "-d")
-        wait_for(lambda: self.inspect(".State.Health.Status") == ["healthy"] * services, f"{services} healthy services")
+        # The service that builds the image has no health check.
+        health = "{{if .State.Health}}{{.State.Health.Status}}{{end}}"
+        wait_for(lambda: self.inspect(health) == ["healthy"] * services, f"{services} healthy services")
 
     def shares(self) -> list[int]:
         nodes = json.loads(self.millrace("cluster", "status", "--output", "json"))["nodes"]
@@ -99,6 +101,9 @@ class ComposeTest(SystemTest):
 
     def test_built_in_bookies(self) -> None:
         self.survive_kills_and_down(services=4, machine=["node1"])
+        lean = "! command -v java && stat -c %s /usr/local/bin/millrace"
+        size = int(self.compose("run", "--rm", "-T", "--entrypoint", "sh", "cli", "-c", lean))
+        self.assertLess(size, Path(MILLRACE).stat().st_size / 2, "the executable is stripped")
 
     def test_apaches_bookies(self) -> None:
         self.files += ["-f", "docker/compose.bookkeeper.yml"]
@@ -112,7 +117,7 @@ class ComposeTest(SystemTest):
     def survive_kills_and_down(self, services: int, machine: list[str]) -> None:
         lines = [f"key{number % 100} {number}" for number in range(3000)]
         self.up(services)
-        self.assertEqual(set(self.inspect(".Config.User")), {"10001:10001"})
+        self.assertEqual(set(self.inspect("{{.Config.User}}")), {"10001:10001"})
         wait_for(lambda: self.shares() == [5, 5, 6], "three nodes that share the containers")
         self.millrace("scope", "create", "a")
         self.millrace("stream", "create", "a/b", "--segments", "16")

@@ -57,7 +57,12 @@ class ManifestsTest(SystemTest):
         self.assertNotIn("affinity", trial)
         self.assertIn("storageClassName: nfs", trial)
         self.assertEqual(objects_in(trial)["StatefulSet", "millrace"]["spec"]["replicas"], 4)
-        self.assertEqual(re.findall(r"image: (.*)", texts[2]), ["registry.example.org/millrace-cluster:1"] * 2)
+        for text in (texts[2], trial):
+            for name, image in (("millrace", "node"), ("zookeeper", "apache")):
+                (container,) = objects_in(text)["StatefulSet", name]["spec"]["template"]["spec"]["containers"]
+                self.assertEqual(container["image"], f"registry.example.org/millrace-{image}:1")
+        # Users' overlays name one image for all pods.
+        self.assertEqual(re.findall(r"image: (.*)", texts[0]), ["millrace-cluster"] * 2)
         self.assertNotIn("millrace-storage", texts[2])
 
     @needs_kustomize
