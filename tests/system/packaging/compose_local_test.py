@@ -175,6 +175,8 @@ class LocalComposeTest(SystemTest):
 
     def test_tls_and_users_are_on(self):
         self.up()
+        (inside,) = re.findall(r"docker compose exec (node1 .*)", (ROOT / "docs/operate/docker.md").read_text())
+        self.done(self.execute(*inside.replace("9090", self.services["node1"]["ports"][0].split(":")[1]).split()))
         self.survive_a_kill()
         self.refused(self.without_credentials(), 1)
         scraper = write_private(self.path("scraper"), Path(self.path("prometheus-config/password")).read_text())
