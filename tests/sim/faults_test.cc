@@ -414,7 +414,11 @@ TEST(SimMessages, AreBoundedInSizeAndNumber) {
     EXPECT_GT(probe_count("sim.message.queue_full"), 0u);
 
     world.network().message_options().under_way_max = 2;
-    for (int i = 0; i < 10; ++i) ASSERT_TRUE(from->send({"b", 1}, {}).ok());
+    // Probes count only during a step of the world.
+    world.spawn([&]() -> Task<void> {
+        for (int i = 0; i < 10; ++i) EXPECT_TRUE(from->send({"b", 1}, {}).ok());
+        co_return;
+    });
     world.run_for(1s);
     EXPECT_EQ(got, 5u);
     EXPECT_GT(probe_count("sim.message.network_full"), 0u);
