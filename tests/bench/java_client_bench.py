@@ -3,11 +3,9 @@
 """java_client_bench.py DIRECTORY: Millrace's Java client against its speed targets, in one run. Needs root.
 
 The client takes turns with Kafka's producer on a Kafka that does not sync, with Pravega's client on Millrace, and with
-the C++ client. The peers have the settings of peers_bench.py. Each line gives the median of the rounds. The exit code
-is 1 if a target is missed.
+the C++ client. The peers have the settings of peers_bench.py. Each line gives the median of the rounds.
 """
 
-import argparse
 import contextlib
 import itertools
 import json
@@ -20,6 +18,7 @@ import tempfile
 import time
 
 from bench_server import measured
+from figures import BenchParser, Figures, judge, spread, target_text, verdict
 from lib import ROOT, maven, namespaces
 from lib.harness import spawn
 from lib.nodes import NUMBERS, Nodes
@@ -47,7 +46,7 @@ class Bench:
         self.arguments, self.directory, self.stack = arguments, directory, stack
         self.server = self.make(Millrace, "millrace").start()
         self.ours = self.make(OurClient, "ours")
-        self.missed = 0
+        self.figures = Figures(arguments.json)
 
     def make(self, kind, name, *options, **settings):
         return self.stack.enter_context(contextlib.closing(kind(f"{self.directory}/{name}", *options, **settings)))
@@ -60,13 +59,11 @@ class Bench:
     def cpp(self, *command):
         return measured("bench", *map(str, command), controller=self.server.controller)
 
-    def report(self, what, values, detail, least=-float("inf"), most=float("inf")):
-        value = statistics.median(values)
-        met = least <= value <= most
-        self.missed += not met
-        target = f"at least {least}" if most == float("inf") else f"at most {most}"
-        spread = f"{min(values):.2f} to {max(values):.2f}"
-        print(f"{'met   ' if met else 'MISSED'} {what}: {value:.2f} ({spread}; {target}); {detail}", flush=True)
+    def report(self, what, values, detail, **target):
+        for value in values:
+            self.figures.add("java-client", what, value, **target)
+        met = verdict(judge(statistics.median(values), target))
+        print(f"{met}: {what}: {spread(values)}; {target_text(target)}; {detail}", flush=True)
 
     def take_turns(self, events_min, **runs):
         """Each run takes a number of events. Returns each one's results, without those of the warm-ups."""
@@ -102,7 +99,7 @@ class Bench:
                 ratios = [a["rate"] / b["rate"] for a, b in zip(results[form], results[peer], strict=True)]
                 detail = f"ours {summary(results[form])}, {peer} {summary(results[peer])}"
                 what = f"rate with {form} / {peer}'s, {load.title.partition(', ')[0]}"
-                self.report(what, ratios, detail, least=1.5 if peer == "Kafka" else 5)
+                self.report(what, ratios, detail, at_least=1.5 if peer == "Kafka" else 5)
             # Each stream takes gigabytes.
             for step in ("seal", "delete"):
                 measured("stream", step, stream, controller=self.server.controller)
@@ -121,7 +118,7 @@ class Bench:
         ours, cpp = ([done["latency_us"]["p50"] for done in results[name]] for name in ("ours", "cpp"))
         detail = f"ours {statistics.median(ours):.0f} us, C++ {statistics.median(cpp):.0f} us"
         self.report(
-            "latency of a lone event / C++'s", [a / b for a, b in zip(ours, cpp, strict=True)], detail, most=1.3
+            "latency of a lone event / C++'s", [a / b for a, b in zip(ours, cpp, strict=True)], detail, at_most=1.3
         )
 
     def read(self):
@@ -131,7 +128,9 @@ class Bench:
             0, ours=lambda _: self.read_all("read", stream, events), cpp=lambda _: self.cpp("read", stream)
         )
         detail = f"ours {summary(results['ours'])}, C++ {summary(results['cpp'])}"
-        self.report("million events read a second", [done["rate"] / 1e6 for done in results["ours"]], detail, least=2)
+        self.report(
+            "million events read a second", [done["rate"] / 1e6 for done in results["ours"]], detail, at_least=2
+        )
 
     def read_all(self, command, stream, events):
         done = self.ours.ask(command, stream)
@@ -144,7 +143,7 @@ class Bench:
         events = self.ours.ask("scale", stream, epochs)["events"]
         seconds = [self.read_all("replay", stream, events)["seconds"] for _ in range(self.arguments.rounds)]
         detail = f"{epochs} epochs; the first read took {seconds[0]:.2f} s"
-        self.report("seconds to read 1,000 epochs", [one * 1000 / epochs for one in seconds], detail, most=10)
+        self.report("seconds to read 1,000 epochs", [one * 1000 / epochs for one in seconds], detail, at_most=10)
 
     def failover(self):
         nodes = self.make(Nodes, "cluster", "--rebalance-after-seconds", "1").start()
@@ -155,7 +154,7 @@ class Bench:
             pauses = [self.pauses(nodes, number) for _ in range(max(1, self.arguments.rounds // 3))]
             ours, cpp = (statistics.median(column) for column in zip(*pauses, strict=True))
             detail = f"ours {ours:.1f} s, C++ {cpp:.1f} s"
-            self.report(f"seconds of pause beyond C++'s, after {fault}", [a - b for a, b in pauses], detail, most=1)
+            self.report(f"seconds of pause beyond C++'s, after {fault}", [a - b for a, b in pauses], detail, at_most=1)
 
     def pauses(self, nodes, signal_number):
         """Returns the longest wait of each client while the leader fails."""
@@ -181,16 +180,13 @@ def summary(results):
 
 
 def parse():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory", metavar="DIRECTORY", help="on the disk to measure")
-    parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS, help="default: all")
+    parser = BenchParser(__doc__, PARTS)
     parser.add_argument("--segments", nargs="+", type=int, default=(1, 100, 1000), help="default: 1 100 1000")
-    parser.add_argument("--rounds", type=int, default=5, help="a third as many for failovers; default: 5")
     parser.add_argument("--seconds", type=float, default=1.0, help="length of one measurement; default: 1")
     parser.add_argument("--warm-ups", type=int, default=4, help="rounds that do not count; default: 4")
     parser.add_argument("--epochs", type=int, default=1000, help="default: 1000")
-    arguments = parser.parse_args()
-    if min(arguments.rounds, arguments.seconds, arguments.epochs, *arguments.segments) <= 0 or arguments.warm_ups < 0:
+    arguments = parser.parse()
+    if min(arguments.seconds, arguments.epochs, *arguments.segments) <= 0 or arguments.warm_ups < 0:
         parser.error("the numbers must be above 0; --warm-ups may be 0")
     if not os.path.isdir(arguments.directory):
         parser.error(f"'{arguments.directory}' is not a directory")
@@ -212,16 +208,16 @@ def build(with_peers):
 def main():
     arguments = parse()
     if not namespaces.is_isolated():
-        build("write" in arguments.parts)
+        build("write" in arguments.scenarios)
         return namespaces.run_isolated()
     # The first process of a namespace ignores signals that it does not handle.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
         bench = Bench(arguments, directory, stack)
-        for part in arguments.parts:
+        for part in arguments.scenarios:
             getattr(bench, part)()
-    return 1 if bench.missed else 0
+    return 0
 
 
 if __name__ == "__main__":

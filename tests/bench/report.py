@@ -80,6 +80,11 @@ class Peers(Part):
         return [*super().command(directory, samples, arguments), "--out", os.path.abspath(arguments.out)]
 
 
+class JavaClient(Part):
+    def obstacle(self, _directory):
+        return peers_bench.obstacle()
+
+
 class Transactions(Part):
     def obstacle(self, directory):
         return transaction_bench.obstacle(directory)
@@ -139,6 +144,7 @@ PARTS = [
     client("cost", "B13", quick=("--events", "500000", "--cost-seconds", "1")),
     store("loops", "B16", quick=("--shape", "500 writers")),
     Peers("peers", ["B17"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
+    JavaClient("java-client", [], "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
     Part("idle", [], "store_bench", ("idle",), ("idle",)),
     Part("client-read", [], "client_bench", ("read",), ("--events", "500000", "--old-events", "50000", "read")),
     Part("client-lines", [], "client_bench", ("lines",), ("--lines-mb", "20", "lines")),
