@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a command knows about its terminal. Any thread.
+// Finds the size and the abilities of the terminal. Any thread.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the kernel says about this machine and this process. Any thread.
+// Asks the kernel about this machine and this process. Any thread.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How the process is told to stop, what it tells systemd, and how it ends. Any thread.
+// Catches stop signals, notifies systemd, and ends the process. Any thread.
 #pragma once
 
 #include <string_view>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a standalone server and a node of a cluster do alike: log, signals, systemd, the ready line, the lock of the
+// Runs the steps that standalone servers and nodes share: log, signals, systemd, the ready line, the lock of the
 // data directory, security, the HTTP port, the order of stopping, and exit codes. An Assembly adds the parts that
 // differ. Thread rule: the main loop.
 #pragma once

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a test does when it plays the other end of a connection. Thread rule: the connection's executor.
+// Lets a test play the other end of a connection. Thread rule: the connection's executor.
 #pragma once
 
 #include <utility>
