@@ -261,7 +261,8 @@ class JavaTest(JavaCases):
     def test_the_program_of_the_page(self):
         self.store.start()
         with open(os.path.join(ROOT, "docs", "use", "java.md"), encoding="utf-8") as page:
-            (program,) = re.findall(r"^```java\n(.*?)^```$", page.read(), re.MULTILINE | re.DOTALL)
+            programs = re.findall(r"^```java\n(.*?)^```$", page.read(), re.MULTILINE | re.DOTALL)
+        (program,) = (text for text in programs if "import io.pravega." in text)
         with open(self.path("Orders.java"), "w", encoding="utf-8") as source:
             source.write(program)
         self.assertEqual(self.run_source(self.path("Orders.java")).stdout, "order 1\norder 2\n")
