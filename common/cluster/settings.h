@@ -19,7 +19,9 @@ inline constexpr std::string_view kSettingsPath = "/cluster";
 inline constexpr std::uint32_t kFirstLevel = 1;
 // Built-in bookies, drained nodes and pinned containers.
 inline constexpr std::uint32_t kSecondLevel = 2;
-inline constexpr std::uint32_t kNewestLevel = kSecondLevel;
+// Compaction of long-term storage, and metadata that does not grow with a stream's age.
+inline constexpr std::uint32_t kThirdLevel = 3;
+inline constexpr std::uint32_t kNewestLevel = kThirdLevel;
 
 // The levels at which a process can work.
 struct Levels {
