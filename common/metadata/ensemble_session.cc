@@ -5,6 +5,23 @@
 
 namespace millrace::metadata {
 
+namespace {
+
+// ZooKeeper's versions have 32 bits, and it takes the last of them for "any version".
+bool ensemble_can_check(const Operation& operation) {
+    return std::visit(
+        [](const auto& one) {
+            if constexpr (requires { one.expected; }) {
+                return one.expected >= kAnyVersion && one.expected < kLastVersion;
+            } else {
+                return true;
+            }
+        },
+        operation);
+}
+
+}  // namespace
+
 Task<Result<void>> EnsembleSession::admit(const std::vector<Operation>&) { co_return ok(); }
 Task<Result<void>> EnsembleSession::catch_up() { co_return ok(); }
 
@@ -46,6 +63,30 @@ Task<SessionReply> EnsembleSession::call(SessionRequest request, Watcher watcher
 }
 
 Task<Result<ChangeId>> EnsembleSession::multi(std::vector<Operation> operations, Nonce nonce) {
+    for (const Operation& operation : operations) {
+        if (!ensemble_can_check(operation)) co_return co_await leave_last_version(path_of(operation));
+    }
+    co_return co_await write(std::move(operations), nonce);
+}
+
+// Moves a node from the last version to 0, with the same value, and returns the error for the write that expected it.
+Task<Error> EnsembleSession::leave_last_version(std::string path) {
+    SessionRequest request;
+    request.kind = Kind::kGet;
+    request.path = path;
+    request.latest = true;
+    SessionReply found = co_await call(std::move(request));
+    if (found.error) co_return std::move(*found.error);
+    if (found.node->stat.version == kLastVersion) {
+        // Only the last version leads to 0, so the check undoes the set if the node has changed meanwhile.
+        std::vector<Operation> step{Set{path, std::move(found.node->value)}, Check{path, Version{0}}};
+        const Result<void> moved = co_await write_and_forget(std::move(step));
+        if (!moved) co_return moved.error();
+    }
+    co_return Error{ErrorCode::kVersionMismatch, path + " does not have the expected version"};
+}
+
+Task<Result<ChangeId>> EnsembleSession::write(std::vector<Operation> operations, Nonce nonce) {
     // Tickets keep the multis in call order, and the slots limit how many are in flight.
     const std::uint64_t ticket = tickets_++;
     Result<void> admitted = co_await admit(operations);
@@ -74,11 +115,12 @@ Task<Result<ChangeId>> EnsembleSession::send_in_turn(std::vector<Operation> oper
     co_return reply.change;
 }
 
-Task<Result<void>> EnsembleSession::write_nothing() {
+Task<Result<void>> EnsembleSession::write_nothing() { return write_and_forget({}); }
+
+Task<Result<void>> EnsembleSession::write_and_forget(std::vector<Operation> operations) {
     const Nonce nonce = new_nonce();
-    const Result<ChangeId> written = co_await multi({}, nonce);
+    const Result<ChangeId> written = co_await write(std::move(operations), nonce);
     if (written) co_return ok();
-    // No caller asks for the fate of this write.
     slots_->settled(nonce);
     co_return Error{written.error().code(), written.error().detail()};
 }

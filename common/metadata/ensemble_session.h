@@ -116,6 +116,10 @@ protected:
     Runtime runtime_;
 
 private:
+    Task<Result<ChangeId>> write(std::vector<Operation> operations, Nonce nonce);
+    // For the session's own writes, whose fate no caller asks for.
+    Task<Result<void>> write_and_forget(std::vector<Operation> operations);
+    Task<Error> leave_last_version(std::string path);
     Task<Result<ChangeId>> send_in_turn(std::vector<Operation> operations, Nonce nonce);
     Error refusal() const { return state_ == SessionState::kExpired ? over() : no_connection(); }
 

@@ -46,9 +46,12 @@
 
 namespace millrace::metadata {
 
-// A node's version starts at 0 and increases by one with each set.
+// A node's version starts at 0 and increases by one with each set. In an ensemble, 0 follows kLastVersion, so compare
+// versions only for equality. A write that expects kLastVersion fails there with kVersionMismatch, as if another
+// session had just written the same value again: read the node, and retry.
 using Version = StrongId<std::int64_t, struct VersionTag>;
 inline constexpr Version kAnyVersion{-1};
+inline constexpr Version kLastVersion{0xFFFF'FFFF};
 
 // Identifies a write. Ids increase in commit order, may have gaps and are never reused. 0: none.
 using ChangeId = StrongId<std::uint64_t, struct ChangeIdTag>;

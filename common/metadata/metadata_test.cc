@@ -4,6 +4,7 @@
 #include "common/metadata/settled_store.h"
 #include "common/metadata/testing/conformance.h"
 #include "common/metadata/testing/fake_harnesses.h"
+#include "common/metadata/testing/version_wrap.h"
 #include "common/metadata/write_slots.h"
 
 namespace millrace::metadata {
@@ -284,6 +285,59 @@ TEST(SimulatedEnsemble, WhatADeadProcessHeldGoesAfterTheTimeout) {
     world.run_for(std::chrono::seconds{7});
     EXPECT_EQ(ensemble.peek("/live"), nullptr);
 }
+
+TEST(SimulatedEnsemble, ComparesAndSetsWhereVersionsWrap) {
+    sim::World world{1};
+    SimulatedEnsemble ensemble{world.executor(), world.clock(), 1};
+    sim::Node& node = world.add_node("a");
+    world.run([&]() -> Task<void> {
+        const auto store = (co_await ensemble.open(node.runtime())).value();
+        for (const Version version : kVersionsNearEdges) {
+            EXPECT_TRUE((co_await store->create("/n", "0")).ok());
+            ensemble.set_version("/n", version);
+            co_await expect_compare_and_set(*store, "/n");
+        }
+        co_await store->close();
+    });
+}
+
+// Goal: no increment is lost or repeated while the version passes its end, whatever happens to connections.
+class WrappingVersion : public sim::SeededTest {};
+
+TEST_P(WrappingVersion, LosesNoIncrement) {
+    constexpr int kWriters = 3;
+    static constexpr int kEach = 4;
+    sim::World world{seed()};
+    SimulatedEnsemble ensemble{world.executor(), world.clock(), seed()};
+    sim::Node& node = world.add_node("a");
+    std::vector<std::unique_ptr<SimulatedMetadataStore>> stores;
+    world.run([&]() -> Task<void> {
+        for (int i = 0; i < kWriters; ++i) stores.push_back((co_await ensemble.open(node.runtime())).value());
+        EXPECT_TRUE((co_await stores.front()->create("/n", "0")).ok());
+    });
+    ensemble.set_version("/n", Version{kLastVersion.number() - static_cast<std::int64_t>(seed() % 4)});
+    SeededRandom random{seed()};
+    ensemble.options() = SimulatedOptions::hostile(random);
+    int finished = 0;
+    for (const auto& store : stores) {
+        spawn(node.runtime().executor, [&, session = store.get()]() -> Task<void> {
+            SettledStore settled{*session, world.clock(), std::chrono::minutes{10}};
+            for (int added = 0; added < kEach;) {
+                const Node seen = (co_await settled.get("/n", Freshness::kLatest)).value();
+                const std::string more = std::to_string(std::stoi(seen.value) + 1);
+                added += (co_await settled.set("/n", more, seen.stat.version)).ok();
+            }
+            co_await session->close();
+            ++finished;
+        });
+    }
+    world.run_for(std::chrono::hours{1});
+    ASSERT_EQ(finished, kWriters);
+    EXPECT_EQ(ensemble.peek("/n")->value, std::to_string(kWriters * kEach));
+    EXPECT_LE(ensemble.peek("/n")->stat.version, Version{kWriters * kEach});
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, WrappingVersion, sim::seeds());
 
 TEST(SimulatedEnsemble, DoesTheSameAgainForTheSameSeed) {
     const auto digest = [](std::uint64_t seed) {

@@ -114,7 +114,7 @@ Result<void> TreeChanges::apply_one(const Operation& operation, Multi& multi) {
     Stat& stat = *node->stat;
     if (const auto* set = std::get_if<Set>(&operation)) {
         MR_TRY_VOID(check_version(path, set->expected, stat.version));
-        stat.version = next(stat.version);
+        stat.version = wraps_ && stat.version == kLastVersion ? Version{0} : next(stat.version);
         stat.changed = multi.id;
         node->value = set->value;
         multi.events.push_back({EventKind::kChanged, path});

@@ -57,7 +57,8 @@ struct TreeEvent {
 // The pending changes of a group of multis that will be written together, layered over a stored tree.
 class TreeChanges {
 public:
-    explicit TreeChanges(StatReader& stored) : stored_{stored} {}
+    // With `wraps`, version 0 follows kLastVersion, as in ZooKeeper.
+    explicit TreeChanges(StatReader& stored, bool wraps = false) : stored_{stored}, wraps_{wraps} {}
 
     // Applies the whole multi, or changes nothing and returns the reason. `id` must increase with each call.
     Result<std::vector<TreeEvent>> apply(const std::vector<Operation>& operations, SessionId session, ChangeId id);
@@ -86,6 +87,7 @@ private:
     static void child_changed(std::string_view parent, int by, Multi& multi);
 
     StatReader& stored_;
+    bool wraps_;
     Changed changed_;
 };
 

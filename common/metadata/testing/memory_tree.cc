@@ -31,7 +31,7 @@ std::vector<std::string> MemoryTree::ephemerals(SessionId owner) const {
 }
 
 Result<TreeTransaction> MemoryTree::decide(const std::vector<Operation>& operations, SessionId session, ChangeId id) {
-    TreeChanges changes{*this};
+    TreeChanges changes{*this, wraps_};
     MR_TRY(std::vector<TreeEvent> events, changes.apply(operations, session, id));
     return TreeTransaction{id, changes.changed(), std::move(events)};
 }

@@ -20,7 +20,9 @@ struct TreeTransaction {
 
 class MemoryTree final : public StatReader {
 public:
-    MemoryTree() { nodes_["/"] = Node{}; }
+    // See TreeChanges for `wraps`.
+    explicit MemoryTree(bool wraps) : wraps_{wraps} { nodes_["/"] = Node{}; }
+    MemoryTree() : MemoryTree{false} {}
 
     // Returns null if the node does not exist.
     const Node* find(std::string_view path) const {
@@ -49,6 +51,7 @@ public:
     }
 
 private:
+    bool wraps_;
     std::map<std::string, Node, std::less<>> nodes_;
 };
 

@@ -211,6 +211,7 @@ void SimulatedEnsemble::disconnect(SessionId session, std::chrono::nanoseconds a
 void SimulatedEnsemble::expire(SessionId session, std::chrono::nanoseconds unaware) {
     servers_->expire(session, unaware);
 }
+void SimulatedEnsemble::set_version(const std::string& path, Version version) { servers_->set_version(path, version); }
 
 const Node* SimulatedEnsemble::peek(const std::string& path) const { return servers_->tree.find(path); }
 std::vector<std::string> SimulatedEnsemble::paths() const { return servers_->tree.paths(); }

@@ -100,6 +100,8 @@ public:
     void disconnect(SessionId session, std::chrono::nanoseconds at_least = {});
     // Expires the session now. Its owner finds out after `unaware`.
     void expire(SessionId session, std::chrono::nanoseconds unaware = {});
+    // Writes an existing node's value again, with this version. Versions wrap after kLastVersion, as ZooKeeper's do.
+    void set_version(const std::string& path, Version version);
 
     // These show the leader's state, without any lag.
     const Node* peek(const std::string& path) const;

@@ -311,10 +311,27 @@ void SimulatedEnsemble::Servers::spoil(std::vector<Operation>& operations) {
 }
 
 Result<ChangeId> SimulatedEnsemble::Servers::write(std::vector<Operation> operations, SessionId session) {
+    // ZooKeeper's last version is -1, which also means any version.
+    for (Operation& operation : operations) {
+        std::visit(
+            [](auto& one) {
+                if constexpr (requires { one.expected; }) {
+                    if (one.expected == kLastVersion) one.expected = kAnyVersion;
+                }
+            },
+            operation);
+    }
     MR_TRY(TreeTransaction transaction, tree.decide(operations, session, next(last_change)));
     const ChangeId id = transaction.id;
     commit(std::move(transaction));
     return id;
+}
+
+void SimulatedEnsemble::Servers::set_version(const std::string& path, Version version) {
+    MR_CHECK(tree.find(path) != nullptr);
+    TreeTransaction transaction = tree.decide({Set{path, tree.find(path)->value}}, {}, next(last_change)).value();
+    transaction.changes.at(path).stat->version = version;
+    commit(std::move(transaction));
 }
 
 void SimulatedEnsemble::Servers::commit(TreeTransaction transaction) {

@@ -80,13 +80,14 @@ public:
 
     void disconnect(SessionId session, std::chrono::nanoseconds at_least);
     void expire(SessionId session, std::chrono::nanoseconds unaware);
+    void set_version(const std::string& path, Version version);
 
     Clock& clock() { return clock_; }
     // A random duration up to `most`.
     std::chrono::nanoseconds a_while(std::chrono::nanoseconds most);
 
     SimulatedOptions options;
-    MemoryTree tree;  // the leader's tree
+    MemoryTree tree{true};  // the leader's tree
     ChangeId last_change;
     std::map<Nonce, ChangeId> applied;
     std::uint64_t breaks = 0;

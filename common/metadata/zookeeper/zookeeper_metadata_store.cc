@@ -14,7 +14,6 @@
 #include <algorithm>
 #include <array>
 #include <cstdio>
-#include <limits>
 #include <map>
 #include <utility>
 #include <vector>
@@ -33,14 +32,14 @@ constexpr std::string_view kFormat = "1";
 // When open() first logs that it is waiting, and how often it repeats that.
 constexpr std::chrono::seconds kFirstNotice{5};
 constexpr std::chrono::seconds kLaterNotices{60};
-// The pause between attempts to resolve the servers' names.
-constexpr std::chrono::seconds kResolvePause{1};
+// How long a new session waits for the slower names before it begins with the addresses that it has.
+constexpr std::chrono::seconds kSlowNamesWait{1};
 // How long close() waits for replies to running calls.
 constexpr std::chrono::seconds kLastReplies{1};
 // After a reconnect, the client restores all watches in one request. An oversized request would break every connection.
 constexpr std::size_t kWatchesMax = 4'000;
 constexpr std::size_t kWatchBytesMax = 256 * 1024;
-// Resolve names only after losing a connection. Otherwise a DNS outage would end a healthy connection.
+// Otherwise the client parses its addresses again at each turn of its loop.
 constexpr int kResolveNever = -1;
 // Timeout for a call made just as the connection broke.
 constexpr std::chrono::seconds kStragglerTimeout{1};
@@ -74,7 +73,7 @@ std::string hexadecimal(SessionId id) {
 }
 
 Stat stat_of(const ::Stat& stat) {
-    return {.version = Version{stat.version},
+    return {.version = Version{static_cast<std::uint32_t>(stat.version)},
             .children = static_cast<std::uint32_t>(stat.numChildren),
             .ephemeral_owner = SessionId{static_cast<std::uint64_t>(stat.ephemeralOwner)},
             .created = ChangeId{static_cast<std::uint64_t>(stat.czxid)},
@@ -82,11 +81,8 @@ Stat stat_of(const ::Stat& stat) {
             .children_changed = ChangeId{static_cast<std::uint64_t>(stat.pzxid)}};
 }
 
-int version_of(Version expected) {
-    // No node reaches the clamped versions, so the server rejects an out-of-range one.
-    constexpr std::int64_t kHighest = std::numeric_limits<int>::max();
-    return static_cast<int>(std::clamp<std::int64_t>(expected.number(), -2, kHighest));
-}
+// ZooKeeper's versions turn negative after 2^31 writes. EnsembleSession never sends the one that would become -1.
+int version_of(Version expected) { return static_cast<std::int32_t>(expected.number()); }
 
 // Whether this is a connection error. It concerns the whole request and leaves the outcome unknown.
 bool is_connections(int code) {
@@ -150,10 +146,13 @@ private:
     Error no_connection(Fate fate = Fate::kNotApplied) const override;
 
     std::string reason() const {
+        const std::string names = addresses_.trouble();
+        if (given_.empty() && !names.empty()) return names;
         const std::string reason = log_.reason();
-        return reason.empty() ? "no answer" : reason;
+        return (reason.empty() ? "no answer" : reason) + (names.empty() ? "" : "; " + names);
     }
     Task<void> connect(Deadline deadline);
+    void give_addresses();
     Task<SessionReply> ask(Kind kind, std::string path, Deadline deadline);
     Task<Result<void>> claim(Deadline deadline);
     const ::ACL_vector* access_list(const std::string& path) const;
@@ -164,6 +163,10 @@ private:
     const ZooKeeperOptions options_;
     const std::string servers_;
     const LibraryLog log_;
+    ServerAddresses addresses_{runtime_, options_.address.servers, options_.known_addresses,
+                               [this] { give_addresses(); }};
+    std::string given_;  // the addresses that the client has
+    Signal resolved_;
     std::unique_ptr<Home> home_;
     zhandle_t* handle_ = nullptr;
     std::map<std::uint64_t, std::unique_ptr<LibraryCall>> calls_;
@@ -242,14 +245,15 @@ void on_event(zhandle_t* handle, int type, int state, const char* path, void* co
 
 // ---- Opening and closing ----
 
-// Resolves the servers' names and starts the client, which then keeps trying the servers on its own.
+// Starts the client once a name has an address. The client then keeps trying the servers on its own.
 Task<void> ZooKeeperSession::connect(Deadline deadline) {
-    std::string hosts;
-    for (const Endpoint& server : options_.address.servers) {
-        if (!hosts.empty()) hosts += ',';
-        // The client splits at the last colon and does not accept brackets.
-        hosts += server.host + ":" + std::to_string(server.port);
+    addresses_.start();
+    const Deadline soon{std::min(runtime_.clock.now() + kSlowNamesWait, deadline.when())};
+    while ((!addresses_.is_complete() || addresses_.list().empty()) && !soon.passed(runtime_.clock)) {
+        co_await resolved_.wait_until(runtime_.clock, soon.when());
     }
+    const std::string hosts = given_ = addresses_.list();
+    if (hosts.empty() || state() == SessionState::kExpired) co_return;
     const std::string login = options_.password.empty() ? "" : "millrace:" + options_.password;
     home_ = std::make_unique<Home>(Home{weak_from_this(), runtime_.executor, login});
     const int timeout = static_cast<int>(options_.session_timeout.count());
@@ -262,9 +266,16 @@ Task<void> ZooKeeperSession::connect(Deadline deadline) {
             zoo_set_servers_resolution_delay(handle, kResolveNever);
             return handle;
         });
-    if (handle_ == nullptr) {
-        co_await sleep_until(runtime_.clock, std::min(runtime_.clock.now() + kResolvePause, deadline.when()));
-    }
+    if (handle_ == nullptr) co_await sleep_until(runtime_.clock, soon.when());
+}
+
+// A new list can make the client drop its connection without a report, so it gets one only while it has none.
+void ZooKeeperSession::give_addresses() {
+    resolved_.notify_all();
+    if (handle_ == nullptr || state() != SessionState::kSuspended) return;
+    const std::string list = addresses_.list();
+    if (list == given_ || zoo_state(handle_) == ZOO_CONNECTED_STATE) return;
+    if (zoo_set_servers(handle_, list.c_str()) == ZOK) given_ = list;
 }
 
 Task<Result<void>> ZooKeeperSession::open(MonotonicTime began, MonotonicTime& notice, Deadline deadline) {
@@ -283,6 +294,10 @@ Task<Result<void>> ZooKeeperSession::open(MonotonicTime began, MonotonicTime& no
     }
     if (state() == SessionState::kExpired) co_return over();
     if (state() == SessionState::kSuspended) co_return no_connection();
+    if (const int granted = zoo_recv_timeout(handle_); granted != options_.session_timeout.count()) {
+        MR_LOG_WARN("ZooKeeper grants another session timeout; see minSessionTimeout and maxSessionTimeout in zoo.cfg",
+                    {"asked_ms", options_.session_timeout.count()}, {"granted_ms", granted});
+    }
 
     const std::string& path = options_.address.path;
     for (std::size_t end = 0; end != std::string::npos;) {
@@ -346,6 +361,7 @@ Task<void> ZooKeeperSession::close() {
         co_await answered_.wait_until(runtime_.clock, soon.when());
     }
     end();
+    addresses_.stop();
     zhandle_t* const handle = std::exchange(handle_, nullptr);
     if (handle == nullptr) co_return;
     // This waits for the client's threads, and briefly for the server.
@@ -377,6 +393,7 @@ void ZooKeeperSession::state_reported(int reported, SessionId id) {
             MR_LOG_INFO("ZooKeeper is back", {"servers", servers_}, {"session", hexadecimal(id)},
                         {"milliseconds", std::chrono::duration_cast<std::chrono::milliseconds>(away).count()});
         }
+        addresses_.stop();
         connected(id);
     } else if (reported == ZOO_EXPIRED_SESSION_STATE || reported == ZOO_AUTH_FAILED_STATE) {
         MR_LOG_WARN("ZooKeeper session expired", {"servers", servers_}, {"session", hexadecimal(id)});
@@ -386,6 +403,7 @@ void ZooKeeperSession::state_reported(int reported, SessionId id) {
         MR_LOG_WARN("ZooKeeper connection lost", {"servers", servers_}, {"session", hexadecimal(id)},
                     {"reason", reason()});
         suspended();
+        addresses_.start();
         runtime_.clock.schedule(suspended_since_ + kStragglerTimeout, runtime_.executor,
                                 [weak = weak_from_this(), since = suspended_since_] {
                                     const auto self = weak.lock();

@@ -16,6 +16,7 @@
 #include <string>
 
 #include "common/metadata/ensemble_session.h"
+#include "common/metadata/zookeeper/server_addresses.h"
 #include "common/metadata/zookeeper/zookeeper_address.h"
 
 namespace millrace::metadata {
@@ -24,11 +25,13 @@ struct ZooKeeperOptions {
     ZooKeeperAddress address;
     // The path of BookKeeper's ledgers. It must not lie above or below the address's path.
     std::string ledgers = "/ledgers";
-    // The ensemble expires a session that is silent for this long. Servers may negotiate another value.
+    // The ensemble expires a session that is silent for this long. The log reports if the servers grant another time.
     std::chrono::milliseconds session_timeout{10'000};
     // If not empty, the session authenticates as the user "millrace" with ZooKeeper's digest scheme, and protects the
     // nodes that it creates (docs/formats/zookeeper.md).
     std::string password{};
+    // Copies of the options share these, so a new session can begin while the name service is down.
+    std::shared_ptr<KnownAddresses> known_addresses = std::make_shared<KnownAddresses>();
 };
 
 class ZooKeeperMetadataStore final : public EnsembleStore {

@@ -15,12 +15,14 @@
 
 #include "common/metadata/settled_store.h"
 #include "common/metadata/testing/conformance.h"
+#include "common/metadata/testing/version_wrap.h"
 #include "common/metadata/zookeeper/library_log.h"
 #include "common/metadata/zookeeper/node_names.h"
 #include "common/metadata/zookeeper/testing/connection_proxy.h"
 #include "common/metadata/zookeeper/testing/real_server.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/asio/testing/block_on.h"
+#include "common/runtime/with_network.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::metadata {
@@ -375,6 +377,112 @@ TEST_F(ZooKeeperStore, GoesOnWhenAKilledServerIsBack) {
         EXPECT_TRUE(written.ok()) << written.error().to_string();
         EXPECT_EQ((co_await told->wait()).kind, EventKind::kChanged);
         EXPECT_EQ((co_await store().stat("/live"))->value().ephemeral_owner, store().session());
+    });
+}
+
+TEST_F(ZooKeeperStore, ComparesAndSetsWhereVersionsWrap) {
+    const std::string cluster = harness().options({}).address.path;
+    run([this]() -> Task<void> {
+        EXPECT_TRUE((co_await store().create("/parent", "")).ok());
+        for (const Version version : kVersionsNearEdges)
+            EXPECT_TRUE((co_await store().create("/" + to_string(version), "")).ok());
+    });
+    servers().kill();
+    for (const Version version : kVersionsNearEdges)
+        servers().set_version(cluster + "/" + to_string(version), "0", version);
+    servers().create_last_child(cluster + "/parent/a");
+    run([this] { return reach(store(), SessionState::kSuspended); });
+    servers().start();
+    run([this]() -> Task<void> {
+        co_await reach(store(), SessionState::kConnected);
+        for (const Version version : kVersionsNearEdges) {
+            const std::string path = "/" + to_string(version);
+            EXPECT_EQ((co_await store().get(path))->stat.version, version);
+            co_await expect_compare_and_set(store(), path);
+        }
+        auto told = std::make_shared<OneShot<WatchEvent>>();
+        const Result<Names> before = co_await store().children(
+            "/parent", {Freshness::kLatest, [told](WatchEvent event) { told->set(std::move(event)); }});
+        EXPECT_EQ(*before, Names{"a"});
+        for (const char* path : {"/parent/b", "/parent/c"}) EXPECT_TRUE((co_await store().create(path, "")).ok());
+        EXPECT_TRUE(told->is_set());
+        EXPECT_TRUE((co_await store().remove("/parent/b")).ok());
+        EXPECT_EQ(*co_await store().children("/parent"), (Names{"a", "c"}));
+    });
+}
+
+// A name service that answers from a table. A name that is not in the table does not exist.
+class TableOfNames final : public Network {
+public:
+    explicit TableOfNames(Runtime runtime) : runtime_{runtime} {}
+
+    Task<Result<std::vector<std::string>>> resolve(std::string host, Deadline) override {
+        ++asked[host];
+        if (host == "slow") co_await sleep_for(runtime_.clock, std::chrono::hours{1});
+        if (!table.contains(host)) co_return Error{ErrorCode::kUnavailable, "no such name: " + host};
+        co_return table[host];
+    }
+    Task<Result<std::unique_ptr<ByteStream>>> connect(Endpoint endpoint, Deadline deadline) override {
+        return runtime_.network.connect(std::move(endpoint), deadline);
+    }
+    Task<Result<std::unique_ptr<Listener>>> listen(Endpoint endpoint) override {
+        return runtime_.network.listen(std::move(endpoint));
+    }
+
+    KnownAddresses table;
+    std::map<std::string, int> asked;
+
+private:
+    Runtime runtime_;
+};
+
+TEST_F(ZooKeeperStore, ConnectsDespiteSlowMissingAndOutdatedNames) {
+    const auto names = std::make_shared<TableOfNames>(harness().runtime());
+    run([this, names]() -> Task<void> {
+        const Runtime runtime = with_network(harness().runtime(), names.get());
+        const Endpoint server = proxy().local();
+        ZooKeeperOptions options = harness().options({"zk", server.port});
+        const Opened nameless =
+            co_await ZooKeeperMetadataStore::open(runtime, options, Deadline::after(runtime.clock, milliseconds{200}));
+        EXPECT_TRUE(!nameless.ok() && nameless.error().detail().ends_with("no such name: zk"));
+        EXPECT_EQ(names->asked["zk"], 1);
+
+        // The name gets its right address only after the client has started. Nothing listens at the first one.
+        names->table["zk"] = {servers().endpoints().front().host};
+        options.address.servers.push_back({"slow", server.port});
+        runtime.clock.schedule(runtime.clock.now() + milliseconds{1500}, runtime.executor,
+                               [names, server] { names->table["zk"] = {server.host}; });
+        const auto first = (co_await ZooKeeperMetadataStore::open(runtime, options, soon())).value();
+
+        // The name service fails, but both this session and the next know the address.
+        names->table.clear();
+        proxy().cut();
+        co_await reach(*first, SessionState::kSuspended);
+        co_await reach(*first, SessionState::kConnected);
+        co_await first->close();
+        const auto second = (co_await ZooKeeperMetadataStore::open(runtime, options, soon())).value();
+        co_await second->close();
+    });
+}
+
+TEST_F(ZooKeeperStore, KeepsTryingBothOfTwoAddresses) {
+    run([this]() -> Task<void> {
+        std::array<ConnectionProxy, 2> both{ConnectionProxy{harness().runtime(), servers().endpoints()},
+                                            ConnectionProxy{harness().runtime(), servers().endpoints()}};
+        for (ConnectionProxy& one : both) co_await one.open();
+        ZooKeeperOptions options = harness().options(both[0].local(), seconds{6});
+        options.address.servers.push_back(both[1].local());
+        both[0].refuse(true);
+        const auto store = (co_await ZooKeeperMetadataStore::open(harness().runtime(), options, soon())).value();
+        for (std::size_t lost = 1; lost <= 4 && !HasFailure(); ++lost) {
+            both[lost % 2].refuse(true);
+            both[lost % 2].cut();
+            co_await reach(*store, SessionState::kSuspended);
+            both[(lost + 1) % 2].refuse(false);
+            co_await reach(*store, SessionState::kConnected);
+        }
+        co_await store->close();
+        for (ConnectionProxy& one : both) co_await one.close();
     });
 }
 

@@ -27,7 +27,9 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/binary.h"
 #include "common/base/check.h"
+#include "common/base/text.h"
 #include "common/metadata/metadata_store.h"
 #include "common/runtime/network.h"
 
@@ -89,6 +91,27 @@ public:
         }
     }
 
+    // These skip billions of writes, with an entry in the log of a single server. REQUIRES: the server is killed.
+    void set_version(std::string_view path, std::string_view value, Version version) {
+        ByteBuffer fields;
+        BigEndianWriter out{fields};
+        for (const std::string_view text : {path, value}) write_text(out, text);
+        out.u32(static_cast<std::uint32_t>(version.number()));
+        append_to_log(5, fields);
+    }
+    // Creates the node as the last child that its parent can count.
+    void create_last_child(std::string_view path) {
+        ByteBuffer fields;
+        BigEndianWriter out{fields};
+        for (const std::string_view text : {path, std::string_view{}}) write_text(out, text);
+        out.u32(1);   // one entry in the access list,
+        out.u32(31);  // with all permissions
+        for (const std::string_view text : {"world", "anyone"}) write_text(out, text);
+        out.u8(0);  // persistent
+        out.u32(0x7FFF'FFFF);
+        append_to_log(1, fields);
+    }
+
     std::vector<Endpoint> endpoints() const {
         std::vector<Endpoint> endpoints;
         for (const Server& server : servers_) endpoints.push_back({address_, server.port});
@@ -114,6 +137,37 @@ private:
         std::uint16_t port = 0;
         pid_t process = 0;
     };
+
+    static void write_text(BigEndianWriter& out, std::string_view text) {
+        out.u32(static_cast<std::uint32_t>(text.size()));
+        out.bytes(as_bytes(text));
+    }
+
+    // Writes a new file of the log, as TransactionLog describes it. Its one transaction begins a new epoch.
+    void append_to_log(std::uint32_t kind, const ByteBuffer& fields) {
+        const std::uint64_t change = (++epoch_ << 32) + 1;
+        ByteBuffer transaction, file;
+        BigEndianWriter in_transaction{transaction}, in_file{file};
+        in_transaction.u64(0);  // session
+        in_transaction.u32(0);  // request
+        in_transaction.u64(change);
+        in_transaction.u64(0);  // time
+        in_transaction.u32(kind);
+        in_transaction.bytes(fields.view());
+        std::uint32_t low = 1, high = 0;  // Adler-32
+        for (const std::byte byte : transaction.view()) {
+            low = (low + std::to_integer<std::uint32_t>(byte)) % 65521;
+            high = (high + low) % 65521;
+        }
+        in_file.bytes(as_bytes(std::string_view{"ZKLG"}));
+        in_file.u32(2);  // format
+        in_file.u64(0);  // database
+        in_file.u64(high << 16 | low);
+        write_text(in_file, as_text(transaction.view()));
+        in_file.u8('B');
+        std::ofstream{transactions().front() / ("log." + hex_digits(change, 16)), std::ios::binary}
+            << as_text(file.view());
+    }
 
     void start(Server& server) {
         MR_CHECK(server.process == 0);
@@ -165,6 +219,7 @@ private:
     std::filesystem::path directory_;
     std::string address_;
     std::vector<Server> servers_;
+    std::uint64_t epoch_ = 0;
 };
 
 // Reads the servers' transaction logs to find the true outcome of writes whose replies were lost.
