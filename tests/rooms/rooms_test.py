@@ -80,6 +80,8 @@ OUTSIDE = [
             "tests/sim/probes.cc",
             # The host's name, and the identity of a data directory.
             "segmentstore/storage/s3/server_claim.cc",
+            # It asks which addresses ZooKeeper's client will accept. That client never runs in a simulation.
+            "common/metadata/zookeeper/server_addresses.cc",
             # On ARM, only the kernel knows whether the processor has CRC instructions.
             "common/base/crc32c.cc",
             # Huge pages need a mapping of their own. They behave like any other memory in a simulation.
