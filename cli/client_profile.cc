@@ -38,7 +38,7 @@ std::string default_profile(const config::Sources& sources) {
     return !directory.empty() && std::filesystem::exists(path, ignored) ? path : "";
 }
 
-Result<ProfileEntries> read_profile(const std::string& path) {
+Result<ProfileEntries> read_profile(const std::string& path, const std::string& home) {
     MR_TRY(const std::string text, read_small_file(path));
     std::vector<std::string> known = ClientSettings{}.names();
     std::erase_if(known, [](const std::string& name) { return name == "config" || name == "profile"; });
@@ -61,7 +61,16 @@ Result<ProfileEntries> read_profile(const std::string& path) {
                                                           "'." + config::hint_for(entry.name, known)};
         }
         const bool is_path = is_one_of(entry.name, {"password-file", "token-file", "tls-ca", "tls-cert", "tls-key"});
-        if (is_path && !entry.value.empty()) entry.value = (directory / entry.value).string();
+        // fit_profile() compares these values before they are loaded.
+        if (!entry.quoted && is_one_of(entry.name, {"controller", "user"}))
+            entry.value = std::string{config::unwrapped(entry.value)};
+        if (!is_path || entry.value.empty()) continue;
+        const auto exists = [&](const std::string& name) { return std::filesystem::exists(directory / name, ignored); };
+        // Loading the entry reports what is wrong with it.
+        if (const auto meant = config::path_as_meant(entry.value, !entry.quoted, {home, exists})) {
+            entry.value = meant->path.empty() ? "" : (directory / meant->path).string();
+            entry.quoted = true;
+        }
     }
     return entries;
 }
@@ -162,7 +171,7 @@ Result<void> load_client_settings(CommandLine& line) {
 
     sources.profile_path = given.profile.given() ? given.profile->text : default_profile(sources);
     if (!sources.profile_path.empty()) {
-        auto entries = read_profile(sources.profile_path);
+        auto entries = read_profile(sources.profile_path, sources.surroundings().home);
         if (!entries) return std::move(entries).error().while_doing("profile");
         sources.profile = std::move(*entries);
     }
@@ -176,6 +185,7 @@ Result<void> load_client_settings(CommandLine& line) {
     MR_TRY_VOID(fit_profile(sources, given, line.client));
 
     MR_TRY_VOID(line.client.load(sources));
+    for (const std::string& warning : line.client.warnings()) remark(line, warning);
     if (line.client.user->find(':') != std::string::npos) {
         return Error{ErrorCode::kInvalidArgument, "the user's name (" + line.client.user.origin_text() +
                                                       ") has a ':'; give the password with --password-file"};

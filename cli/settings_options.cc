@@ -2,6 +2,7 @@
 #include "cli/settings_options.h"
 
 #include <algorithm>
+#include <filesystem>
 
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
@@ -15,6 +16,14 @@
 #include "server/settings/server_settings.h"
 
 namespace millrace::cli {
+namespace {
+
+bool path_exists(const std::string& path) {
+    std::error_code ignored;
+    return std::filesystem::exists(path, ignored);
+}
+
+}  // namespace
 
 void add_setting_flag(CLI::App& command, CommandLine& line, const config::SettingBase& setting) {
     const std::string name = setting.name();
@@ -40,6 +49,7 @@ config::Sources sources_for(const CommandLine& line, const config::SettingsSet& 
     sources.environment = environment_variables();
     std::erase_if(sources.environment, [](const auto& entry) { return is_service_link(entry.first, entry.second); });
     sources.read_file = read_small_file;
+    sources.exists = path_exists;
     const ClientSettings client;
     const server::ServerSettings server;
     const server::NodeSettings node;
@@ -59,7 +69,16 @@ config::Sources sources_for(const CommandLine& line, const config::SettingsSet& 
 }
 
 Result<void> load_settings(const CommandLine& line, config::SettingsSet& settings, bool allow_missing) {
-    return settings.load(sources_for(line, settings, allow_missing));
+    MR_TRY_VOID(settings.load(sources_for(line, settings, allow_missing)));
+    for (const std::string& warning : settings.warnings()) remark(line, warning);
+    return ok();
+}
+
+std::string with_home(const std::string& place) {
+    const std::size_t path = place.starts_with("file:") ? place.find(':') + 1 : 0;
+    const config::Sources sources{.environment = environment_variables(), .exists = path_exists};
+    const auto meant = config::path_as_meant(place.substr(path), false, sources.surroundings());
+    return meant ? place.substr(0, path) + meant->path : place;
 }
 
 std::string format_settings(const config::SettingsSet& settings, bool json) {

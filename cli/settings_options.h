@@ -29,4 +29,8 @@ bool is_service_link(std::string_view variable, std::string_view value);
 // Formats each setting's name, value and source as a table or as JSON.
 std::string format_settings(const config::SettingsSet& settings, bool json);
 
+// Expands the "~/" of a path or of "file:PATH", for options that are not settings. A shell leaves it alone inside a
+// word.
+std::string with_home(const std::string& place);
+
 }  // namespace millrace::cli

@@ -16,6 +16,7 @@
 #include "cli/commands/migrate_commands.h"
 #include "cli/commands/reader_lock.h"
 #include "cli/render/admin_table.h"
+#include "cli/settings_options.h"
 #include "common/base/text.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/runtime/asio/asio_runtime.h"
@@ -335,6 +336,7 @@ void add_admin_commands(CLI::App& root, CommandLine& line) {
         command
             ->add_option("--storage", arguments->place.storage_directory,
                          "The long-term storage, as file:DIR or s3://BUCKET/PREFIX")
+            ->transform(with_home)
             ->type_name("PLACE")
             ->excludes(directory);
         add_output_option(*command, line);

@@ -160,6 +160,7 @@ void add_import_commands(CLI::App& cluster, CommandLine& line) {
     command
         ->add_option("--from-storage", tool->source_storage,
                      "The server's long-term storage, if it is neither inside DATA-DIR nor that of --storage")
+        ->transform(with_home)
         ->type_name("PLACE");
     command->footer(
         "Needs an unused path in ZooKeeper; nodes and bookies need not run. --storage names the server's own long-term "

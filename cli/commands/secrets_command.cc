@@ -163,7 +163,10 @@ void add_secrets_issue(CLI::App& parent, CommandLine& line) {
     add_text_option(*command, "--node", request->hosts, "The machine's names and addresses, separated by commas")
         ->type_name("HOSTS");
     add_text_option(*command, "--user", request->user, "The user whom the certificate identifies")->type_name("NAME");
-    command->add_option("--out", request->out, "A new directory for the files")->type_name("DIR")->required();
+    command->add_option("--out", request->out, "A new directory for the files")
+        ->transform(with_home)
+        ->type_name("DIR")
+        ->required();
     command->add_option("--days", request->days, "How long the certificate is valid")
         ->check(CLI::Range(1, 3650))
         ->capture_default_str();

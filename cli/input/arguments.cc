@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "cli/settings_options.h"
 #include "common/base/lines.h"
 #include "server/os/files.h"
 
@@ -89,7 +90,7 @@ Result<std::vector<KeyRange>> parse_key_ranges(std::string_view text) {
 Result<Position> parse_position(const std::string& text, const std::optional<StreamName>& stream) {
     std::string spelled = text;
     if (text.starts_with('@')) {
-        MR_TRY(spelled, read_small_file(text.substr(1)));
+        MR_TRY(spelled, read_small_file(with_home(text.substr(1))));
         spelled = std::string{first_line(spelled)};
     }
     auto position = Position::parse(spelled);

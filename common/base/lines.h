@@ -29,15 +29,14 @@ inline std::string_view first_line(std::string_view text) {
 // Visits the lines that are neither blank nor begin with '#'.
 class ContentLines {
 public:
-    // Each character of `line_ends` ends a line, and CR LF always counts as one end.
-    explicit ContentLines(std::string_view text, std::string_view line_ends = "\n")
-        : rest_{without_byte_order_mark(text)}, line_ends_{line_ends} {}
+    // LF, CR LF and CR each end a line.
+    explicit ContentLines(std::string_view text) : rest_{without_byte_order_mark(text)} {}
 
     // Moves to the next line. Returns false at the end.
     bool next() {
         while (!rest_.empty()) {
             ++number_;
-            const std::size_t end = std::min(rest_.find_first_of(line_ends_), rest_.size());
+            const std::size_t end = std::min(rest_.find_first_of("\r\n"), rest_.size());
             content_ = trimmed(rest_.substr(0, end));
             whole_ = rest_.substr(0, end + (rest_.substr(end).starts_with("\r\n") ? 2 : 1));
             rest_.remove_prefix(whole_.size());
@@ -53,7 +52,6 @@ public:
 
 private:
     std::string_view rest_;
-    std::string_view line_ends_;
     std::string_view content_;
     std::string_view whole_;
     std::size_t number_ = 0;

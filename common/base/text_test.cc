@@ -43,8 +43,7 @@ std::string numbered(ContentLines lines) {
 
 TEST(Lines, SkipBlanksAndCommentsAndKeepTheirNumbers) {
     const std::string text = std::string{kByteOrderMark} + "a\r\n\r\n # note\n\tb # c \nd\re";
-    EXPECT_EQ(numbered(ContentLines{text}), "1=a;4=b # c;5=d\re;");
-    EXPECT_EQ(numbered(ContentLines{text, "\r\n"}), "1=a;4=b # c;5=d;6=e;");
+    EXPECT_EQ(numbered(ContentLines{text}), "1=a;4=b # c;5=d;6=e;");
 }
 
 TEST(Lines, TheFirstKeepsItsBlanks) { EXPECT_EQ(first_line(std::string{kByteOrderMark} + "# a \r\nb"), "# a "); }

@@ -81,6 +81,7 @@ Result<std::optional<FileEntry>> parse_line(std::string_view text) {
                          "inside, write \\\" and \\\\");
         }
         entry.value = std::move(*value);
+        entry.quoted = true;
     } else {
         entry.value = without_spaces(without_comment(right));
         if (entry.value.empty())
@@ -97,7 +98,7 @@ Result<std::vector<FileEntry>> parse_config_file(const std::string& path, std::s
     if (is_utf16(without_byte_order_mark(contents))) {
         return Error{ErrorCode::kInvalidArgument, path + ":1: the file is UTF-16; save it as UTF-8"};
     }
-    for (ContentLines line{contents, "\r\n"}; line.next();) {
+    for (ContentLines line{contents}; line.next();) {
         const std::size_t number = line.number();
         const std::string where = path + ":" + std::to_string(number);
         auto parsed = parse_line(line.content());

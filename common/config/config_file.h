@@ -18,6 +18,7 @@ struct FileEntry {
     std::string name;
     std::string value;
     std::size_t line = 0;  // counted from 1
+    bool quoted = false;
 };
 
 // Returns the entries in file order, each name once. Errors begin with "path:line: " and say what was expected.

@@ -54,7 +54,8 @@ Result<std::uint64_t> read(std::string_view text, const SettingRules<std::uint64
     return should_be("a whole number");
 }
 
-Result<bool> read(std::string_view text, const SettingRules<bool>&) {
+Result<bool> read(std::string_view given, const SettingRules<bool>&) {
+    const std::string text = lower_case(given);
     if (text == "true" || text == "yes" || text == "on" || text == "1") return true;
     if (text == "false" || text == "no" || text == "off" || text == "0") return false;
     return should_be("true or false");
@@ -67,9 +68,9 @@ Result<std::string> read(std::string_view text, const SettingRules<std::string>&
 }
 
 Result<Choice> read(std::string_view text, const SettingRules<Choice>& rules) {
-    if (std::ranges::find(rules.words, text) == rules.words.end())
-        return should_be("one of " + joined(rules.words, ", "));
-    return Choice{std::string{text}};
+    const auto word = std::ranges::find(rules.words, lower_case(text), lower_case);
+    if (word == rules.words.end()) return should_be("one of " + joined(rules.words, ", "));
+    return Choice{*word};
 }
 
 Result<Endpoint> read(std::string_view text, const SettingRules<Endpoint>& rules) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/base/lines.h"
 #include "common/config/config_file.h"
 #include "common/config/nearest.h"
 
@@ -13,6 +14,9 @@ namespace {
 
 Error wrong_setting(std::string detail) { return {ErrorCode::kInvalidArgument, std::move(detail)}; }
 
+// An env file of Windows leaves a carriage return in an empty variable.
+bool is_blank_variable(std::string_view value) { return trimmed(value, "\r\n").empty(); }
+
 }  // namespace
 
 std::string variable_name(std::string_view setting) {
@@ -21,6 +25,11 @@ std::string variable_name(std::string_view setting) {
         name += c == '-' ? '_' : c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
     }
     return name;
+}
+
+Surroundings Sources::surroundings() const {
+    const auto home = std::ranges::find_if(environment, [](const auto& entry) { return entry.first == "HOME"; });
+    return {home == environment.end() ? "" : home->second, exists};
 }
 
 void SettingsSet::add(SettingBase& setting) {
@@ -53,13 +62,29 @@ Error SettingsSet::conflict(const SettingBase& one, const SettingBase& other, st
     return wrong_setting(one.culprit() + " and " + other.culprit() + ": " + std::string{right});
 }
 
-Result<void> SettingsSet::give(SettingBase& setting, Origin origin, const std::string& text, std::string where) {
+Result<std::string> SettingsSet::as_meant(const Sources& sources, const SettingBase& setting, const FileEntry& given) {
+    // A password may have blanks and quotes, but no line end.
+    if (setting.secret()) return std::string{first_line(given.value)};
+    const std::string kind = setting.placeholder();
+    const std::string plain{given.quoted ? given.value : unwrapped(given.value)};
+    // A PLACE is "file:DIR", "DIR" or "s3://BUCKET".
+    const bool has_scheme = kind == "PLACE" && plain.starts_with("file:");
+    const bool is_directory = kind == "DIR" || (kind == "PLACE" && !plain.starts_with("s3://"));
+    if (!is_directory && kind != "FILE" && kind != "PATH") return plain;
+    MR_TRY(const MeantPath meant, path_as_meant(has_scheme ? plain.substr(plain.find(':') + 1) : given.value,
+                                                !given.quoted, sources.surroundings()));
+    if (!meant.warning.empty()) warnings_.push_back(setting.culprit() + ": " + meant.warning);
+    return (has_scheme ? "file:" : "") + meant.path;
+}
+
+Result<void> SettingsSet::give(const Sources& sources, SettingBase& setting, Origin origin, const FileEntry& given,
+                               std::string where) {
     setting.origin_ = origin;
-    setting.given_text_ = text;
+    setting.given_text_ = given.value;
     setting.where_ = std::move(where);
-    if (auto assigned = setting.assign(text); !assigned) {
-        return wrong_setting(setting.culprit() + ": " + assigned.error().detail());
-    }
+    const Result<std::string> text = as_meant(sources, setting, given);
+    const Result<void> assigned = text ? setting.assign(*text) : Result<void>{text.error()};
+    if (!assigned) return wrong_setting(setting.culprit() + ": " + assigned.error().detail());
     return ok();
 }
 
@@ -69,7 +94,7 @@ Result<void> SettingsSet::load(const Sources& sources) {
         SettingBase* const setting = find(entry.name);
         MR_CHECK(setting != nullptr);
         const std::string where = sources.profile_path + ":" + std::to_string(entry.line);
-        MR_TRY_VOID(give(*setting, Origin::kProfile, entry.value, where));
+        MR_TRY_VOID(give(sources, *setting, Origin::kProfile, entry, where));
     }
     MR_TRY(const std::string path, config_path(sources));
     if (!path.empty()) MR_TRY_VOID(load_file(sources, path));
@@ -85,14 +110,19 @@ Result<void> SettingsSet::load(const Sources& sources) {
 
 Result<std::string> SettingsSet::config_path(const Sources& sources) const {
     if (find(kConfigSetting) == nullptr) return std::string{};
+    // Loading the setting itself reports what is wrong with the path.
+    const auto meant = [&sources](const std::string& text, bool unwrap) {
+        const Result<MeantPath> found = path_as_meant(text, unwrap, sources.surroundings());
+        return found ? found->path : std::string{};
+    };
     for (const auto& [name, value] : sources.flags) {
         if (name == kConfigSetting) {
             if (value.empty()) return wrong_setting("--config '': it should be a path, not empty");
-            return value;
+            return meant(value, false);
         }
     }
     for (const auto& [name, value] : sources.environment) {
-        if (name == variable_name(kConfigSetting)) return value;
+        if (name == variable_name(kConfigSetting)) return meant(value, true);
     }
     return std::string{};
 }
@@ -109,7 +139,7 @@ Result<void> SettingsSet::load_file(const Sources& sources, const std::string& p
         }
         if (std::ranges::count(sources.not_shared, entry.name) > 0) continue;
         if (SettingBase* setting = find(entry.name)) {
-            MR_TRY_VOID(give(*setting, Origin::kFile, entry.value, where));
+            MR_TRY_VOID(give(sources, *setting, Origin::kFile, entry, where));
         } else if (std::ranges::find(sources.other_names, entry.name) == sources.other_names.end()) {
             std::vector<std::string> known = names();
             known.insert(known.end(), sources.other_names.begin(), sources.other_names.end());
@@ -127,7 +157,7 @@ Result<void> SettingsSet::load_environment(const Sources& sources) {
         if (std::ranges::any_of(sources.not_shared, is_it)) continue;
         const auto mine = std::ranges::find_if(settings_, [&](const SettingBase* s) { return is_it(s->name()); });
         if (mine != settings_.end()) {
-            if (!value.empty()) MR_TRY_VOID(give(**mine, Origin::kVariable, value));
+            if (!is_blank_variable(value)) MR_TRY_VOID(give(sources, **mine, Origin::kVariable, {name, value}));
             continue;
         }
         if (std::ranges::any_of(sources.other_names, is_it)) continue;
@@ -145,7 +175,8 @@ Result<void> SettingsSet::load_environment(const Sources& sources) {
 Result<void> SettingsSet::load_flags(const Sources& sources) {
     for (const auto& [name, value] : sources.flags) {
         if (SettingBase* setting = find(name)) {
-            MR_TRY_VOID(give(*setting, Origin::kFlag, value));
+            // The shell has removed the quotes that belonged to it.
+            MR_TRY_VOID(give(sources, *setting, Origin::kFlag, {.name = name, .value = value, .quoted = true}));
         } else {
             return wrong_setting("unknown option '--" + shown(name) + "'." + hint_for(name, names()));
         }

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/base/result.h"
+#include "common/config/as_meant.h"
 #include "common/config/config_file.h"
 #include "common/config/setting.h"
 
@@ -44,6 +45,10 @@ struct Sources {
     std::vector<FileEntry> profile = {};
     // Settings that belong to another command where the config file or the environment gives them.
     std::vector<std::string> not_shared = {};
+    // Whether a file or directory exists; see path_as_meant().
+    std::function<bool(const std::string& path)> exists = {};
+
+    Surroundings surroundings() const;
 };
 
 class SettingsSet {
@@ -57,6 +62,9 @@ public:
     // Errors: those of read_file; kInvalidArgument for a wrong name or value, a missing required setting, or a conflict
     // that validate() found. The detail gives the source, the value and what was expected.
     Result<void> load(const Sources& sources);
+
+    // Sentences about values that load() accepted, but that may not do what their author meant.
+    const std::vector<std::string>& warnings() const { return warnings_; }
 
     const std::vector<SettingBase*>& all() const { return settings_; }
     SettingBase* find(std::string_view name) const;
@@ -80,7 +88,9 @@ private:
     friend class SettingBase;
     friend class Section;
     void add(SettingBase& setting);
-    Result<void> give(SettingBase& setting, Origin origin, const std::string& text, std::string where = {});
+    Result<void> give(const Sources& sources, SettingBase& setting, Origin origin, const FileEntry& given,
+                      std::string where = {});
+    Result<std::string> as_meant(const Sources& sources, const SettingBase& setting, const FileEntry& given);
     Result<void> load_file(const Sources& sources, const std::string& path);
     Result<void> load_environment(const Sources& sources);
     Result<void> load_flags(const Sources& sources);
@@ -88,6 +98,7 @@ private:
 
     std::vector<SettingBase*> settings_;
     std::vector<SectionStart> sections_;
+    std::vector<std::string> warnings_;
 };
 
 // A section contains the settings declared between it and the next section.

@@ -222,5 +222,50 @@ TEST(SettingsPage, ListsThemBySection) {
     }
 }
 
+// Loads data-dir from a file or a variable. Returns its value and the warnings, or the error.
+std::string directory_from(const std::string& text, bool in_file, const std::string& existing = "",
+                           const std::string& home = "/home/ann") {
+    Sources sources = in_file ? with({}, {}, "data-dir = " + text) : with({}, {{"MILLRACE_DATA_DIR", text}});
+    std::erase_if(sources.flags, [](const auto& flag) { return flag.first == "data-dir"; });
+    sources.environment.emplace_back("HOME", home);
+    sources.exists = [&](const std::string& path) { return path == existing; };
+    Sample sample;
+    if (const auto loaded = sample.load(sources); !loaded) return loaded.error().detail();
+    return sample.directory->text + (sample.warnings().empty() ? "" : " (warning)");
+}
+
+TEST(Settings, ReadPathsAsAShellWould) {
+    for (const bool in_file : {true, false}) {
+        for (const char* text : {"~/data", "'~/data'", "\"~/data\"", "\xe2\x80\x9c~/data\xe2\x80\x9d", "~/data \r"})
+            EXPECT_EQ(directory_from(text, in_file), "/home/ann/data") << text;
+        EXPECT_EQ(directory_from("~", in_file), "/home/ann");
+        for (const char* text : {"./~/data", "/a/~/b", "/mnt/c$", "it's"})
+            EXPECT_EQ(directory_from(text, in_file), text);
+        for (const char* text : {"$HOME/data", "${HOME}/data", "/srv/${USER}", "$(pwd)/data"})
+            EXPECT_NE(directory_from(text, in_file).find("expands no variables"), std::string::npos) << text;
+        EXPECT_NE(directory_from("~bob/data", in_file).find("only ~/"), std::string::npos);
+        EXPECT_NE(directory_from("~/data", in_file, "", "").find("HOME does not name"), std::string::npos);
+    }
+    EXPECT_EQ(directory_from("\"'a' \"", true), "'a' ");
+}
+
+TEST(Settings, KeepAPathThatAnEarlierVersionTookLiterally) {
+    for (const std::string text : {"~/data", "'/data'", "$HOME/data", "~bob"})
+        EXPECT_EQ(directory_from(text, true, text), text + " (warning)");
+}
+
+TEST(Settings, ReadVariablesFromEnvFiles) {
+    Sample sample;
+    ASSERT_TRUE(sample
+                    .load(with({}, {{"MILLRACE_PORT", "\"80\"\r"},
+                                    {"MILLRACE_FAST", "True"},
+                                    {"MILLRACE_LOG_LEVEL", " WARN\n"},
+                                    {"MILLRACE_BIND", "\r"},
+                                    {"MILLRACE_TOKEN", " 'a b' \r\n"}}))
+                    .ok());
+    EXPECT_EQ(std::tuple(*sample.port, *sample.fast, sample.level->word, *sample.bind, sample.token->reveal()),
+              std::tuple(80u, true, "warn", "127.0.0.1", " 'a b' "));
+}
+
 }  // namespace
 }  // namespace millrace::config

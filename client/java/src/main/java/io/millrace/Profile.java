@@ -10,6 +10,7 @@ import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermission;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
@@ -91,6 +92,9 @@ final class Profile {
             }
             String value =
                     parts.group(2) == null ? parts.group(3) : parts.group(2).replaceAll("\\\\(.)", "$1");
+            if (parts.group(2) == null && !parts.group(1).equals("password")) {
+                value = value.replaceFirst("^['\u2018\u201c](.*)['\u2019\u201d]$", "$1");
+            }
             if (values.put(parts.group(1), value) != null) {
                 throw MillraceException.invalid(parts.group(1) + " is set twice");
             }
@@ -101,7 +105,7 @@ final class Profile {
 
     private static ClientOptions options(Map<String, String> values, Path directory) throws IOException {
         ClientOptions options = ClientOptions.of(values.getOrDefault("controller", "127.0.0.1:9090"));
-        Function<String, Path> path = name -> directory.resolve(values.get(name));
+        Function<String, Path> path = name -> pathOf(values.get(name), directory);
         if (values.containsKey("timeout")) options.connectTimeout(duration(values, "timeout"));
         if (values.containsKey("retry-timeout")) options.retryTimeout(duration(values, "retry-timeout"));
         if (values.containsKey("tls-ca")) options.trust(path.apply("tls-ca"));
@@ -112,7 +116,8 @@ final class Profile {
         } else if (values.containsKey("tls-key")) {
             throw MillraceException.invalid("tls-key needs tls-cert");
         }
-        String plaintext = values.getOrDefault("allow-plaintext-credentials", "false");
+        String plaintext =
+                values.getOrDefault("allow-plaintext-credentials", "false").toLowerCase(Locale.ROOT);
         if (plaintext.matches("true|yes|on|1")) {
             options.allowPlaintextCredentials();
         } else if (!plaintext.matches("false|no|off|0")) {
@@ -135,6 +140,11 @@ final class Profile {
         }
         if (values.containsKey("token-file")) options.tokenFile(path.apply("token-file"));
         return options;
+    }
+
+    private static Path pathOf(String text, Path directory) {
+        if (!text.startsWith("~/") || Files.exists(directory.resolve(text))) return directory.resolve(text);
+        return Path.of(System.getenv().getOrDefault("HOME", System.getProperty("user.home")), text.substring(2));
     }
 
     private static Duration duration(Map<String, String> values, String name) {

@@ -52,6 +52,13 @@ public class OptionsTest {
     }
 
     @Test
+    public void readsAPathAsAShellWould() throws IOException {
+        String home = System.getenv().getOrDefault("HOME", System.getProperty("user.home"));
+        Path profile = file("profile", "tls-ca = '~/ca.pem'\r", "rw-------");
+        assertEquals(Path.of(home, "ca.pem"), ClientOptions.fromProfile(profile).authorities);
+    }
+
+    @Test
     public void refusesBadProfilesWithoutQuotingThem() throws IOException {
         Map<String, String> reasons = Map.of(
                 "secret",
