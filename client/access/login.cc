@@ -15,12 +15,15 @@ namespace millrace::client {
 namespace {
 
 constexpr std::chrono::seconds kBearerKeptFor{1};
+constexpr std::size_t kBearerBytesMax = 16 * 1024;
 
 // Accepts a token as people save it. Errors never quote it.
 Result<std::string> bearer_header(std::string_view text) {
+    if (is_utf16(text)) return Error{ErrorCode::kUnauthenticated, "the token is UTF-16; save it as UTF-8"};
     text = trimmed(without_byte_order_mark(text));
     if (text.starts_with("Bearer ")) text.remove_prefix(7);
     if (text.empty()) return Error{ErrorCode::kUnauthenticated, "the token is empty"};
+    if (text.size() > kBearerBytesMax) return Error{ErrorCode::kUnauthenticated, "the token is longer than 16 KiB"};
     if (!std::ranges::all_of(text, [](char c) { return c > ' ' && c < 0x7f; })) {
         return Error{ErrorCode::kUnauthenticated, "a token is one word of printable ASCII characters"};
     }
@@ -77,9 +80,9 @@ private:
 
     Task<Result<std::string>> read_file() {
         MR_CO_TRY(const auto file, co_await runtime_.disk.open(credentials_.token_file, {}));
-        std::string text(rpc::kMaxMetadataBytes, '\0');
+        std::string text(2 * kBearerBytesMax, '\0');
         MR_CO_TRY(const std::size_t size, co_await file->read_at(0, std::as_writable_bytes(std::span{text})));
-        if (size == text.size()) co_return Error{ErrorCode::kTooLarge, "a token must be shorter than 6 KiB"};
+        if (size == text.size()) co_return Error{ErrorCode::kTooLarge, "the token is longer than 16 KiB"};
         text.resize(size);
         co_return text;
     }

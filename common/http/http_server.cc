@@ -2,6 +2,8 @@
 #include "common/http/http_server.h"
 
 #include <algorithm>
+#include <array>
+#include <cstdio>
 #include <limits>
 #include <string_view>
 #include <utility>
@@ -48,11 +50,26 @@ std::string path_of(std::string_view target) {
     return std::string{target.substr(0, target.find('?'))};
 }
 
-std::string head_of(const HttpResponse& response) {
+// "Sun, 06 Nov 1994 08:49:37 GMT". strftime() would take the names from the locale.
+std::string http_date(WallTime time) {
+    const auto day = std::chrono::floor<std::chrono::days>(time);
+    const std::chrono::year_month_day date{day};
+    const auto seconds = static_cast<int>((time - day) / 1s);
+    const std::size_t weekday = std::chrono::weekday{day}.c_encoding();
+    const std::size_t month = static_cast<unsigned>(date.month()) - 1;
+    std::array<char, 64> text{};
+    (void)std::snprintf(text.data(), text.size(), "%.3s, %02u %.3s %04d %02d:%02d:%02d GMT",
+                        &"SunMonTueWedThuFriSat"[3 * weekday], static_cast<unsigned>(date.day()),
+                        &"JanFebMarAprMayJunJulAugSepOctNovDec"[3 * month], static_cast<int>(date.year()),
+                        seconds / 3600, seconds / 60 % 60, seconds % 60);
+    return text.data();
+}
+
+std::string head_of(const HttpResponse& response, WallTime now) {
     const auto reason = http::obsolete_reason(static_cast<http::status>(response.status));
     std::string head = "HTTP/1.1 " + std::to_string(response.status) + " ";
     head.append(reason.data(), reason.size());
-    head += "\r\nServer: millrace";
+    head += "\r\nServer: millrace\r\nDate: " + http_date(now);
     if (response.status != static_cast<int>(http::status::no_content)) {
         head += "\r\nContent-Type: " + response.content_type;
         head += "\r\nContent-Length: " + std::to_string(response.body.size());
@@ -201,7 +218,7 @@ private:
         auto reply = co_await read_request(place, whole, limit);
         if (reply) {
             metrics_.count(reply->response.status);
-            const std::string head = head_of(reply->response);
+            const std::string head = head_of(reply->response, runtime_.clock.wall_now());
             std::vector<ByteView> pieces{as_bytes(head)};
             if (!reply->head_only) pieces.push_back(as_bytes(reply->response.body));
             const auto written = co_await stream.write(pieces);

@@ -66,8 +66,8 @@ struct HttpServerOptions {
     static constexpr TunableTime kRequestTime{
         .initial = std::chrono::seconds{10}, .min = std::chrono::milliseconds{100}, .max = std::chrono::minutes{10}};
 
-    // Limit on the request line and headers. A larger request gets status 431.
-    std::size_t request_bytes_max = 8 * 1024;
+    // Limit on the request line and headers. A larger request gets status 431. A bearer token may have 16 KiB.
+    std::size_t request_bytes_max = 24 * 1024;
     // Limit on connections served at once. One more waits in the server, and the rest in the kernel's queue.
     std::size_t connections_max = kConnectionsMax.initial;
     // While a connection is waiting, the server closes the oldest one once it reaches this age. Slow or stalled clients

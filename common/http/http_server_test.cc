@@ -79,10 +79,13 @@ protected:
 
 TEST_F(HttpServerTest, AnswersGetAndHead) {
     start();
-    EXPECT_EQ(ask("GET /health HTTP/1.1\r\nHost: x\r\n\r\n"),
+    const auto undated = [](std::string answer) {
+        return answer.erase(answer.find("Date: "), std::string_view{"Date: Sun, 06 Nov 1994 08:49:37 GMT\r\n"}.size());
+    };
+    EXPECT_EQ(undated(ask("GET /health HTTP/1.1\r\nHost: x\r\n\r\n")),
               "HTTP/1.1 200 OK\r\nServer: millrace\r\nContent-Type: text/plain\r\nContent-Length: 5\r\n"
               "Connection: close\r\n\r\nfine\n");
-    EXPECT_EQ(ask("HEAD /health HTTP/1.1\r\nHost: x\r\n\r\n"),
+    EXPECT_EQ(undated(ask("HEAD /health HTTP/1.1\r\nHost: x\r\n\r\n")),
               "HTTP/1.1 200 OK\r\nServer: millrace\r\nContent-Type: text/plain\r\nContent-Length: 5\r\n"
               "Connection: close\r\n\r\n");
     EXPECT_TRUE(ask("GET /health?verbose=1 HTTP/1.0\r\n\r\n").ends_with("\r\n\r\nfine\n"));
@@ -166,7 +169,7 @@ TEST_F(HttpServerTest, OversizedHeadersAreRefused) {
         EXPECT_TRUE(answer.starts_with("HTTP/1.1 431 ")) << answer;
     }
     std::string many = "GET /health HTTP/1.1\r\n";
-    for (int i = 0; i < 2000; ++i) many += "A: b\r\n";
+    for (int i = 0; i < 5000; ++i) many += "A: b\r\n";
     EXPECT_TRUE(ask(many + "\r\n").starts_with("HTTP/1.1 431 "));
 }
 

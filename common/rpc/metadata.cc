@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Validates headers first, because gRPC aborts the process on a header that HTTP/2 does not allow.
+#include <algorithm>
+
 #include "common/rpc/rpc.h"
 
 namespace millrace::rpc {
@@ -45,6 +47,9 @@ Result<void> check_metadata(const Metadata& metadata) {
                          "the metadata of key '" + key + "' is not printable ASCII without blanks at its ends"};
         }
         bytes += key.size() + value.size() + kBytesPerMetadataPair;
+        // A bearer token of up to 16 KiB comes on top, because it can go only to our own server, which has room for it.
+        constexpr std::size_t kTokenBytesMax = 16 * 1024;
+        if (key == "authorization" && value.starts_with("Bearer ")) bytes -= std::min(value.size(), kTokenBytesMax);
     }
     if (bytes > kMaxMetadataBytes) {
         return Error{ErrorCode::kTooLarge,

@@ -131,6 +131,8 @@ public:
         builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);
         builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
         builder.AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, 1000);
+        // The usual 8 KiB of headers, and a bearer token of 16 KiB.
+        builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE, 24 * 1024);
         builder.SetMaxReceiveMessageSize(static_cast<int>(kMaxMessageBytes));
         builder.SetMaxSendMessageSize(static_cast<int>(kMaxMessageBytes));
         grpc::ResourceQuota quota{"millrace_rpc"};
