@@ -244,6 +244,13 @@ int run_user_action(const CommandLine& line, UserArguments& arguments, UserActio
     if (!path) return fail_usage(line, path.error());
     arguments.path = *path;
     if (arguments.name) {
+        // A client sends NAME:PASSWORD, so only a token or a certificate can show a name with a colon.
+        const bool sets_password = (action == add_user || action == set_user_password) && !arguments.no_password;
+        if (sets_password && arguments.name->find(':') != std::string::npos) {
+            return fail_usage(line, {ErrorCode::kInvalidArgument,
+                                     "a user whose name has a ':' cannot have a password; give --no-password"});
+        }
+        arguments.name = auth::spelled_login_name(*arguments.name);
         if (auto checked = auth::check_login_name(*arguments.name); !checked) return fail_usage(line, checked.error());
     }
     return action(line, arguments);

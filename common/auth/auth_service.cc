@@ -41,16 +41,25 @@ Task<Result<std::unique_ptr<AuthService>>> AuthService::start(Runtime runtime, A
         co_await service->close();
         co_return std::move(started).error();
     }
+    if (options.jwt_keys_source) {
+        Authenticator& authenticator = service->authenticator_;
+        service->fetcher_.emplace(runtime, std::move(*options.jwt_keys_source), [&authenticator](BearerKeys keys) {
+            authenticator.set_bearer_keys(std::move(keys));
+        });
+        authenticator.fetch_keys_with(*service->fetcher_);
+        service->fetcher_->start();
+    }
     co_return service;
 }
 
 Task<void> AuthService::close() {
+    if (fetcher_) co_await fetcher_->close();
     co_await authenticator_.close();
     for (FileWatcher& watcher : watchers_) co_await watcher.close();
 }
 
 std::string AuthService::trouble() const {
-    std::string all;
+    std::string all = fetcher_ ? fetcher_->trouble() : "";
     for (const FileWatcher& watcher : watchers_)
         if (!watcher.trouble().empty()) all += (all.empty() ? "" : "; ") + watcher.trouble();
     return all;

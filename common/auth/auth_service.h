@@ -8,17 +8,20 @@
 #include <chrono>
 #include <list>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "common/auth/authenticator.h"
 #include "common/auth/file_watcher.h"
+#include "common/auth/key_fetcher.h"
 
 namespace millrace::auth {
 
 struct AuthOptions {
     std::string users_file;  // empty for a server that only verifies tokens
     std::string token_key_file;
-    std::string jwt_keys_file;  // empty if the server accepts no bearer tokens
+    std::string jwt_keys_file;  // without this or the next, the server accepts no bearer tokens
+    std::optional<KeySource> jwt_keys_source;
     std::chrono::seconds token_life = kDefaultTokenLife;
     AuthenticatorOptions authenticator;
 };
@@ -32,7 +35,7 @@ public:
     const TokenAuthority& tokens() const { return tokens_; }
     Authenticator& authenticator() { return authenticator_; }
 
-    // Says which files on disk are not in force, and why; for /health. Empty if all are.
+    // Says which files or fetched keys are not in force, and why; for /health. Empty if all are.
     std::string trouble() const;
 
 private:
@@ -41,6 +44,7 @@ private:
     TokenAuthority tokens_;
     Authenticator authenticator_;
     std::list<FileWatcher> watchers_;
+    std::optional<KeyFetcher> fetcher_;
 };
 
 }  // namespace millrace::auth

@@ -5,6 +5,7 @@
 
 #include "common/auth/attempts.h"
 #include "common/auth/crypto.h"
+#include "common/auth/key_fetcher.h"
 #include "common/auth/password_checker.h"
 #include "common/auth/text.h"
 #include "common/runtime/crossing.h"
@@ -89,6 +90,11 @@ public:
         bad_bearers_.clear();
     }
 
+    void fetch_keys_with(KeyFetcher& fetcher) {
+        fetcher_ = &fetcher;
+        if (!bearer_keys_) bearer_keys_.emplace();
+    }
+
     Task<Result<Identity>> authenticate(Credentials credentials) {
         const auto pass = gate_.enter();
         if (!pass) co_return Error{ErrorCode::kUnavailable, "the server is stopping"};
@@ -97,7 +103,13 @@ public:
         if (!header) co_return recorded(metrics_.none, "", credentials, header.error());
         if (header->scheme == AuthorizationHeader::Scheme::kNode)
             co_return recorded(metrics_.node, "", credentials, by_node_token(header->secret, credentials));
-        if (header->scheme == AuthorizationHeader::Scheme::kBearer) co_return by_bearer(header->secret, credentials);
+        if (header->scheme == AuthorizationHeader::Scheme::kBearer) {
+            if (fetcher_ != nullptr) {
+                const Result<void> fetched = co_await fetch_key_of(header->secret, credentials.peer);
+                if (!fetched) co_return recorded(metrics_.bearer, "", credentials, fetched.error());
+            }
+            co_return by_bearer(header->secret, credentials);
+        }
 
         const auto outcome = co_await passwords_.check(header->user, std::move(header->secret), credentials.peer);
         // An unknown name may be a password that was typed into the wrong field.
@@ -144,6 +156,26 @@ private:
         return Identity{true, nullptr, std::nullopt};
     }
 
+    std::string digest_of(const std::string& token) const { return hmac_sha512(digest_key_, token).substr(0, 32); }
+
+    // Clients give up after kUnauthenticated. So the server refuses a token for its unknown key only when it has
+    // fetched the keys since it first saw the token.
+    Task<Result<void>> fetch_key_of(std::string token, std::string peer) {
+        std::string digest = digest_of(token);
+        if (good_bearers_.find(digest) != nullptr) co_return ok();
+        const std::string network = network_of(peer);
+        const std::uint64_t* const earlier = awaited_keys_.find(digest);
+        if (earlier == nullptr && bearer_budget_.left(network) == 0) co_return ok();  // claims_of() answers
+        if (!bearer_keys_->may_lack_key_of(token)) co_return ok();
+        const std::uint64_t next = fetcher_->ask();
+        const std::uint64_t ticket = earlier != nullptr ? *earlier : next;
+        if (earlier == nullptr) awaited_keys_.put(std::move(digest), ticket);
+        const bool fetched = co_await fetcher_->fetched(ticket);
+        if (fetched || !bearer_keys_->may_lack_key_of(token)) co_return ok();
+        co_return Error{ErrorCode::kUnavailable,
+                        "the server does not have the token's key, and is asking the provider; try again later"};
+    }
+
     Result<Identity> by_bearer(const std::string& token, const Credentials& credentials) {
         const auto claims = claims_of(token, credentials.peer);
         if (!claims) return recorded(metrics_.bearer, "", credentials, claims.error());
@@ -152,21 +184,27 @@ private:
         if (const auto in_time = claims->check_time(runtime_.clock.wall_now()); !in_time)
             result = in_time.error();
         else if (!user)
-            result = unauthenticated("the token's subject ('sub') is not a user of this server");
+            result = unauthenticated("the token's subject ('" + options_.bearer.user_claim +
+                                     "') is not a user of this server");
         return recorded(metrics_.bearer, claims->subject, credentials, std::move(result));
     }
 
     // Verifies each token only once. Bad tokens have their own table, so that they cannot push good ones out.
     Result<BearerClaims> claims_of(const std::string& token, const std::string& peer) {
         if (!bearer_keys_)
-            return unauthenticated("the server accepts no bearer tokens, because it has no jwt-keys-file");
-        std::string digest = hmac_sha512(digest_key_, token).substr(0, 32);
+            return unauthenticated(
+                "the server accepts no bearer tokens, because it has no jwt-keys-file or jwt-keys-url");
+        std::string digest = digest_of(token);
         if (const BearerClaims* known = good_bearers_.find(digest)) return *known;
         if (const Error* known = bad_bearers_.find(digest)) return *known;
         const std::string network = network_of(peer);
         if (bearer_budget_.left(network) == 0) return throttled_error();
         auto claims = bearer_keys_->verify(token, options_.bearer);
         if (claims) {
+            if (claims->is_id_token) {
+                MR_LOG_WARN("a user logs in with an ID token; do not use the id of a login client as jwt-audience",
+                            {"user", claims->subject});
+            }
             good_bearers_.put(std::move(digest), *claims);
         } else {
             bad_bearers_.put(std::move(digest), claims.error());
@@ -185,6 +223,8 @@ private:
     std::optional<BearerKeys> bearer_keys_;
     Recent<std::string, BearerClaims> good_bearers_{kRememberedMax};
     Recent<std::string, Error> bad_bearers_{kRememberedMax};
+    KeyFetcher* fetcher_ = nullptr;
+    Recent<std::string, std::uint64_t> awaited_keys_{kRememberedMax};  // the fetch that decides on each token
     FailureBudget bearer_budget_;
     Gate gate_;
 };
@@ -196,6 +236,7 @@ Authenticator::~Authenticator() = default;
 
 void Authenticator::set_users(Users users) { state_->set_users(std::move(users)); }
 void Authenticator::set_bearer_keys(BearerKeys keys) { state_->set_bearer_keys(std::move(keys)); }
+void Authenticator::fetch_keys_with(KeyFetcher& fetcher) { state_->fetch_keys_with(fetcher); }
 
 Task<Result<Identity>> Authenticator::authenticate(Credentials credentials) {
     const Executor here = co_await this_executor();

@@ -19,6 +19,8 @@
 
 namespace millrace::auth {
 
+class KeyFetcher;
+
 struct Credentials {
     std::string authorization;     // the header's value: "Basic ...", "Bearer ..." or "Node ..."; may be empty
     std::string certificate_name;  // the common name of a verified client certificate; may be empty
@@ -57,12 +59,14 @@ public:
     // Both take effect at once, also for calls that are waiting.
     void set_users(Users users);
     void set_bearer_keys(BearerKeys keys);
+    // From now on, a token with an unknown key asks `fetcher` for newer keys. It must live until close() has completed.
+    void fetch_keys_with(KeyFetcher& fetcher);
 
     // The header decides if there is one; otherwise the certificate does. A password costs a slow hash only the first
     // time. Errors, whose details are fit for the caller to read:
     // - kUnauthenticated: the credentials are missing or wrong;
-    // - kUnavailable: too many attempts from this address have failed, too many checks are waiting, or close() has
-    //   begun. The credentials were not checked.
+    // - kUnavailable: too many attempts from this address have failed, too many checks are waiting, the token's key
+    //   is being fetched, or close() has begun. The credentials were not checked.
     Task<Result<Identity>> authenticate(Credentials credentials);
 
     // Fails the waiting calls, and completes when all calls have ended.

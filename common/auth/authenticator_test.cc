@@ -392,5 +392,96 @@ TEST_F(Auth, ServiceReloadsFilesAndKeepsTheLastGoodOnes) {
     world.run([&] { return service->close(); });
 }
 
+TEST_F(Auth, TokensOfKubernetesAndKeycloakLogIn) {
+    authenticator.set_users(*Users::parse("system%3Aserviceaccount%3Ashop%3Aweb::"));
+    const std::string begin = R"({"iss":"issuer","aud":["millrace"],"exp":)" + in(60s);
+    const std::string pod = begin + R"(,"sub":"system:serviceaccount:shop:web")";
+    EXPECT_EQ(ask_bearer(provider.sign(pod + "}")), "system%3Aserviceaccount%3Ashop%3Aweb");
+    EXPECT_THAT(Users::parse("system:serviceaccount:shop:web::").error().detail(), HasSubstr("%3A"));
+
+    const BearerKeys keys = *BearerKeys::parse(provider.key_set());
+    const auto subject = [&](const std::string& more, const BearerPolicy& policy, const char* type = "JWT") {
+        const std::string header = R"({"alg":"EdDSA","typ":")" + std::string{type} + "\"}";
+        const auto claims = keys.verify(provider.sign(pod + more + "}", header), policy);
+        return claims ? claims->subject : "refused";
+    };
+    const BearerPolicy by_name{"issuer", "millrace", "preferred_username", true};
+    const std::string ann = R"(,"preferred_username":"ann")";
+    EXPECT_EQ(subject(ann + R"(,"typ":"Bearer")", by_name), "ann");
+    EXPECT_EQ(subject(ann, by_name, "at+jwt"), "ann");
+    EXPECT_EQ(subject("", by_name), "refused");
+    for (const char* mark : {R"(,"typ":"ID")", R"(,"typ":"Refresh")", R"(,"token_use":"id")", R"(,"events":{})"})
+        EXPECT_EQ(subject(ann + mark, by_name), "refused") << mark;
+    EXPECT_EQ(subject("", {}, "application/logout+JWT"), "refused");
+    EXPECT_EQ(subject(R"(,"email":"a@b","email_verified":true)", {"", "", "email"}), "a@b");
+    EXPECT_EQ(subject(R"(,"email":"a@b","email_verified":false)", {"", "", "email"}), "refused");
+
+    EXPECT_NE(ask_bearer(provider.sign(pod + R"(,"typ":"ID"})")), "refused");
+    EXPECT_THAT(logged, HasSubstr("ID token"));
+}
+
+TEST_F(Auth, FetchedKeysFollowTheProvider) {
+    Result<std::string> published = Error{ErrorCode::kUnavailable, "connection refused"};
+    int fetches = 0;
+    const auto fetch = [&]() -> Task<Result<std::string>> {
+        ++fetches;
+        co_await sleep_for(runtime.clock, 100ms);
+        co_return published;
+    };
+    KeyFetcher fetcher{runtime, {"the URL", fetch, nullptr, 5min}, [this](BearerKeys keys) {
+                           authenticator.set_bearer_keys(std::move(keys));
+                       }};
+    authenticator.set_bearer_keys({});
+    authenticator.fetch_keys_with(fetcher);
+    fetcher.start();
+    const auto publish = [&](const std::string& id) {
+        std::string set = Provider{id[0]}.key_set();
+        published = set.replace(set.find("\"k\""), 3, "\"" + id + "\"");
+    };
+    const auto token = [&](const std::string& id) {
+        return Provider{id[0]}.sign(R"({"iss":"issuer","aud":"millrace","sub":"svc","exp":4102444800})",
+                                    R"({"alg":"EdDSA","kid":")" + id + "\"}");
+    };
+
+    EXPECT_EQ(ask_bearer(token("a")), "deferred");
+    EXPECT_EQ(ask(basic("bob:b")), "bob");
+    EXPECT_THAT(fetcher.trouble(), HasSubstr("connection refused"));
+    publish("a");
+    world.run_for(10s);
+    EXPECT_EQ(ask_bearer(token("a")), "svc");
+    EXPECT_EQ(fetcher.trouble(), "");
+
+    // The first token with a new key logs in at once. One within the pause has to retry.
+    world.run_for(10s);
+    publish("b");
+    EXPECT_EQ(ask_bearer(token("b")), "svc");
+    publish("c");
+    EXPECT_EQ(ask_bearer(token("c")), "deferred");
+    world.run_for(kKeyFetchPause);
+    EXPECT_EQ(ask_bearer(token("c")), "svc");
+
+    const int before = fetches;
+    const MonotonicTime began = world.now();
+    for (int i = 0; i < 50; ++i) EXPECT_NE(ask_bearer(token("x" + std::to_string(i))), "svc");
+    EXPECT_LE(fetches - before, 1 + (world.now() - began) / kKeyFetchPause);
+    EXPECT_EQ(ask_bearer(token("x0")), "refused");
+
+    for (const Result<std::string>& bad :
+         {Result<std::string>{std::string{"<html>"}}, Result<std::string>{Error{ErrorCode::kUnavailable, "down"}}}) {
+        published = bad;
+        world.run_for(1h);
+        EXPECT_EQ(ask_bearer(token("c")), "svc");
+        EXPECT_THAT(fetcher.trouble(), HasSubstr("last good keys"));
+    }
+
+    // Only the timer can notice that a key was withdrawn.
+    publish("c");
+    world.run_for(2min);
+    publish("d");
+    world.run_for(6min);
+    EXPECT_EQ(ask_bearer(token("c")), "refused");
+    world.run([&] { return fetcher.close(); });
+}
+
 }  // namespace
 }  // namespace millrace::auth

@@ -201,7 +201,27 @@ bool names_audience(const nlohmann::json& claims, const std::string& audience) {
     return std::find(found->begin(), found->end(), audience) != found->end();
 }
 
-Result<BearerClaims> checked_claims(std::string_view payload, const BearerPolicy& policy) {
+enum class TokenUse : std::uint8_t { kAccess, kIdentity, kOther };
+
+// Most providers mark no access token as one, so this function knows the marks of the other tokens that they sign.
+TokenUse use_of(const nlohmann::json& header, const nlohmann::json& claims) {
+    if (claims.contains("events")) return TokenUse::kOther;
+    TokenUse use = TokenUse::kAccess;
+    // Keycloak has the type in the claim 'typ', and Cognito in 'token_use'.
+    for (std::string_view mark :
+         {text_member(header, "typ"), text_member(claims, "typ"), text_member(claims, "token_use")}) {
+        const std::string type = lower_case(mark.substr(mark.find('/') + 1));
+        for (const char* other :
+             {"logout+jwt", "secevent+jwt", "dpop+jwt", "token-introspection+jwt", "logout", "refresh", "offline"}) {
+            if (type == other) return TokenUse::kOther;
+        }
+        if (type == "id" || type == "id_token+jwt") use = TokenUse::kIdentity;
+    }
+    return use;
+}
+
+Result<BearerClaims> checked_claims(const nlohmann::json& header, std::string_view payload,
+                                    const BearerPolicy& policy) {
     const auto claims = decode_json_object(payload);
     if (!claims) return unauthenticated("the token's payload is not a JSON object of at most 16 levels");
     if (!policy.issuer.empty() && text_member(*claims, "iss") != policy.issuer)
@@ -212,10 +232,16 @@ Result<BearerClaims> checked_claims(std::string_view payload, const BearerPolicy
     if (!expires) return unauthenticated("the token has no valid expiry ('exp')");
     const auto not_before = time_member(*claims, "nbf");
     if (!not_before && claims->contains("nbf")) return unauthenticated("the token's 'nbf' is not a time");
-    const std::string_view subject = text_member(*claims, "sub");
+    const TokenUse use = use_of(header, *claims);
+    if (use == TokenUse::kOther || (use == TokenUse::kIdentity && policy.refuses_id_tokens))
+        return unauthenticated("the token is an ID, refresh or logout token; send an access token");
+    const std::string_view subject = text_member(*claims, policy.user_claim.c_str());
     if (subject.empty() || subject.size() > 255)
-        return unauthenticated("the token has no subject ('sub') of 1 to 255 bytes");
-    return BearerClaims{std::string{subject}, not_before.value_or(WallTime{}), *expires};
+        return unauthenticated("the token has no subject ('" + policy.user_claim + "') of 1 to 255 bytes");
+    // Many providers let people enter any address.
+    if (policy.user_claim == "email" && claims->value("email_verified", nlohmann::json(true)) != true)
+        return unauthenticated("the token's 'email' is not verified");
+    return BearerClaims{std::string{subject}, not_before.value_or(WallTime{}), *expires, use == TokenUse::kIdentity};
 }
 
 }  // namespace
@@ -250,6 +276,8 @@ Result<KeyList> parse_key_set(std::string_view text) {
     const auto set = parse_json_object(text);
     if (!set) return malformed("the file is not valid JSON");
     const auto members = set->find("keys");
+    if (members == set->end() && set->contains("jwks_uri"))
+        return malformed("this is the provider's discovery document; the keys are at its 'jwks_uri'");
     if (members == set->end() || !members->is_array()) return malformed("the JSON object has no array 'keys'");
     KeyList keys;
     std::size_t number = 0;
@@ -301,11 +329,22 @@ Result<void> BearerClaims::check_time(WallTime now) const {
 
 Result<BearerKeys> BearerKeys::parse(std::string_view text) {
     if (text.size() > kMaxKeyFileBytes) return malformed("the file is larger than 1 MiB");
+    if (is_utf16(text)) return malformed("the file is UTF-16; save it as UTF-8");
     const ErrorQueueCleaner cleaner;
     text = trimmed(without_byte_order_mark(text));
     BearerKeys parsed;
     MR_TRY(parsed.keys_, text.starts_with('{') ? parse_key_set(text) : parse_pem_keys(text));
     return parsed;
+}
+
+bool BearerKeys::may_lack_key_of(std::string_view token) const {
+    const auto parts = split_jwt(token);
+    if (!parts) return false;
+    const auto header = decode_json_object(parts->header);
+    if (!header || find_algorithm(text_member(*header, "alg")) == nullptr) return false;
+    const std::string_view id = text_member(*header, "kid");
+    return std::ranges::none_of(keys_,
+                                [id](const auto& key) { return id.empty() || key->id.empty() || key->id == id; });
 }
 
 Result<BearerClaims> BearerKeys::verify(std::string_view token, const BearerPolicy& policy) const {
@@ -323,7 +362,8 @@ Result<BearerClaims> BearerKeys::verify(std::string_view token, const BearerPoli
     for (const auto& key : keys_) {
         if (key->kind != algorithm->kind || (!key->algorithm.empty() && key->algorithm != algorithm->name)) continue;
         if (!id.empty() && !key->id.empty() && id != key->id) continue;
-        if (signature_is_right(key->key.get(), *algorithm, parts)) return checked_claims(parts.payload, policy);
+        if (signature_is_right(key->key.get(), *algorithm, parts))
+            return checked_claims(*header, parts.payload, policy);
         tried = true;
     }
     return unauthenticated(tried ? "the token's signature is wrong"

@@ -19,12 +19,16 @@ namespace millrace::auth {
 struct BearerPolicy {
     std::string issuer;
     std::string audience;
+    std::string user_claim = "sub";
+    // A provider issues ID tokens to a login client, not for calls to other services.
+    bool refuses_id_tokens = false;
 };
 
 struct BearerClaims {
-    std::string subject;
+    std::string subject;  // the value of BearerPolicy::user_claim
     WallTime not_before;
     WallTime expires;
+    bool is_id_token = false;
 
     // Errors: kUnauthenticated if the token has expired or is not valid yet.
     Result<void> check_time(WallTime now) const;
@@ -37,6 +41,9 @@ public:
 
     // Checks everything but the time. Errors: kUnauthenticated; its detail never shows a part of the token.
     Result<BearerClaims> verify(std::string_view token, const BearerPolicy& policy) const;
+
+    // Whether the token is well-formed, but its key may be newer than these keys.
+    bool may_lack_key_of(std::string_view token) const;
 
     std::size_t size() const { return keys_.size(); }
 

@@ -11,6 +11,7 @@ namespace millrace::auth {
 namespace {
 
 Result<void> check_name_pattern(std::string_view what, std::string_view pattern) {
+    if (what == "scope" && pattern == kRegistryScope) return ok();
     std::string name{pattern};
     std::ranges::replace(name, '*', 'x');
     return check_user_name(what, name);

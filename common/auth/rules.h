@@ -13,6 +13,10 @@
 
 namespace millrace::auth {
 
+// Pravega's schema registry keeps its data in this scope. It creates the tables "<scope>/<name>/0" itself, on the data
+// port, and some of their names have a '#'.
+inline constexpr std::string_view kRegistryScope = "_schemaregistry";
+
 // These functions do not check the names. A caller must refuse a name with '/' or ':', which could imitate another
 // resource.
 std::string root_resource();                                                        // prn::/

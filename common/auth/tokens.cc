@@ -29,9 +29,10 @@ bool is_plain_character(char c) {
            c == '-';
 }
 
-bool is_plain_name(std::string_view name) {
+bool is_plain_name(std::string_view name, std::string_view scope = {}) {
+    const auto is_allowed = [scope](char c) { return is_plain_character(c) || (c == '#' && scope == kRegistryScope); };
     // A table's name with "_kvtable" may be longer than any stream's name.
-    return !name.empty() && name.size() <= kMaxInternalNameBytes + 8 && std::ranges::all_of(name, is_plain_character);
+    return !name.empty() && name.size() <= kMaxInternalNameBytes + 8 && std::ranges::all_of(name, is_allowed);
 }
 
 // Pravega's clients decode the payload with the standard base64 alphabet, and search it for "exp". Percent-encoding
@@ -85,7 +86,7 @@ std::optional<Grant> grant_of_claim(std::string_view name, std::string_view valu
     const std::string_view scope = take_until(name, '/');
     if (!name.starts_with(kStream)) return std::nullopt;
     name.remove_prefix(kStream.size());
-    if (!is_plain_name(scope) || !is_plain_name(name)) return std::nullopt;
+    if (!is_plain_name(scope) || !is_plain_name(name, scope)) return std::nullopt;
     return Grant{std::string{scope}, std::string{name}, permission};
 }
 
@@ -112,6 +113,7 @@ std::shared_ptr<const TokenAuthority::Keys> TokenAuthority::keys() const {
 }
 
 Result<void> TokenAuthority::load_keys(std::string_view text) {
+    if (is_utf16(text)) return malformed("the file is UTF-16; save it as UTF-8");
     Keys loaded;
     for (ContentLines lines{text}; lines.next();) {
         const std::string_view key = lines.content();
@@ -134,7 +136,7 @@ Result<std::string> TokenAuthority::issue(std::string_view user, const std::vect
                                           std::optional<WallTime> not_after) const {
     std::map<std::string, Permission> granted;
     for (const Grant& grant : grants) {
-        if (!grant.covers_everything && !(is_plain_name(grant.scope) && is_plain_name(grant.stream)))
+        if (!grant.covers_everything && !(is_plain_name(grant.scope) && is_plain_name(grant.stream, grant.scope)))
             return malformed("the name of a scope or stream must consist of letters, digits, '.', '-' and '_'");
         Permission& permission = granted[grant.covers_everything ? std::string{kEverythingClaim}
                                                                  : stream_resource(grant.scope, grant.stream)];

@@ -23,7 +23,9 @@ Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warn
     user.name = take_until(rest, ':');
     MR_TRY_VOID(check_login_name(user.name));
     if (const std::string_view hash = trimmed(take_until(rest, ':')); !hash.empty()) {
-        MR_TRY(user.password, PasswordHash::parse(hash));
+        auto password = PasswordHash::parse(hash);
+        if (!password) return malformed(password.error().detail() + ". If the name has a ':', write it as %3A");
+        user.password = std::move(*password);
     }
     for (std::size_t number = 1; !rest.empty(); ++number) {
         const std::string_view text = trimmed(take_until(rest, ';'));
@@ -79,6 +81,12 @@ Result<void> check_login_name(std::string_view name) {
     return ok();
 }
 
+std::string spelled_login_name(std::string_view name) {
+    std::string spelled;
+    for (const char c : name) spelled += c == ':' ? std::string_view{"%3A"} : std::string_view{&c, 1};
+    return spelled;
+}
+
 Result<Users> Users::parse(std::string_view text) {
     if (text.size() > kMaxUsersFileBytes) return Error{ErrorCode::kTooLarge, "the file is larger than 16 MiB"};
     if (is_utf16(text)) return malformed("the file is in UTF-16; save it as UTF-8");
@@ -98,7 +106,7 @@ Result<Users> Users::parse(std::string_view text) {
 }
 
 std::shared_ptr<const User> Users::find(std::string_view name) const {
-    const auto found = users_.find(name);
+    const auto found = users_.find(spelled_login_name(name));
     return found == users_.end() ? nullptr : found->second;
 }
 

@@ -37,6 +37,9 @@ struct User {
 // Checks that the name fits into a line of the file. kInvalidArgument says what is wrong, without the name.
 Result<void> check_login_name(std::string_view name);
 
+// A colon ends a name in the file, so the file spells the colons of a token's subject or a certificate's name as "%3A".
+std::string spelled_login_name(std::string_view name);
+
 class Users {
 public:
     using ByName = std::map<std::string, std::shared_ptr<const User>, std::less<>>;
@@ -44,7 +47,7 @@ public:
     // Errors: kInvalidArgument or kTooLarge. The detail names the line, and never shows a hash.
     static Result<Users> parse(std::string_view text);
 
-    // Returns null if there is no such user.
+    // Returns null if there is no such user. The name may have colons.
     std::shared_ptr<const User> find(std::string_view name) const;
     const ByName& all() const { return users_; }
     // The rounds of the slowest hash, or 0 if no user has a password.

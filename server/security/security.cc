@@ -19,6 +19,7 @@
 #include "server/os/machine.h"
 #include "server/os/secret_files.h"
 #include "server/security/first_secrets.h"
+#include "server/security/key_download.h"
 #include "server/security/rpc_metrics.h"
 #include "server/security/security_metrics.h"
 #include "server/security/server_certificate.h"
@@ -134,7 +135,7 @@ Task<Result<void>> Security::check_modes() {
         if (is_exposed) exposed += (exposed.empty() ? "'" : ", '") + path + "'";
     }
     // These files are public, but a user who can change one can log in as anybody.
-    for (const std::string& path : {*settings_.tls_ca, settings_.jwt_keys_file->text,
+    for (const std::string& path : {*settings_.tls_ca, settings_.jwt_keys_file->text, settings_.jwt_keys_ca->text,
                                     directory_.empty() ? "" : secrets::path_in(directory_, secrets::kCa)}) {
         MR_CO_TRY_VOID(co_await run_blocking(runtime_.blocking, [&path] { return secrets::is_exposed(path); }));
     }
@@ -206,7 +207,21 @@ Task<Result<void>> Security::start_auth() {
     options.token_key_file = secret_path(settings_.token_key_file->text, secrets::kTokenKey);
     options.jwt_keys_file = settings_.jwt_keys_file->text;
     options.token_life = std::chrono::ceil<std::chrono::seconds>(*settings_.token_life);
-    options.authenticator.bearer = {*settings_.jwt_issuer, *settings_.jwt_audience};
+    const bool fetches_keys = !settings_.jwt_keys_url->empty();
+    if (fetches_keys) {
+        MR_CO_TRY(options.jwt_keys_source, key_source_of(settings_, runtime_.clock));
+    }
+    // Earlier versions accepted ID tokens, and servers with a file of keys may have such users.
+    options.authenticator.bearer = {*settings_.jwt_issuer, *settings_.jwt_audience, *settings_.jwt_user_claim,
+                                    /*refuses_id_tokens=*/fetches_keys};
+    if (!options.jwt_keys_file.empty() && settings_.jwt_issuer->empty()) {
+        warn("issuer", "a bearer token of any issuer that shares the keys of jwt-keys-file logs in. Set jwt-issuer");
+    }
+    if (*settings_.jwt_audience == "account") {
+        warn("audience",
+             "Keycloak gives the audience 'account' to the tokens of every application. Add an audience mapper, and "
+             "name its audience in jwt-audience");
+    }
     if (certificate_) options.authenticator.node_names = node_names_;
     MR_CO_TRY(auth_, co_await auth::AuthService::start(runtime_, std::move(options)));
     co_return ok();

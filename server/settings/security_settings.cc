@@ -21,11 +21,23 @@ Result<void> SecuritySettings::validate() const {
         return Error{ErrorCode::kInvalidArgument, setting.culprit() + " " + why};
     };
     const auto is_set = [](const config::SettingBase* setting) { return setting->given() && !setting->text().empty(); };
-    for (const config::SettingBase* setting : Settings{&users_file, &token_key_file, &jwt_keys_file}) {
+    for (const config::SettingBase* setting : Settings{&users_file, &token_key_file, &jwt_keys_file, &jwt_keys_url}) {
         if (is_set(setting) && !authenticates()) return wrong(*setting, "has no effect without --security on");
     }
-    for (const Text* setting : {&jwt_issuer, &jwt_audience}) {
-        if (!(*setting)->empty() && jwt_keys_file->text.empty()) return wrong(*setting, "needs --jwt-keys-file");
+    const bool fetches_keys = is_set(&jwt_keys_url);
+    for (const Text* setting : {&jwt_issuer, &jwt_audience, &jwt_user_claim}) {
+        if (is_set(setting) && !is_set(&jwt_keys_file) && !fetches_keys)
+            return wrong(*setting, "needs --jwt-keys-file or --jwt-keys-url");
+    }
+    for (const config::SettingBase* setting : Settings{&jwt_keys_ca, &jwt_keys_token_file, &jwt_keys_refresh}) {
+        if (is_set(setting) && !fetches_keys) return wrong(*setting, "needs --jwt-keys-url");
+    }
+    if (fetches_keys && is_set(&jwt_keys_file)) return wrong(jwt_keys_file, "does not go with --jwt-keys-url");
+    // The URL may hold a password, so the message does not quote it.
+    if (fetches_keys && (jwt_issuer->empty() || jwt_audience->empty())) {
+        return Error{ErrorCode::kInvalidArgument,
+                     "--jwt-keys-url needs --jwt-issuer and --jwt-audience, because a provider signs the tokens of "
+                     "other tenants and applications with the same keys"};
     }
     if (split_names(*tls_node_names).empty()) return wrong(tls_node_names, "names no node");
     // An explicit `tls = off` overrides a file with certificates. tls-ca is exempt, because clients share that setting.

@@ -79,9 +79,36 @@ struct SecuritySettings {
     File jwt_keys_file{owner,
                        "jwt-keys-file",
                        {},
-                       "The keys that verify bearer tokens (JWT); without it, the server accepts none",
+                       "The keys that verify bearer tokens (JWT); without it or jwt-keys-url, the server accepts none",
                        {.placeholder = "FILE"}};
-    Text jwt_issuer{owner, "jwt-issuer", "", "The issuer (iss) that bearer tokens must have; empty accepts any"};
+    Text jwt_keys_url{owner,
+                      "jwt-keys-url",
+                      "",
+                      "Where the identity provider publishes these keys (its jwks_uri); needs jwt-issuer",
+                      {.placeholder = "URL"}};
+    File jwt_keys_ca{owner,
+                     "jwt-keys-ca",
+                     {},
+                     "The authorities (PEM) to trust for jwt-keys-url instead of the system's",
+                     {.placeholder = "FILE"}};
+    File jwt_keys_token_file{owner,
+                             "jwt-keys-token-file",
+                             {},
+                             "A bearer token to send to jwt-keys-url, as the API server of Kubernetes demands",
+                             {.placeholder = "FILE"}};
+    config::Setting<config::Duration> jwt_keys_refresh{
+        owner,
+        "jwt-keys-refresh-seconds",
+        std::chrono::minutes{5},
+        "How often the server fetches jwt-keys-url, and so how long a withdrawn key still works",
+        {.min = std::chrono::seconds{1}, .max = std::chrono::hours{24}}};
+    Text jwt_user_claim{owner,
+                        "jwt-user-claim",
+                        "sub",
+                        "The claim of a bearer token that names the user; people must not be able to choose its value",
+                        {.placeholder = "NAME", .allow_empty = false}};
+    Text jwt_issuer{owner, "jwt-issuer", "",
+                    "The issuer (iss) that bearer tokens must have; empty accepts any, with a warning"};
     Text jwt_audience{owner, "jwt-audience", "", "The audience (aud) that bearer tokens must name"};
     config::Setting<config::Choice> group_permission{
         owner,

@@ -118,7 +118,8 @@ class FileTest(SystemTest):
         self.refused(self.user("add", "ann", "--generate"), 1, "already exists")
         self.refused(self.user("add", "bob"), 2, "empty")
         self.refused(self.user("add", "bob", stdin=b"x" * 2000), 2, "1,024")
-        for name in ("", "a:b", "a\nb", "#a"):
+        self.refused(self.user("add", "a:b", "--generate"), 2, "name")
+        for name in ("", "a\nb", "#a"):
             self.refused(self.user("add", name, "--no-password"), 2, "name")
         self.refused(self.user("grant", "ann"), 2, "--read")
         self.refused(self.user("grant", "ann", "--read", ""), 2, "--read")
