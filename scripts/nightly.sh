@@ -17,7 +17,7 @@
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   java_client our Java client: ten kills, a cluster with dead and silent nodes, 10,000 segments, a million fuzzed inputs
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
-#   security    Java and Python with tokens that expire often, also on a cluster; Compose's variants as local processes
+#   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, and the screenshot of the docs
 #   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git
 #   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
@@ -123,6 +123,7 @@ night_security() {
     scripts/build.sh release millrace
     export SECURITY_LONG=1 JAVA_CASES_BUILD=$root/build/release/java
     python3 -B "$system/security/secure_clients_test.py"
+    python3 -B "$system/clients/registry_test.py"
     /usr/bin/python3 -B "$system/packaging/compose_local_test.py"
     python3 -B "$system/cluster/cluster_script_test.py" -k security
 }

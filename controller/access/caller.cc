@@ -44,10 +44,19 @@ Object Object::of_stream(const StreamName& name) {
     return {name.scope, auth::stream_resource(name.scope, stream::marked_by(name).value_or(name).stream)};
 }
 
+// A tenant's wildcard must not reach the system's own scopes. The registry's user has a rule that spells out its scope.
+bool Caller::may_enter(const std::string& scope) const {
+    if (!scope.starts_with('_') || identity_.administrator()) return true;
+    const auth::Rule own{auth::scope_resource(auth::kRegistryScope), Permission::kReadUpdate};
+    return scope == auth::kRegistryScope && identity_.user && std::ranges::count(identity_.user->rules, own) > 0;
+}
+
+bool Caller::runs_registry(const std::string& scope) const {
+    return scope == auth::kRegistryScope && permission_on(Object::of_scope(scope)) == Permission::kReadUpdate;
+}
+
 Permission Caller::permission_on(const Object& object) const {
-    // A tenant's wildcard must not reach the system's own scopes.
-    if (object.scope.starts_with('_') && !identity_.administrator()) return Permission::kNone;
-    return identity_.permission_on(object.resource);
+    return may_enter(object.scope) ? identity_.permission_on(object.resource) : Permission::kNone;
 }
 
 Error Caller::denied(const std::string& why) const {
@@ -57,7 +66,9 @@ Error Caller::denied(const std::string& why) const {
 Result<void> Caller::need(Permission permission, const Object& object) const {
     if (permission_on(object) >= permission) return ok();
     std::string why = "needs " + std::string{auth::permission_name(permission)} + " on " + object.resource;
-    if (object.scope.starts_with('_')) why += ", and must be an administrator to use an internal scope";
+    if (!may_enter(object.scope)) why += ", and must be an administrator to use an internal scope";
+    if (object.scope.empty() && permission == Permission::kReadUpdate)
+        why += ", which 'millrace user grant --admin' gives";
     return denied(why);
 }
 
@@ -69,6 +80,8 @@ Result<Allowance> Caller::check(const proto::ControllerMethod& row, const Subjec
         case Resource::kNode:
             break;
         case Resource::kRoot:
+            // The registry creates its scope at every start.
+            if (row.name == "createScope" && runs_registry(subject.scope)) return Allowance{};
             MR_TRY_VOID(need(row.permission, Object::root()));
             if (row.rule == Rule::kWholeScope) MR_TRY_VOID(need(row.permission, Object::of_scope(subject.scope)));
             return Allowance{};
@@ -130,6 +143,7 @@ Result<Allowance> Caller::check_token(const proto::ControllerMethod& row, const 
     const bool writes = subject.operation != pb::StreamInfo::READ && permission_on(object) >= to_write;
     allowance.grants.push_back({name.scope, name.stream, writes ? Permission::kReadUpdate : Permission::kRead});
     if (group) allowance.borrowed_group = unless_owned(*group);
+    allowance.for_registry = !name.stream.starts_with('_') && runs_registry(name.scope);
     return allowance;
 }
 

@@ -34,6 +34,8 @@ struct Allowance {
     std::vector<auth::Grant> grants;  // for the reply's token; empty if it has none
     // If set, the call may run only if the caller also passes check_stored() for this group.
     std::optional<stream::ReaderGroupName> borrowed_group;
+    // The token is for a table of the schema registry, of which the controller has no record.
+    bool for_registry = false;
 };
 
 class Caller {
@@ -53,6 +55,8 @@ public:
                               const GroupStreams& stored) const;
 
 private:
+    bool may_enter(const std::string& scope) const;
+    bool runs_registry(const std::string& scope) const;
     Result<Allowance> check_stream(const proto::ControllerMethod& row, const Subject& subject) const;
     Result<Allowance> check_token(const proto::ControllerMethod& row, const Subject& subject) const;
     Result<Allowance> check_new_stream(const Subject& subject) const;

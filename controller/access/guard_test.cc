@@ -378,6 +378,30 @@ TEST_F(Guarded, NoCallGivesATokenInAScopeThatDoesNotExist) {
     EXPECT_EQ(token("reader", "y", Operation::READ), kDenied);
 }
 
+TEST_F(Guarded, OnlyTheRegistrysUserGetsTokensForItsTables) {
+    const std::string scope = "_schemaregistry";
+    const auto may_write = [&](const std::string& user, const StreamName& name) {
+        pb::StreamInfo info = service::to_info(name);
+        info.set_accessoperation(Operation::READ_WRITE);
+        const auto reply = call<pb::DelegationToken>(user, "getDelegationToken", info);
+        return reply && tokens_.verify(reply->delegationtoken())->may(Permission::kReadUpdate, name.to_string() + "/0");
+    };
+    set_user("registry", "prn::/scope:_schemaregistry,READ_UPDATE;prn::/scope:_schemaregistry/*,READ_UPDATE");
+    set_user("wide", "prn::/scope:*,READ_UPDATE");
+    EXPECT_FALSE(may_write("registry", {scope, "groups"}));
+    EXPECT_EQ(outcome(call("wide", "createScope", scope_info(scope))), kDenied);
+    EXPECT_EQ(outcome(call("registry", "createScope", scope_info("other"))), kDenied);
+    call("registry", "createScope", scope_info(scope)).value();
+    for (const char* table : {"groups", "1234.#.metadata"}) {
+        EXPECT_TRUE(may_write("registry", {scope, table}));
+        EXPECT_TRUE(may_write("admin", {scope, table}));
+        EXPECT_FALSE(may_write("wide", {scope, table}));
+        EXPECT_FALSE(may_write("admin", {"s", table}));
+    }
+    EXPECT_FALSE(may_write("registry", {scope, "_RGg"}));
+    EXPECT_FALSE(may_write("registry", {scope, "a/b"}));
+}
+
 TEST_F(Guarded, TablesAndStreamsOfOneNameStayApart) {
     call("admin", "createStream", stream_config("t")).value();
     set_user("streams", "prn::/scope:s/stream:*,READ_UPDATE");

@@ -142,8 +142,9 @@ Task<Result<std::vector<auth::Grant>>> existing_grants(const Handlers& handlers,
     if (grants.empty() || (row.name != "getDelegationToken" && !allowance.borrowed_group)) co_return grants;
 
     for (auth::Grant& grant : grants) {
-        // The Rust client creates the segment of a table without the controller, so only the scope has a record.
-        if (is_of_table(grant.stream)) continue;
+        // The Rust client and the schema registry create tables without the controller, so only the scope has a
+        // record.
+        if (is_of_table(grant.stream) || allowance.for_registry) continue;
         const StreamName name{grant.scope, grant.stream};
         const pb::StreamInfo info = service::to_info(name);
         MR_CO_TRY(const bool found, co_await exists(handlers, proto::controller_method("checkStreamExists"), info));

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 
+#include "common/auth/rules.h"
 #include "common/cluster/change.h"
 #include "common/load/heatmap.h"
 #include "proto/records/overview.pb.h"
@@ -30,7 +31,9 @@ Result<void> check_safe(std::string_view what, std::string_view name) {
 
 Result<Subject> named(const std::string& scope, std::string_view what, const std::string& name) {
     MR_TRY_VOID(check_safe("scope", scope));
-    MR_TRY_VOID(check_safe(what, name));
+    std::string checked = name;
+    if (scope == auth::kRegistryScope) std::ranges::replace(checked, '#', '-');
+    MR_TRY_VOID(check_safe(what, checked));
     Subject subject;
     subject.scope = scope;
     subject.name = name;

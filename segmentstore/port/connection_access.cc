@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/auth/rules.h"
 #include "common/base/binary.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/port/access.h"
@@ -19,7 +20,10 @@ namespace {
 bool needs_token_for_everything(wire::FrameType type, std::string_view segment) {
     if (type != wire::FrameType::kCreateTableSegment) return type == wire::FrameType::kCreateSegment;
     // With a further slash the table would lie under a stream, where no call lists or deletes it.
-    return !segment.ends_with("_kvtable/0.#epoch.0") || std::ranges::count(segment, '/') != 2;
+    if (std::ranges::count(segment, '/') != 2) return true;
+    // No segment of the controller has a name without an epoch.
+    const bool is_registrys = segment.substr(0, segment.find('/')) == auth::kRegistryScope && segment.ends_with("/0");
+    return !is_registrys && !segment.ends_with("_kvtable/0.#epoch.0");
 }
 
 }  // namespace
