@@ -5,7 +5,8 @@ millrace_library(client
   SOURCES access/connector.cc access/login.cc access/tokens.cc batch/batch.cc bytes/byte_reader.cc
     bytes/byte_segment.cc bytes/byte_writer.cc client.cc control/controller_client.cc control/controller_list.cc
     control/controllers.cc group/balance.cc group/calls.cc group/codec.cc group/config.cc group/duties.cc group/feed.cc
-    group/frontier.cc group/group_admin.cc group/group_manager.cc group/inbox.cc group/leases.cc group/member.cc
+    group/frontier.cc group/group_admin.cc group/group_manager.cc group/inbox.cc group/leases.cc
+    group/lost_streams.cc group/member.cc
     group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc group/time_windows.cc group/versioned.cc
     reader/consumer.cc reader/event_reader.cc reader/handover.cc reader/position.cc reader/reader_core.cc
     reader/run_cutter.cc reader/segment_fetcher.cc reader/segment_graph.cc segment/append_connection.cc

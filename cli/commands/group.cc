@@ -47,7 +47,7 @@ struct GroupCommand {
                            .checkpoint_interval = std::chrono::ceil<std::chrono::milliseconds>(*interval)};
         if (arguments.subscriber) config.subscription = GroupConfig::Subscription::kReleaseAtCheckpoint;
         for (const std::string& text : arguments.streams) {
-            const auto stream = StreamName::parse(text.find('/') == std::string::npos ? name.scope + "/" + text : text);
+            const auto stream = parse_stream(text);
             if (!stream) return fail_usage(line, stream.error());
             config.streams.push_back({*stream});
         }
@@ -87,23 +87,32 @@ struct GroupCommand {
                 line, {ErrorCode::kInvalidArgument, "say where the group continues, with --to or --checkpoint"});
         }
         GroupManager& groups = client.groups();
-        const auto done = [this](const Result<void>& result) { return report(result, "reset", {{"reset", true}}); };
+        auto config = groups.configuration(name);
+        if (!config) return fail(line, config.error());
+        const auto done = [&, before = config->streams](const Result<void>& result) {
+            const auto after = groups.configuration(name);
+            for (const GroupStream& one : before) {
+                if (result && after && std::ranges::count(after->streams, one.stream, &GroupStream::stream) == 0)
+                    remark(line, "the group no longer reads " + one.stream.to_string());
+            }
+            return report(result, "reset", {{"reset", true}});
+        };
         if (arguments.checkpoint_file || arguments.reset_to == "checkpoint") {
+            if (!arguments.streams.empty())
+                return fail_usage(line, {ErrorCode::kInvalidArgument, "--stream does not go with a checkpoint"});
             const auto saved =
                 arguments.checkpoint_file ? load_checkpoint(*arguments.checkpoint_file) : groups.last_checkpoint(name);
             return done(saved ? groups.reset_to_checkpoint(name, *saved) : saved.error());
         }
-        auto config = groups.configuration(name);
+        const bool stays = arguments.reset_to == "current";
+        // A position moves only its own stream.
+        if (stays || config->streams.size() > 1 || !arguments.streams.empty()) config = current_config();
         if (!config) return fail(line, config.error());
-        if (config->streams.size() > 1) {
-            // A position moves only its own stream.
-            const auto group = groups.describe(name);
-            if (!group) return fail(line, group.error());
-            *config = group->config;
-            for (std::size_t i = 0; i < group->streams.size(); ++i)
-                config->streams.at(i).from = group->streams[i].position;
-        }
-        if (const int code = set_starts("--to", arguments.reset_to, *config); code != kDone) return code;
+        if (const auto chosen = choose_streams(*config); !chosen) return fail_usage(line, chosen.error());
+        if (config->streams.empty())
+            return fail(line, {ErrorCode::kNotFound, "all streams of group " + name.to_string() + " were deleted"});
+        if (const int code = stays ? kDone : set_starts("--to", arguments.reset_to, *config); code != kDone)
+            return code;
         return done(groups.reset(name, *config));
     }
 
@@ -115,6 +124,41 @@ struct GroupCommand {
     int remove() const { return report(client.groups().remove(name), "deleted", {{"deleted", true}}); }
 
 private:
+    Result<StreamName> parse_stream(const std::string& text) const {
+        return StreamName::parse(text.find('/') == std::string::npos ? name.scope + "/" + text : text);
+    }
+
+    // Starts each stream at its stored position and a recreated one at its head, and leaves out deleted ones.
+    Result<GroupConfig> current_config() const {
+        MR_TRY(const GroupDescription group, client.groups().describe(name));
+        GroupConfig config = group.config;
+        config.streams.clear();
+        for (std::size_t i = 0; i < group.streams.size(); ++i) {
+            GroupStream source = group.config.streams.at(i);
+            source.from = group.streams[i].position;
+            if (group.streams[i].deleted) {
+                const auto again = client.streams().configuration(source.stream);
+                if (!again && !again.error().is(ErrorCode::kNotFound)) return again.error();
+                // The group's end precedes all events of a new stream.
+                if (!again || source.until) continue;
+                source.from.reset();
+            }
+            config.streams.push_back(std::move(source));
+        }
+        return config;
+    }
+
+    Result<void> choose_streams(GroupConfig& config) const {
+        std::vector<GroupStream> chosen;
+        for (const std::string& text : arguments.streams) {
+            MR_TRY(const StreamName stream, parse_stream(text));
+            const auto known = std::ranges::find(config.streams, stream, &GroupStream::stream);
+            chosen.push_back(known == config.streams.end() ? GroupStream{stream} : *known);
+        }
+        if (!chosen.empty()) config.streams = std::move(chosen);
+        return ok();
+    }
+
     static Result<Checkpoint> load_checkpoint(const std::string& path) {
         MR_TRY(const std::string bytes, read_small_file(path));
         auto loaded = Checkpoint::from_bytes(as_bytes(bytes));
@@ -156,7 +200,7 @@ private:
 using GroupAction = int (GroupCommand::*)() const;
 
 int list_groups(const CommandLine& line, const std::string& scope, GroupManager& groups) {
-    if (const auto legal = check_user_name("scope", scope); !legal) return fail_usage(line, legal.error());
+    if (const auto legal = check_internal_name("scope", scope); !legal) return fail_usage(line, legal.error());
     const auto names = groups.list(scope);
     if (!names) return fail(line, names.error());
     const std::string text =
@@ -228,15 +272,21 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
 
     CLI::App* reset = add("reset", &GroupCommand::reset, "Move a group to another position",
                           "Running readers continue at the new position. 'millrace read --help' explains times.\n"
+                          "A reset takes deleted streams out of the group.\n"
                           "Examples:\n"
                           "  millrace group reset logs/indexer --to head\n"
                           "  millrace group reset logs/indexer --to 2026-12-18T10:00Z\n"
+                          "  millrace group reset logs/indexer --to current --stream web --stream mail\n"
                           "  millrace group reset logs/indexer --checkpoint before-upgrade");
     CLI::Option* to = reset
                           ->add_option("--to", arguments->reset_to,
                                        "Where to continue. 'checkpoint' means the newest checkpoint, manual or "
-                                       "automatic. A position moves only the stream that it names")
-                          ->type_name("head|tail|checkpoint|TIME|POSITION|@FILE");
+                                       "automatic. 'current' keeps the stored positions, and starts new or recreated "
+                                       "streams at their heads. A position moves only the stream that it names")
+                          ->type_name("head|tail|current|checkpoint|TIME|POSITION|@FILE");
+    reset->add_option("--stream", arguments->streams, "Read only these streams from now on; repeat it for each")
+        ->type_name("STREAM")
+        ->allow_extra_args(false);
     add_text_option(*reset, "--checkpoint", arguments->checkpoint_file, "Continue at a checkpoint that --save wrote")
         ->type_name("FILE")
         ->excludes(to);

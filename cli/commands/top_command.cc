@@ -124,6 +124,8 @@ private:
                 co_await run_blocking(runtime_.blocking, [this, name] { return client_.groups().describe(name); });
             if (group) {
                 view_.groups[name] = {group->readers.size(), group->unread_bytes};
+                if (std::ranges::any_of(group->streams, &GroupDescription::Stream::deleted))
+                    view_.groups[name].unread_bytes.reset();
                 continue;
             }
             view_.groups.erase(name);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/render/group_description.h"
 
+#include <algorithm>
+
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 
@@ -28,16 +30,19 @@ std::vector<std::string> owner_row(const std::string& owner, const char* takeove
 }  // namespace
 
 std::string group_as_tables(const GroupName& name, const GroupDescription& group) {
+    const bool is_partial = std::ranges::any_of(group.streams, &GroupDescription::Stream::deleted);
     std::string text = name.to_string() + ": " + counted(group.readers.size(), "reader") + ", " +
-                       with_commas(static_cast<std::uint64_t>(group.unread_bytes)) + " unread bytes";
+                       (is_partial ? "at least " : "") + with_commas(static_cast<std::uint64_t>(group.unread_bytes)) +
+                       " unread bytes";
     if (group.config.subscription != GroupConfig::Subscription::kNone) text += ", subscriber";
     if (!group.pending_checkpoints.empty()) text += "\npending checkpoints: " + join(group.pending_checkpoints, ", ");
 
     std::vector<std::vector<std::string>> streams{{"STREAM", "UNREAD_BYTES"}};
     for (const GroupDescription::Stream& stream : group.streams) {
         streams.push_back({stream.position.stream.to_string(),
-                           stream.deleted ? "unknown: the stream was deleted; reset or delete the group"
-                                          : std::to_string(stream.unread_bytes)});
+                           stream.deleted
+                               ? "unknown: the stream was deleted; reset the group --to current, or delete it"
+                               : std::to_string(stream.unread_bytes)});
     }
     const bool several = group.streams.size() > 1;
     std::vector<std::vector<std::string>> owners{{"READER", "TAKEOVER", "SEGMENTS", "POSITIONS"}};

@@ -36,7 +36,10 @@ struct TopSection {
 std::vector<std::pair<GroupName, GroupLag>> by_lag(const TopView& view, std::size_t limit) {
     std::vector<std::pair<GroupName, GroupLag>> groups{view.groups.begin(), view.groups.end()};
     std::ranges::sort(groups, [](const auto& one, const auto& other) {
-        return std::tie(other.second.unread_bytes, one.first) < std::tie(one.second.unread_bytes, other.first);
+        // An unknown lag comes first, because that group needs a reset.
+        const std::int64_t mine = one.second.unread_bytes.value_or(INT64_MAX);
+        const std::int64_t theirs = other.second.unread_bytes.value_or(INT64_MAX);
+        return std::tie(theirs, one.first) < std::tie(mine, other.first);
     });
     groups.resize(std::min(groups.size(), limit));
     return groups;
@@ -79,8 +82,9 @@ TopSection stream_section(const TopView& view, std::size_t limit) {
 TopSection group_section(const TopView& view, std::size_t limit) {
     TopSection section{{{"GROUP", "UNREAD BYTES", "READERS"}}, {}};
     for (const auto& [name, lag] : by_lag(view, limit)) {
-        section.table.push_back(
-            {name.to_string(), short_number(static_cast<double>(lag.unread_bytes)), with_commas(lag.readers)});
+        section.table.push_back({name.to_string(),
+                                 lag.unread_bytes ? short_number(static_cast<double>(*lag.unread_bytes)) : "unknown",
+                                 with_commas(lag.readers)});
     }
     if (section.rows() == 0) section.note = "no reader groups";
     if (!view.groups_complete) section.note = "still asking the reader groups";
@@ -158,10 +162,11 @@ std::string top_as_json(const TopView& view, std::size_t rows) {
                                    {"segments", one.segments}});
     }
     for (const auto& [name, lag] : by_lag(view, rows)) {
-        json["groups"].push_back({{"scope", name.scope},
-                                  {"group", name.group},
-                                  {"unread_bytes", lag.unread_bytes},
-                                  {"readers", lag.readers}});
+        json["groups"].push_back(
+            {{"scope", name.scope},
+             {"group", name.group},
+             {"unread_bytes", lag.unread_bytes ? nlohmann::ordered_json(*lag.unread_bytes) : nullptr},
+             {"readers", lag.readers}});
     }
     return server::json_text(json);
 }

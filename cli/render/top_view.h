@@ -20,7 +20,7 @@ namespace millrace::cli {
 
 struct GroupLag {
     std::size_t readers = 0;
-    std::int64_t unread_bytes = 0;
+    std::optional<std::int64_t> unread_bytes = 0;  // empty if a stream of the group was deleted
 };
 
 // Each part has its own error, because a user may be allowed to see only some of them.

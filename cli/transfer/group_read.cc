@@ -61,7 +61,10 @@ public:
             if (source.stream != read_.stream)
                 remark(line_, "this group also reads " + source.stream.to_string() + "; printing those events too");
             if (read_.follow) continue;
-            MR_TRY(tails_[source.stream], client_.streams().tail(source.stream));
+            auto tail = client_.streams().tail(source.stream);
+            // The reader fails if the group still needs a stream that was deleted.
+            if (!tail && tail.error().is(ErrorCode::kNotFound) && source.stream != read_.stream) continue;
+            MR_TRY(tails_[source.stream], std::move(tail));
         }
         const auto takeover = std::chrono::ceil<std::chrono::milliseconds>(*line_.client.takeover_timeout);
         MR_TRY(reader_,
@@ -75,6 +78,11 @@ public:
         const auto delivered = output_.deliver();
         const auto closed = delivered ? reader_->close() : delivered;
         if (closed && config.subscription == GroupConfig::Subscription::kReleaseAtCheckpoint) release_to_retention();
+        if (!printed && printed.error().is(ErrorCode::kNotFound) && client_.groups().configuration(read_.group)) {
+            return Error{ErrorCode::kNotFound, printed.error().detail() + ". 'millrace group reset " +
+                                                   read_.group.to_string() +
+                                                   " --to current' continues with the streams that exist now"};
+        }
         return printed ? closed : printed;
     }
 
@@ -176,11 +184,28 @@ private:
             work_left = work_left || member.name == reader_->name();
             lagging += " " + member.name;
         }
-        if (!work_left && lagging.empty()) return true;
+        if (!work_left && lagging.empty()) {
+            MR_TRY_VOID(check_deleted_streams(*group));
+            return true;
+        }
         if (work_left || !waiting_since_ns_) waiting_since_ns_ = now_ns();
         if (now_ns() - *waiting_since_ns_ < line_.client.takeover_timeout->count() + 2 * kSecondNs) return false;
         remark(line_, "the remaining events belong to other readers:" + lagging);
         return true;
+    }
+
+    // The reader would fail in a moment, but the command must not report success before that.
+    Result<void> check_deleted_streams(const GroupDescription& group) const {
+        for (std::size_t i = 0; i < group.streams.size(); ++i) {
+            const Position& at = group.streams[i].position;
+            if (!group.streams[i].deleted) continue;
+            const std::string deleted = "stream " + at.stream.to_string() + " was deleted";
+            if (!at.offsets.empty())
+                return Error{ErrorCode::kNotFound, deleted + " before the group had read it to its end"};
+            if (!group.config.streams.at(i).until && client_.streams().configuration(at.stream))
+                return Error{ErrorCode::kNotFound, deleted + " and created again"};
+        }
+        return ok();
     }
 
     // A short run ends before the first automatic checkpoint, so retention would keep its events.

@@ -141,8 +141,14 @@ Task<Result<std::set<Segment>>> finished_before_start(ClientCore& client, Config
     co_return finished;
 }
 
-Task<Result<void>> publish_checkpoint(ClientCore& client, GroupName group, Config config, Offsets offsets) {
+Task<Result<void>> publish_checkpoint(ClientCore& client, GroupName group, Config config, Offsets offsets,
+                                      FinishedStreams finished) {
     const auto publish = [&](StreamName stream) -> Task<Result<void>> {
+        if (finished.contains(stream)) {
+            // The end of a new stream that is sealed already would release events that the group has not read.
+            MR_CO_TRY(const bool replaced, co_await was_replaced(client, stream, finished.at(stream)));
+            if (replaced) co_return ok();
+        }
         MR_CO_TRY(const Frontier frontier,
                   co_await find_frontier(client, stream, cut_of(offsets, stream), config.end_of(stream)));
         co_return co_await update_subscriber(client.controller, group, config, stream, frontier.stream_cut());

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "client/client_core.h"
+#include "client/group/lost_streams.h"
 #include "client/group/state.h"
 #include "millrace/reader_group.h"
 
@@ -29,6 +30,7 @@ Task<Result<Update>> first_state(ClientCore& client, Config config);
 Task<Result<std::set<Segment>>> finished_before_start(ClientCore& client, Config config);
 
 // Releases the events before a checkpoint. It skips streams that were deleted or have released more.
-Task<Result<void>> publish_checkpoint(ClientCore& client, GroupName group, Config config, Offsets offsets);
+Task<Result<void>> publish_checkpoint(ClientCore& client, GroupName group, Config config, Offsets offsets,
+                                      FinishedStreams finished);
 
 }  // namespace millrace::client::group

@@ -14,6 +14,7 @@ namespace {
 // A Java reader releases one segment at each checkpoint, and at most one a second.
 constexpr Millis kJavaRebalanceInterval{1'500};
 constexpr Millis kControllerPause{5'000};
+constexpr Millis kExamineEndsEvery{10'000};
 
 }  // namespace
 
@@ -48,7 +49,8 @@ Millis Duties::add_due(const std::string& reader, Updates& updates) {
     const bool published = must_publish() && published_ == std::pair{state.config.generation, state.checkpoints.last};
     if (published) updates.emplace_back(SetPublished{true});
     const bool leads = (state.resetting || (must_publish() && !published)) && *leased_readers(state).begin() == reader;
-    if ((leads || !start_examined()) && gate_.inside() == 0 && now >= next_call_at_) {
+    const bool ends_due = (now >= ends_.examine_again_at || !ends_examined()) && !finished_streams(state).empty();
+    if ((leads || !start_examined() || ends_due) && gate_.inside() == 0 && now >= next_call_at_) {
         gate_.spawn(client_.runtime.executor, [this] { return call_controller(); });
     }
     const Millis left = until_checkpoint(now);
@@ -69,7 +71,8 @@ Task<Result<void>> Duties::publish() {
     if (!must_publish()) co_return ok();
     const State& state = replica_.state();
     std::pair checkpoint{state.config.generation, state.checkpoints.last};
-    MR_CO_TRY_VOID(co_await publish_checkpoint(client_, replica_.group(), state.config, checkpoint.second));
+    MR_CO_TRY_VOID(co_await publish_checkpoint(client_, replica_.group(), state.config, checkpoint.second,
+                                               finished_streams(state)));
     published_ = std::move(checkpoint);
     co_return ok();
 }
@@ -90,6 +93,30 @@ Task<Result<void>> Duties::examine_start() {
     co_return ok();
 }
 
+bool Duties::ends_examined() const {
+    const FinishedStreams finished = finished_streams(replica_.state());
+    return finished.empty() || (ends_.generation == replica_.state().config.generation && ends_.streams == finished);
+}
+
+std::optional<Error> Duties::replaced_stream() const {
+    if (!ends_.replaced || ends_.generation != replica_.state().config.generation) return std::nullopt;
+    return Error{ErrorCode::kNotFound, "stream " + ends_.replaced->to_string() +
+                                           " was deleted and created again after reader group " +
+                                           replica_.group().to_string() + " had read it to its end"};
+}
+
+Task<Result<void>> Duties::examine_ends() {
+    Ends ends{replica_.state().config.generation, finished_streams(replica_.state())};
+    for (const auto& [stream, last] : ends.streams) {
+        const Result<bool> replaced = co_await was_replaced(client_, stream, last);
+        if (!replaced && is_worth_retry(replaced.error())) co_return replaced.error();
+        if (replaced && *replaced) ends.replaced = stream;
+    }
+    ends.examine_again_at = client_.runtime.clock.uptime() + kExamineEndsEvery;
+    ends_ = std::move(ends);
+    co_return ok();
+}
+
 Result<bool> Duties::free_merges(Updates& updates) const {
     if (!start_examined() || finished_before_start_.empty()) return false;
     const auto completes = [](const Update& update) { return std::holds_alternative<Complete>(update); };
@@ -104,6 +131,7 @@ Result<bool> Duties::free_merges(Updates& updates) const {
 Task<void> Duties::call_controller() {
     // Failed work stays visible in the state, so a later round retries it.
     auto done = co_await examine_start();
+    if (done) done = co_await examine_ends();
     if (done) done = co_await publish();
     const bool resetting = replica_.state().resetting;
     if (resetting) (void)co_await prepare_reset();

@@ -7,6 +7,8 @@
 #include "client/group/config.h"
 #include "client/group/duties.h"
 #include "client/group/frontier.h"
+#include "client/group/lost_streams.h"
+#include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
 
 namespace millrace::client::group {
@@ -38,6 +40,34 @@ Result<Updates> plan_checkpoint(const State& state, const std::string& name) {
     Updates updates;
     begin_checkpoint(state, name, updates);
     return updates;
+}
+
+// Whether this error of find_frontier() means that the group's stream was deleted. A stream that the group has finished
+// can have open segments only if it was recreated.
+bool shows_deletion(const Error& error, const Cut& offsets) {
+    return error.is(ErrorCode::kNotFound) || (error.is(ErrorCode::kInvalidArgument) && offsets.empty());
+}
+
+Task<Result<bool>> is_of_earlier_stream(ClientCore& client, StreamName stream, Cut cut) {
+    if (cut.empty()) co_return false;
+    // One segment shows it, and offset 0 needs no bytes. The reset itself reports whatever else is wrong.
+    Position first{std::move(stream), {{cut.begin()->first, 0}}};
+    const auto standing = co_await find_saved_position(client, "the position", std::move(first));
+    co_return standing && *standing == Standing::kEarlierStream;
+}
+
+// Removes the streams in which the group can never read again. kNotFound: that would leave none.
+Task<Result<Config>> without_deleted_streams(ClientCore& client, Config config) {
+    Config kept = config;
+    for (const auto& [stream, from] : config.from) {
+        MR_CO_TRY(const bool exists, co_await stream_exists(client, stream));
+        MR_CO_TRY(const bool ended, co_await is_of_earlier_stream(client, stream, config.end_of(stream)));
+        if (exists && !ended) continue;
+        kept.from.erase(stream);
+        kept.until.erase(stream);
+        if (kept.from.empty()) co_return Error{ErrorCode::kNotFound, "stream " + stream.to_string() + " was deleted"};
+    }
+    co_return kept;
 }
 
 }  // namespace
@@ -109,17 +139,19 @@ Task<Result<GroupDescription>> GroupAdmin::description_of(State state) {
     description.unassigned = describe_segments(state.unassigned);
     description.pending_checkpoints = state.checkpoints.pending();
     const Offsets active = state.active();
+    const FinishedStreams finished = finished_streams(state);
     for (const auto& [stream, from] : state.config.from) {
         GroupDescription::Stream one{{stream, cut_of(active, stream)}};
         const Cut until = state.config.end_of(stream);
         const auto frontier = co_await find_frontier(client_, stream, one.position.offsets, until);
-        if (frontier) {
+        if (frontier && finished.contains(stream)) {
+            MR_CO_TRY(one.deleted, co_await was_replaced(client_, stream, finished.at(stream)));
+        }
+        if (frontier && !one.deleted) {
             one.position.offsets = frontier->active;
             MR_CO_TRY(one.unread_bytes, co_await bytes_after(client_, stream, *frontier, until));
-        } else {
-            // A stream that the group has finished can have open segments only if it was recreated.
-            one.deleted = frontier.error().is(ErrorCode::kNotFound) ||
-                          (frontier.error().is(ErrorCode::kInvalidArgument) && one.position.offsets.empty());
+        } else if (!frontier) {
+            one.deleted = shows_deletion(frontier.error(), one.position.offsets);
             if (!one.deleted) co_return frontier.error();
         }
         description.unread_bytes += one.unread_bytes;
@@ -145,13 +177,23 @@ Task<Result<void>> GroupAdmin::reader_offline(GroupName group, std::string reade
     co_return ok();
 }
 
-Task<Result<Checkpoint>> GroupAdmin::to_checkpoint(std::string name, Config config, Offsets offsets) {
+Task<Result<Checkpoint>> GroupAdmin::to_checkpoint(std::string name, State state, Offsets offsets) {
     Checkpoint checkpoint{std::move(name), {}};
-    for (const auto& [stream, from] : config.from) {
-        MR_CO_TRY(Frontier frontier,
-                  co_await find_frontier(client_, stream, cut_of(offsets, stream), config.end_of(stream)));
-        checkpoint.positions.push_back({stream, std::move(frontier.active)});
+    const FinishedStreams finished = finished_streams(state);
+    for (const auto& [stream, from] : state.config.from) {
+        const Cut cut = cut_of(offsets, stream);
+        const std::optional<SegmentId> last = finished.contains(stream) ? finished.at(stream) : std::nullopt;
+        if (cut.empty() && last) {
+            MR_CO_TRY(const bool replaced, co_await was_replaced(client_, stream, last));
+            // The end of a new stream that is sealed already would skip its events.
+            if (replaced) continue;
+        }
+        auto frontier = co_await find_frontier(client_, stream, cut, state.config.end_of(stream));
+        if (!frontier && !shows_deletion(frontier.error(), cut)) co_return frontier.error();
+        if (frontier) checkpoint.positions.push_back({stream, std::move(frontier->active)});
     }
+    if (checkpoint.positions.empty())
+        co_return Error{ErrorCode::kNotFound, "the group has no position, because all its streams were deleted"};
     co_return checkpoint;
 }
 
@@ -181,9 +223,9 @@ Task<Result<Checkpoint>> GroupAdmin::checkpoint(GroupName group, std::string nam
     const Offsets& offsets = state.checkpoints.offsets.at(name);
     // Do this here, because the group may have no reader to do it.
     if (subscription_of(state.config) == GroupConfig::Subscription::kReleaseAtCheckpoint) {
-        MR_CO_TRY_VOID(co_await publish_checkpoint(client_, group, state.config, offsets));
+        MR_CO_TRY_VOID(co_await publish_checkpoint(client_, group, state.config, offsets, finished_streams(state)));
     }
-    co_return co_await to_checkpoint(name, state.config, offsets);
+    co_return co_await to_checkpoint(name, state, offsets);
 }
 
 Task<Result<Checkpoint>> GroupAdmin::last_checkpoint(GroupName group) {
@@ -193,8 +235,8 @@ Task<Result<Checkpoint>> GroupAdmin::last_checkpoint(GroupName group) {
     const auto newest = std::find_if(all.names.rbegin(), all.names.rend(), [&](const std::string& name) {
         return !is_silent(name) && all.offsets.contains(name) && !all.missing.contains(name);
     });
-    if (newest != all.names.rend()) co_return co_await to_checkpoint(*newest, state.config, all.offsets.at(*newest));
-    if (!all.last.empty()) co_return co_await to_checkpoint("", state.config, all.last);
+    if (newest != all.names.rend()) co_return co_await to_checkpoint(*newest, state, all.offsets.at(*newest));
+    if (!all.last.empty()) co_return co_await to_checkpoint("", state, all.last);
     co_return Error{ErrorCode::kFailedPrecondition,
                     "reader group " + group.to_string() + " has no checkpoint since its creation or last reset"};
 }
@@ -222,18 +264,40 @@ Task<Result<void>> GroupAdmin::reset(GroupName group, GroupConfig config) {
 }
 
 Task<Result<void>> GroupAdmin::reset_to_checkpoint(GroupName group, Checkpoint checkpoint) {
-    MR_CO_TRY(Config config, co_await stored_config(group));
+    MR_CO_TRY(const Config stored, co_await stored_config(group));
+    MR_CO_TRY(Config config, co_await without_deleted_streams(client_, stored));
     const std::string foreign = "the checkpoint does not belong to group " + group.to_string() + ": it ";
     for (auto& [stream, cut] : config.from) cut.clear();
     for (const auto& [stream, offsets] : checkpoint.positions) {
-        if (!config.from.contains(stream)) {
+        if (config.from.contains(stream)) {
+            config.from[stream] = offsets;
+            continue;
+        }
+        MR_CO_TRY(const bool exists, co_await stream_exists(client_, stream));
+        if (exists && !stored.from.contains(stream)) {
             co_return Error{ErrorCode::kInvalidArgument,
                             foreign + "names stream " + stream.to_string() + ", which the group does not read"};
         }
-        config.from[stream] = offsets;
     }
+    std::set<StreamName> replaced;
+    std::optional<GroupDescription> now;
+    for (const auto& [stream, cut] : config.from) {
+        MR_CO_TRY(bool is_new, co_await is_of_earlier_stream(client_, stream, cut));
+        if (cut.empty()) {
+            if (!now) {
+                MR_CO_TRY(now, co_await describe(group));
+            }
+            is_new = std::ranges::any_of(now->streams,
+                                         [&](const auto& one) { return one.deleted && one.position.stream == stream; });
+        }
+        if (is_new) replaced.insert(stream);
+    }
+    // A checkpoint that fits none of the streams is probably the wrong one, and the reset refuses it.
+    if (replaced.size() == config.from.size()) replaced.clear();
     for (auto& [stream, cut] : config.from) {
-        if (!cut.empty()) continue;
+        // The checkpoint precedes all events of the new stream.
+        if (replaced.contains(stream)) cut.clear();
+        if (!cut.empty() || replaced.contains(stream)) continue;
         // Java omits a stream that the group has read to its end.
         const auto end = co_await find_frontier(client_, stream, {}, config.end_of(stream));
         if (!end && !end.error().is(ErrorCode::kInvalidArgument)) co_return end.error();
@@ -244,7 +308,9 @@ Task<Result<void>> GroupAdmin::reset_to_checkpoint(GroupName group, Checkpoint c
 }
 
 Task<Result<void>> GroupAdmin::reset_to_time(GroupName group, std::chrono::system_clock::time_point time) {
-    MR_CO_TRY(GroupConfig config, co_await configuration(group));
+    MR_CO_TRY(const Config stored, co_await stored_config(group));
+    MR_CO_TRY(const Config kept, co_await without_deleted_streams(client_, stored));
+    GroupConfig config = to_public_config(kept);
     StreamAdmin streams{client_};
     for (GroupStream& one : config.streams) {
         MR_CO_TRY(one.from, co_await streams.position_at(one.stream, time));

@@ -33,7 +33,8 @@ private:
                                      ReplayLimits* limits = nullptr);
     Task<Result<GroupDescription>> description_of(State state);
     Task<Result<Config>> stored_config(GroupName group);
-    Task<Result<Checkpoint>> to_checkpoint(std::string name, Config config, Offsets offsets);
+    // Leaves out the streams that were deleted.
+    Task<Result<Checkpoint>> to_checkpoint(std::string name, State state, Offsets offsets);
 
     ClientCore& client_;
 };

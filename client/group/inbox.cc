@@ -111,6 +111,7 @@ void Inbox::extend_lease(Millis until) {
 void Inbox::report_loss() {
     announce(std::nullopt);
     set_at_end(false);
+    fail_when_settled(std::nullopt);
     assign({});
     const MutexLock lock{mutex_};
     lost_ = true;
@@ -133,6 +134,12 @@ void Inbox::fail(Error error) {
     notify();
 }
 
+void Inbox::fail_when_settled(std::optional<Error> error) {
+    const MutexLock lock{mutex_};
+    failing_ = std::move(error);
+    if (failing_) notify();
+}
+
 std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
     using Next = GroupReader::Next;
     using Outcome = GroupReader::Outcome;
@@ -141,6 +148,7 @@ std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
     if (failed_) return *failed_;
     if (std::exchange(lost_, false)) return Next{Outcome::kRejoined};
     if (must_settle_) return std::nullopt;
+    if (failing_) return take_failure(*failing_);
     if (uptime >= lease_until_) return Next{};
     if (checkpoint_ && !at_checkpoint_) {
         if (!unsettled_.empty()) return std::nullopt;
@@ -156,12 +164,7 @@ std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
 
 std::optional<Result<GroupReader::Next>> Inbox::take_item() {
     if (std::holds_alternative<Bytes>(items_.front().second)) return take_event();
-    if (const auto* error = std::get_if<Error>(&items_.front().second)) {
-        // The member stores the position and leaves, so that a failed reader does not block its group.
-        if (!unsettled_.empty()) return std::nullopt;
-        post(executor_, progressed_);
-        return failed_.emplace(*error);
-    }
+    if (const auto* error = std::get_if<Error>(&items_.front().second)) return take_failure(*error);
     auto [lane, item] = std::move(items_.front());
     items_.pop_front();
     if (auto* gap = std::get_if<Gap>(&item)) {
@@ -172,6 +175,13 @@ std::optional<Result<GroupReader::Next>> Inbox::take_item() {
     lane->phase = Lane::Phase::kDrained;
     must_settle_ = true;
     return std::nullopt;
+}
+
+std::optional<Result<GroupReader::Next>> Inbox::take_failure(const Error& error) {
+    // The member stores the position and leaves, so that a failed reader does not block its group.
+    if (!unsettled_.empty()) return std::nullopt;
+    post(executor_, progressed_);
+    return failed_.emplace(error);
 }
 
 GroupReader::Next Inbox::take_event() {

@@ -80,6 +80,8 @@ public:
     void report_loss();
     bool has_unreported_loss();
     void fail(Error error);
+    // Fails as soon as the returned events are finished, so that the group does not repeat them. Empty withdraws that.
+    void fail_when_settled(std::optional<Error> error);
     std::optional<Error> failure();
 
     // ---- The application's side: one thread at a time ----
@@ -96,6 +98,7 @@ private:
     void advance(const std::shared_ptr<Lane>& lane, std::int64_t offset) MR_REQUIRES(mutex_);
     Offsets finished() const MR_REQUIRES(mutex_);
     std::optional<Result<GroupReader::Next>> take_item() MR_REQUIRES(mutex_);
+    std::optional<Result<GroupReader::Next>> take_failure(const Error& error) MR_REQUIRES(mutex_);
     GroupReader::Next take_event() MR_REQUIRES(mutex_);
 
     const Executor executor_;
@@ -114,6 +117,7 @@ private:
     Millis lease_until_ MR_GUARDED_BY(mutex_){};
     bool at_end_ MR_GUARDED_BY(mutex_) = false;
     bool lost_ MR_GUARDED_BY(mutex_) = false;
+    std::optional<Error> failing_ MR_GUARDED_BY(mutex_);
     std::optional<Error> failed_ MR_GUARDED_BY(mutex_);
 };
 

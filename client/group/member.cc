@@ -170,8 +170,10 @@ Result<Updates> Member::plan_inside() {
 
     MR_TRY(Plan plan, plan_record(state, lease_, inbox_.progress(), leaving_ ? 0 : target));
     MR_TRY(const bool freed, duties_.free_merges(plan.updates));
+    inbox_.fail_when_settled(duties_.replaced_stream());
     // Any remaining future segments lie beyond the group's end.
-    inbox_.set_at_end(state.active_count() == 0 && !freed && (state.future.empty() || duties_.start_examined()));
+    inbox_.set_at_end(state.active_count() == 0 && !freed && (state.future.empty() || duties_.start_examined()) &&
+                      duties_.ends_examined());
     if (leaving_) {
         duties_.add_farewell(plan.updates);
         add_removal(state, name(), plan.updates);

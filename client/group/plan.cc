@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "client/group/lost_streams.h"
+
 namespace millrace::client::group {
 
 namespace {
@@ -15,6 +17,8 @@ Result<void> add_completions(const State& state, const std::string& reader, std:
     // Complete segments of only one stream per record, so that the completions cannot interfere with each other.
     const StreamName stream = completed.front().segment.stream;
     std::erase_if(completed, [&](const Complete& one) { return one.segment.stream != stream; });
+    const auto last = std::ranges::find_if(completed, [](const Complete& one) { return one.successors.empty(); });
+    if (last != completed.end()) note_last_segment(state, last->segment, updates);
     const Offsets active = state.active();
     bool disturbs = false;
     for (Complete& one : completed) {

@@ -56,7 +56,8 @@ struct GroupConfig {
 // A position of the whole group. It separates the events that the readers returned before kCheckpoint from the rest.
 struct Checkpoint {
     std::string name;
-    // One position per stream. In a checkpoint taken by a Java client, the offset -1 means the end of a segment.
+    // One position per stream that was not deleted. In a checkpoint taken by a Java client, the offset -1 means the end
+    // of a segment.
     std::vector<Position> positions;
 
     // The format of Java's Checkpoint.toBytes().
@@ -138,7 +139,7 @@ public:
     // Returns the next event, waiting up to `timeout` for one. The call declares all earlier events finished.
     // Errors:
     //   kTruncated  unread events were truncated; the next call continues at the oldest remaining event
-    //   kNotFound   the group or one of its streams was deleted
+    //   kNotFound   the group was deleted, or a stream that it had not finished; or a finished stream was recreated
     // Except for kTruncated and errors of `flush`, an error means that the reader has failed permanently.
     virtual Result<Next> next(std::chrono::milliseconds timeout) = 0;
 
@@ -183,6 +184,7 @@ public:
     // Replaces the configuration and restarts every stream at its `from`. C++ readers return kRejoined; Java readers
     // throw ReinitializationRequiredException.
     virtual Result<void> reset(const GroupName& group, const GroupConfig& config) = 0;
+    // The next two calls take deleted streams out of the group, unless that would leave none.
     // Restarts at a checkpoint, which may come from any group that reads the same streams. kInvalidArgument otherwise.
     virtual Result<void> reset_to_checkpoint(const GroupName& group, const Checkpoint& checkpoint) = 0;
     // Restarts every stream at StreamManager::position_at(time).

@@ -119,7 +119,7 @@ export interface Group {
   scope: string;
   group: string;
   unread_bytes: number;
-  streams: { stream: string; unread_bytes: number }[];
+  streams: { stream: string; unread_bytes: number; deleted: boolean }[];
   readers: { name: string }[];
   unassigned: unknown[];
 }

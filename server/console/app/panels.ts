@@ -86,12 +86,16 @@ export function groupsPanel(signal: AbortSignal, stream: string, onList?: (list?
   ];
   const links = (group: Group) => group.streams.map((one) => h("a", { href: `#/streams/${one.stream}` }, one.stream));
   const readers = (group: Group) => group.readers.map((reader) => h("bdi", {}, reader.name));
+  const lag = (group: Group) =>
+    group.streams.some((one) => one.deleted && (!stream || one.stream === stream))
+      ? badge("unknown", "warn")
+      : bytes(lagOf(group, stream));
   const columns: Column<Group>[] = [
     { title: "Group", cell: nameOf },
     { title: "Streams", cell: (group) => few(links(group)), class: "minor" },
     { title: "Readers", cell: (group) => (group.readers.length > 0 ? few(readers(group)) : badge("none", "warn")) },
     { title: "Unassigned segments", cell: (group) => count(group.unassigned.length), class: "number minor" },
-    { title: "Lag", cell: (group) => bytes(lagOf(group, stream)), class: "number" },
+    { title: "Lag", cell: lag, class: "number" },
   ];
   let first = 0;
   const go = (to: number) => {

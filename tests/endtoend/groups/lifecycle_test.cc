@@ -75,6 +75,96 @@ TEST_F(GroupScenario, ARecreatedStreamNeedsAReset) {
     EXPECT_TRUE(reads_everything());
 }
 
+TEST_F(GroupScenario, AFinishedGroupFailsWhenItsStreamIsReplaced) {
+    create_group(2);
+    must(streams.seal(kFirst));
+    GroupApp& first = start_reader();
+    EXPECT_TRUE(world.run_until([&] { return first.at_end; }, 1min));
+    leave(first);
+    must(streams.remove(kFirst));
+    add_stream(kFirst, {});
+    must(write(kFirst, 10));
+    for (const bool sealed_again : {false, true}) {
+        if (sealed_again) must(streams.seal(kFirst));
+        const GroupApp& app = start_reader();
+        EXPECT_EQ(failure_of(app), ErrorCode::kNotFound);
+        EXPECT_FALSE(app.at_end);
+        // The simulated process ends without leaving.
+        (void)run(groups.reader_offline(kGroup, app.member->name()));
+        EXPECT_TRUE(must(groups.describe(kGroup)).streams[0].deleted);
+        EXPECT_EQ(code_of(run(groups.checkpoint(kGroup, "", 1s))), ErrorCode::kNotFound);
+    }
+    must(groups.reset(kGroup, {.streams = {{kFirst}}}));
+    start_reader();
+    EXPECT_TRUE(reads_everything());
+}
+
+TEST_F(GroupScenario, AFinishedSubscriberReleasesNothingOfANewStream) {
+    create_group(1, {.streams = {}, .subscription = GroupConfig::Subscription::kReleaseAtCheckpoint});
+    must(streams.seal(kFirst));
+    GroupApp& app = start_reader();
+    EXPECT_TRUE(world.run_until([&] { return app.at_end; }, 1min));
+    leave(app);
+    must(streams.remove(kFirst));
+    add_stream(kFirst, {.retention = {RetentionPolicy::By::kMilliseconds, 1000, 0}});
+    const Position head = must(streams.head(kFirst));
+    must(write(kFirst, 10));
+    world.run_for(2min);
+    must(streams.seal(kFirst));
+    EXPECT_EQ(code_of(run(groups.checkpoint(kGroup, "", 1s))), ErrorCode::kNotFound);
+    world.run_for(3min);
+    EXPECT_EQ(must(streams.head(kFirst)), head);
+}
+
+TEST_F(GroupScenario, NoticesTheReplacementOfAStreamThatAJavaReaderFinished) {
+    using namespace client::group;
+    add_stream(kFirst, {});
+    add_stream(kSecond, {});
+    must(groups.create(kGroup, {.streams = {{kFirst}, {kSecond}}}));
+    const Segment only{must(streams.describe(kSecond)).segments[0].id, kSecond};
+    must(streams.seal(kSecond));
+    inject({AddReader{"j"}, Acquire{"j", only}, Complete{"j", only}, RemoveReader{"j"}});
+    must(streams.remove(kSecond));
+    const GroupApp& app = joined_reader();
+    must(write(kFirst, 10));
+    EXPECT_TRUE(reads_everything());
+    world.run_for(1min);
+    EXPECT_FALSE(app.gone);
+    add_stream(kSecond, {});
+    EXPECT_EQ(failure_of(app), ErrorCode::kNotFound);
+}
+
+TEST_F(GroupScenario, GoesOnWithoutADeletedStream) {
+    add_stream(kFirst, {});
+    add_stream(kSecond, {});
+    must(groups.create(kGroup, {.streams = {{kFirst}, {kSecond}}}));
+    const Checkpoint both = must(groups.checkpoint(kGroup, "", 1s));
+    const auto delete_second = [&] {
+        must(streams.seal(kSecond));
+        must(streams.remove(kSecond));
+    };
+    const auto streams_read = [&] { return must(groups.configuration(kGroup)).streams.size(); };
+
+    // A recreated stream starts at its head, whether the checkpoint is older or newer than the deletion.
+    for (const bool is_older : {true, false}) {
+        delete_second();
+        const Checkpoint one = must(groups.checkpoint(kGroup, "", 1s));
+        EXPECT_EQ(one.positions, std::vector{both.positions[0]});
+        add_stream(kSecond, {});
+        must(groups.reset_to_checkpoint(kGroup, is_older ? both : one));
+        EXPECT_EQ(must(groups.describe(kGroup)).streams.at(1).position, must(streams.head(kSecond)));
+    }
+
+    delete_second();
+    must(groups.reset_to_time(kGroup, operator_process.core.runtime.clock.wall_now()));
+    EXPECT_EQ(streams_read(), 1u);
+    must(groups.reset_to_checkpoint(kGroup, both));
+    EXPECT_EQ(streams_read(), 1u);
+    must(write(kFirst, 10));
+    start_reader();
+    EXPECT_TRUE(reads_everything());
+}
+
 TEST_F(GroupScenario, ContinuesBehindATruncation) {
     create_group(2);
     must(write(kFirst, 10));

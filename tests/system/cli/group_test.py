@@ -153,6 +153,43 @@ class GroupTest(ShellTest):
         self.lines("group", "reset", "s/g", "--to", "head")
         self.assertEqual(self.lines(*READ), events)
 
+    def test_a_stream_that_was_read_to_its_end_and_replaced(self):
+        self.write(10)
+        self.lines("stream", "seal", "s/t")
+        self.assertEqual(len(self.lines(*READ)), 10)
+        for command in ("delete", "create"):
+            self.lines("stream", command, "s/t")
+        events = self.write(10)
+        for follow in ((), ("--follow",)):
+            self.refused(self.cli(*READ, *follow), 1, "s/t was deleted and created again", "reset s/g --to current")
+        self.assertRegex("\n".join(self.lines("top", "--count", "1")), r"s/g +unknown")
+        self.assertIsNone(self.json("top", "--count", "1")["groups"][0]["unread_bytes"])
+        self.lines("group", "reset", "s/g", "--to", "current")
+        self.assertEqual(self.lines(*READ), events)
+
+    def test_a_group_of_several_streams_outlives_one(self):
+        for stream in ("s/read", "s/unread"):
+            self.lines("stream", "create", stream)
+        self.lines("group", "create", "s/g", "t", "read", "unread")
+        self.lines("stream", "seal", "s/read")
+        self.assertCountEqual(self.write(10), self.lines(*READ))
+        wait_for(lambda: self.lines(*READ) or "s/read" not in str(self.describe()["unassigned"]), "the end of s/read")
+        self.lines("stream", "delete", "s/read")
+        self.assertCountEqual(self.write(10), self.lines(*READ))
+
+        for command in ("seal", "delete"):
+            self.lines("stream", command, "s/unread")
+        self.refused(self.cli(*READ), 1, "s/unread", "--to current")
+        self.assertEqual(len(self.json("group", "checkpoint", "s/g")["positions"]), 1)
+        events = self.write(10)
+        self.assertIn("no longer reads s/unread", self.done(self.cli("group", "reset", "s/g", "--to", "current")).err)
+        self.assertCountEqual(events, self.lines(*READ))
+
+        self.lines("stream", "create", "s/unread")
+        events = self.write(5, "s/unread") + self.write(5)
+        self.lines("group", "reset", "s/g", "--to", "current", "--stream", "t", "--stream", "unread")
+        self.assertCountEqual(events, self.lines(*READ))
+
     def test_retention_deletes_only_what_a_subscriber_has_read(self):
         self.lines("group", "create", "s/g", "t", "--subscriber", "--checkpoint-interval", "0")
         self.lines("stream", "update", "s/t", "--retention", "size", "--keep-at-least", "1", "--keep-at-most", "1GiB")
