@@ -21,7 +21,31 @@ bool is_empty_read(const wire::Message& reply) {
 
 }  // namespace
 
+void SegmentPool::suspect(const std::string& segment) {
+    // A segment that nobody calls again would stay for ever. A forgotten one costs one more failed call.
+    constexpr std::size_t kSuspectsMax = 65'536;
+    if (suspect_.size() >= kSuspectsMax) suspect_.clear();
+    suspect_.insert(segment);
+}
+
+// Stores in containers get a new address at each start.
+void SegmentPool::forget_dead_addresses() {
+    const auto is_dead = [](const auto& lane) {
+        return lane->calls == 0 && (!lane->connection || lane->connection->over());
+    };
+    std::erase_if(lanes_, [&](const auto& entry) {
+        if (!std::ranges::all_of(entry.second, is_dead)) return false;
+        for (const auto& lane : entry.second) {
+            if (!lane->connection) continue;
+            ++replaced_;
+            gate_.spawn(runtime_.executor, [old = lane->connection]() -> Task<void> { co_await old->close(); });
+        }
+        return true;
+    });
+}
+
 SegmentPool::Lane& SegmentPool::lane_to(const std::string& address) {
+    if (!gate_.closed() && !lanes_.contains(address)) forget_dead_addresses();
     auto& lanes = lanes_[address];
     const auto free =
         std::find_if(lanes.begin(), lanes.end(), [](const auto& lane) { return lane->calls < kCallsMax; });
@@ -76,7 +100,7 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     const Seat seat{lane};
     auto connection = co_await connect(lane, endpoint, within(kConnectAttempt));
     if (!connection) {
-        suspect_.insert(name);
+        suspect(name);
         co_return std::move(connection).error();
     }
     const wire::RequestId id = ++last_id_;
@@ -103,11 +127,11 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     }
     if (!reply) {
         if (reply.error().is(ErrorCode::kTimedOut) && locations_.in_cluster()) retry.failover_seen();
-        suspect_.insert(name);
+        suspect(name);
         co_return std::move(reply).error().while_doing("segment store " + address);
     }
     if (std::holds_alternative<wire::WrongHost>(*reply)) {
-        suspect_.insert(name);
+        suspect(name);
         co_return Error{ErrorCode::kWrongHost, "segment store " + address + " does not serve " + name};
     }
     if (const auto* refused = std::get_if<wire::ErrorMessage>(&*reply)) {

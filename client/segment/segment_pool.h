@@ -46,7 +46,7 @@ public:
     Task<void> close();
 
 private:
-    // A slot for one connection and its replacements. It lives as long as the pool.
+    // A slot for one connection and its replacements. It lives at least as long as it has calls.
     struct Lane {
         std::shared_ptr<RequestConnection> connection;
         bool connecting = false;
@@ -65,6 +65,8 @@ private:
         Lane& lane_;
     };
 
+    void suspect(const std::string& segment);
+    void forget_dead_addresses();
     // Picks the first lane with room, so that calls concentrate on few connections when the load drops.
     Lane& lane_to(const std::string& address);
     Task<Result<std::shared_ptr<RequestConnection>>> connect(Lane& lane, Endpoint endpoint, Deadline deadline);
