@@ -12,7 +12,9 @@
 #include "cli/commands/stream_policy.h"
 #include "cli/commands/stream_scale.h"
 #include "cli/input/arguments.h"
+#include "cli/input/stream_place.h"
 #include "cli/render/text_table.h"
+#include "cli/wall_time.h"
 #include "common/base/text.h"
 #include "server/frontend/stream_json.h"
 #include "server/os/files.h"
@@ -50,6 +52,7 @@ int print_done(const CommandLine& line, const StreamName& name, const char* what
 int create_stream(const CommandLine& line, const StreamArguments& arguments) {
     const auto config = apply(arguments.policy, {.min_segments = arguments.segments});
     if (!config) return fail_usage(line, config.error());
+    for (const std::string& doubt : doubtful_amounts(arguments.policy, config->retention)) remark(line, doubt);
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const auto created = streams.create_stream(name, *config);
         if (!created) return fail(line, created.error());
@@ -65,7 +68,7 @@ int create_stream(const CommandLine& line, const StreamArguments& arguments) {
 }
 
 int list_streams(const CommandLine& line, const StreamArguments& arguments) {
-    if (auto legal = check_user_name("scope", arguments.stream); !legal) return fail_usage(line, legal.error());
+    if (auto legal = check_internal_name("scope", arguments.stream); !legal) return fail_usage(line, legal.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
     const auto streams = (*client)->streams().list_streams(arguments.stream);
@@ -157,6 +160,7 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
         if (!before) return fail(line, before.error());
         const auto config = apply(arguments.policy, *before);
         if (!config) return fail_usage(line, config.error());
+        for (const std::string& doubt : doubtful_amounts(arguments.policy, config->retention)) remark(line, doubt);
         if (const auto updated = streams.update_configuration(name, *config); !updated)
             return fail(line, updated.error());
         if (standard_output_closed()) return kDone;
@@ -166,13 +170,20 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
     });
 }
 
+Result<StreamPlace> parse_truncation(const CommandLine& line, const std::string& text, const StreamName& stream) {
+    // A mistyped year must not delete every event.
+    if (const auto time = parse_time(text, instant_now()); time && time->time > instant_now())
+        return Error{ErrorCode::kInvalidArgument, "--at " + text + " is in the future; --at tail deletes all events"};
+    if (text == "head") return Error{ErrorCode::kInvalidArgument, "--at: 'head' is not a position to truncate at"};
+    return parse_place(line, "--at", text, stream);
+}
+
 int truncate_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
-        const bool at_tail = arguments.at == "tail";
-        auto position = at_tail ? streams.tail(name) : parse_position(arguments.at, name);
-        if (!position)
-            return at_tail ? fail(line, position.error())
-                           : fail_usage(line, std::move(position).error().while_doing("--at"));
+        const auto place = parse_truncation(line, arguments.at, name);
+        if (!place) return fail_usage(line, place.error());
+        const auto position = locate(*place, name, streams);
+        if (!position) return fail(line, position.error());
         if (const auto truncated = streams.truncate(name, *position); !truncated) return fail(line, truncated.error());
         const std::string head = position->to_string();
         const std::string text =
@@ -317,9 +328,10 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
             truncate_stream);
     truncate
         ->add_option("--at", arguments->at,
-                     "New start of the stream; @FILE loads a position that 'millrace read' saved")
+                     "New start of the stream. @FILE loads a position that 'millrace read' saved, and "
+                     "'millrace read --help' explains times")
         ->required()
-        ->type_name("tail|POSITION|@FILE");
+        ->type_name("tail|TIME|POSITION|@FILE");
 
     add("seal", "Seal a stream: it accepts no more events but stays readable",
         "Examples:\n  millrace stream seal logs/dpkg", seal_stream);

@@ -193,7 +193,8 @@ void add_policy_options(CLI::App& command, PolicyWords& words) {
         ->type_name("AMOUNT|none|time|size");
     command
         .add_option("--keep-at-least", words.keep_at_least,
-                    "The minimum to keep, such as 7d or 10GiB; the server permanently deletes the rest")
+                    "The minimum to keep, such as 7d or 10GiB; the server permanently deletes the rest. A bare "
+                    "number means seconds or bytes")
         ->type_name("AMOUNT");
     command
         .add_option("--keep-at-most", words.keep_at_most,
@@ -216,6 +217,25 @@ Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config) {
     MR_TRY(config.scaling, apply_scaling(words, config.scaling));
     MR_TRY(config.retention, apply_retention(words, config.retention));
     return config;
+}
+
+std::vector<std::string> doubtful_amounts(const PolicyWords& words, const RetentionPolicy& applied) {
+    std::vector<std::string> doubts;
+    const auto check = [&](const std::string& option, const std::optional<std::string>& text) {
+        if (!text || !parse_kept(option, *text, applied.by) || *text == "0") return;
+        const std::string means = "warning: " + option + " " + *text + " means ";
+        if (!type_of_amount(*text)) {
+            doubts.push_back(means + *text +
+                             (applied.by == Retention::kBytes ? " bytes; add a unit, as in 10GiB"
+                                                              : " seconds; add a unit, as in 7d"));
+        } else if (text->ends_with('m')) {
+            doubts.push_back(means + "minutes, not months or megabytes");
+        }
+    };
+    check("--retention", words.retention);
+    check("--keep-at-least", words.keep_at_least);
+    check("--keep-at-most", words.keep_at_most);
+    return doubts;
 }
 
 std::string spelled(const ScalingPolicy& policy) {

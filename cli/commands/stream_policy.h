@@ -5,6 +5,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/base/result.h"
 #include "millrace/stream_manager.h"
@@ -34,6 +35,9 @@ void add_policy_options(CLI::App& command, PolicyWords& words);
 
 // Applies the options to `config`. kInvalidArgument: an amount is malformed or does not suit the policy.
 Result<StreamConfig> apply(const PolicyWords& words, StreamConfig config);
+
+// Says how apply() read each amount of a retention that people may mean otherwise, such as "7" or "6m".
+std::vector<std::string> doubtful_amounts(const PolicyWords& words, const RetentionPolicy& applied);
 
 // "scaled by hand", "to be split at 1000 events/s (scale factor 2)"
 std::string spelled(const ScalingPolicy& policy);

@@ -52,6 +52,22 @@ TEST(StreamPolicy, ReadsRatesAndAmounts) {
     EXPECT_EQ(changed->scaling, ScalingPolicy{});
 }
 
+TEST(StreamPolicy, SaysHowItReadADoubtfulAmount) {
+    const auto doubts = [](const char* type, const char* least, const char* most) {
+        PolicyWords words;
+        words.retention = type;
+        words.keep_at_least = least;
+        words.keep_at_most = most;
+        return doubtful_amounts(words, apply(words, kPlain)->retention);
+    };
+    using Doubts = std::vector<std::string>;
+    EXPECT_EQ(doubts("time", "7", "6m"), (Doubts{"warning: --keep-at-least 7 means 7 seconds; add a unit, as in 7d",
+                                                 "warning: --keep-at-most 6m means minutes, not months or megabytes"}));
+    EXPECT_EQ(doubts("size", "0", "100"),
+              Doubts{"warning: --keep-at-most 100 means 100 bytes; add a unit, as in 10GiB"});
+    EXPECT_EQ(doubts("time", "500ms", "7d"), Doubts{});
+}
+
 using PolicyWord = std::pair<std::optional<std::string> PolicyWords::*, std::string>;
 constexpr auto kRateWord = &PolicyWords::target_rate;
 constexpr auto kRetentionWord = &PolicyWords::retention;

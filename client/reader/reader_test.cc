@@ -490,6 +490,33 @@ TEST(Reader, ChecksAPositionAgainWhenTheStoreAnswersWithoutBytes) {
     w.cluster.read_limit = nullptr;
 }
 
+TEST(Reader, NeedsOnlyTheBytesBetweenItsPositions) {
+    // The check of a position reads earlier bytes near a segment's start, and later bytes further in.
+    for (const std::size_t size : {10, 70'000}) {
+        ReaderWorld w{1, 1};
+        const SegmentId segment = w.cluster.current().front();
+        std::vector<Position> after;
+        for (const char letter : {'a', 'b', 'c'}) {
+            w.cluster.put(segment, std::string(size, letter));
+            after.push_back({kStream, {{segment, static_cast<std::int64_t>(w.cluster.segment(segment).data.size())}}});
+        }
+        w.cluster.segment(segment).lost = {after[0].offsets.at(segment), after[1].offsets.at(segment)};
+
+        EXPECT_EQ(w.open(from(after[1])).value()->rest(), std::vector{std::string(size, 'c')});
+        ReaderOptions before;
+        before.until = after[0];
+        EXPECT_EQ(w.open(before).value()->rest(), std::vector{std::string(size, 'a')});
+        expect_refused(w.open(from({kStream, {{segment, after[1].offsets.at(segment) + 9}}})), "lies inside an event");
+
+        // This reader has no limit on retries.
+        const auto whole = w.open({}).value();
+        EXPECT_EQ(whole->next_text(), std::string(size, 'a'));
+        const std::string failure = whole->next_text();
+        EXPECT_NE(failure.find("the object is lost. Restore that from a backup, or skip"), std::string::npos)
+            << failure;
+    }
+}
+
 TEST(Reader, RefusesPlacesInsideEventsFarBehindTheBeginToo) {
     ReaderWorld w{1, 1};
     const SegmentId segment = w.cluster.current().front();

@@ -24,6 +24,8 @@ constexpr std::chrono::seconds kHeldRead{5};
 // A connection whose store ignores even keep-alives ends after a time between these.
 constexpr std::chrono::seconds kSilenceMin{60};
 constexpr std::chrono::seconds kSilenceMax{90};
+// The pauses between this many reads add up to about a second.
+constexpr int kDamagedReadsMax = 5;
 
 }  // namespace
 
@@ -123,6 +125,18 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::retry_after(Error error, s
     co_return Fetched{};
 }
 
+Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::retry_after_loss(std::string where, std::string message) {
+    Error lost{ErrorCode::kCorrupt, where + " cannot be read: " + message +
+                                        ". Restore that from a backup, or skip the loss: read from a later time or "
+                                        "position, or truncate the stream there"};
+    // Only the operator can mend damage, so a reader without a limit on retries must not wait in silence. But a file
+    // that is merely "not found" may be on a file system that is not mounted yet.
+    if (message.starts_with(to_string(ErrorCode::kCorrupt)) && ++damaged_reads_ >= kDamagedReadsMax) co_return lost;
+    auto paused = co_await retry_after(lost, where);
+    if (!paused && paused.error().is(ErrorCode::kUnavailable)) co_return lost;
+    co_return paused;
+}
+
 void SegmentFetcher::waited_since(MonotonicTime asked) {
     const auto wait = context_.client_.runtime.clock.now() - asked;
     // A store that holds a read works, even if the segment has never had an event. After a longer wait, it has at least
@@ -163,6 +177,7 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
     if (const auto* refused = std::get_if<wire::ErrorMessage>(&reply)) {
         if (refused->error_code == 0)
             co_return Error{ErrorCode::kInvalidArgument, where + " cannot be read: " + refused->message};
+        if (lost_bytes(refused->message)) co_return co_await retry_after_loss(where, refused->message);
         odd = Error{ErrorCode::kInternal, refused->message};
     }
     co_return co_await retry_after(std::move(odd), "reading " + where);
@@ -170,6 +185,7 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
 
 SegmentFetcher::Fetched SegmentFetcher::take_data(Bytes data, bool ended) {
     retry_.worked();
+    damaged_reads_ = 0;
     offset_ += static_cast<std::int64_t>(data.size());
     Fetched fetched;
     if (auto cut = cutter_.feed(std::move(data), fetched.runs); !cut) {

@@ -71,6 +71,7 @@ public:
 
 private:
     Task<Result<Fetched>> retry_after(Error error, std::string doing);
+    Task<Result<Fetched>> retry_after_loss(std::string where, std::string message);
     // Waiting for events does not count as retrying.
     void waited_since(MonotonicTime asked);
     Task<Result<Fetched>> take_reply(wire::Message reply);
@@ -86,6 +87,7 @@ private:
     RunCutter cutter_;
     Retry retry_;
     std::optional<Error> damage_;  // a corruption error, reported after the events that precede it
+    int damaged_reads_ = 0;
     bool store_was_away_ = false;  // the store was unreachable, so it may have been restored from a backup
     std::uint64_t broken_;         // the number of broken connections at the last read
 };

@@ -15,6 +15,13 @@ std::optional<Error> limit_refusal(std::string_view message) {
     return Error{ErrorCode::kNoSpace, std::string{kLimitRefusal} + std::string{message}};
 }
 
+std::optional<Error> lost_bytes(std::string_view message) {
+    for (const ErrorCode code : {ErrorCode::kCorrupt, ErrorCode::kNotFound}) {
+        if (message.starts_with(to_string(code))) return Error{ErrorCode::kCorrupt, std::string{message}};
+    }
+    return std::nullopt;
+}
+
 bool is_worth_retry(const Error& error) {
     switch (error.code()) {
         case ErrorCode::kNoSpace:

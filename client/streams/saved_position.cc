@@ -22,19 +22,28 @@ constexpr std::int64_t kProbeReadBytes = 4 * 1024;
 Error does_not_fit(std::string detail) { return {ErrorCode::kFailedPrecondition, std::move(detail)}; }
 
 // Whether an event plausibly starts at `offset`. Payload bytes rarely look like a header, and even more rarely like a
-// chain of headers. REQUIRES: info.start_offset < offset < info.write_offset.
-Task<Result<bool>> event_begins_at(SegmentQuestions& ask, StreamName stream, SegmentId segment, std::int64_t offset,
+// chain of headers. The caller may want neither the bytes before the position nor those after it, so lost bytes count
+// as no evidence. REQUIRES: info.start_offset < offset < info.write_offset.
+Task<Result<bool>> event_begins_at(ClientCore& client, StreamName stream, SegmentId segment, std::int64_t offset,
                                    wire::StreamSegmentInfo info) {
     const std::int64_t end = info.write_offset;
     if (offset - info.start_offset <= kNearBytes) {
-        MR_CO_TRY(const ByteBuffer before, co_await ask.bytes(stream, segment, info.start_offset, offset));
-        if (const auto next = pass_events(before.view(), info.start_offset, offset, end)) co_return *next == offset;
-        // The earlier bytes are not events, so fall back to the bytes after the position.
+        // One attempt, because the earlier bytes may lie in long-term storage that is away.
+        Retry retry = client.segment_retry(false);
+        retry.trying();
+        SegmentQuestions once{client.runtime.clock, client.pool, retry};
+        const auto before = co_await once.bytes(stream, segment, info.start_offset, offset);
+        const auto next = before ? pass_events(before->view(), info.start_offset, offset, end) : std::nullopt;
+        if (next) co_return *next == offset;
+        // The earlier bytes are unreadable or not events, so fall back to the bytes after the position.
     }
+    SegmentQuestions ask{client};
     std::int64_t at = offset;
     for (int look = 0; look < kChecksMax && at < end; ++look) {
-        MR_CO_TRY(const ByteBuffer bytes, co_await ask.bytes(stream, segment, at, std::min(at + kProbeReadBytes, end)));
-        const auto next = pass_events(bytes.view(), at, end, end);
+        const auto bytes = co_await ask.bytes(stream, segment, at, std::min(at + kProbeReadBytes, end));
+        if (!bytes && bytes.error().is(ErrorCode::kCorrupt)) break;
+        if (!bytes) co_return bytes.error();
+        const auto next = pass_events(bytes->view(), at, end, end);
         // Writers append whole events, so the last one must be complete.
         if (!next || (*next < end && end - *next < static_cast<std::int64_t>(wire::kEventHeaderBytes))) co_return false;
         at = *next;
@@ -43,12 +52,13 @@ Task<Result<bool>> event_begins_at(SegmentQuestions& ask, StreamName stream, Seg
 }
 
 // kNotFound: no store has the segment. kTruncated: the offset was truncated.
-Task<Result<void>> check_place(SegmentQuestions& ask, std::string what, StreamName stream, SegmentId segment,
+Task<Result<void>> check_place(ClientCore& client, std::string what, StreamName stream, SegmentId segment,
                                std::int64_t offset) {
+    SegmentQuestions ask{client};
     MR_CO_TRY(const wire::StreamSegmentInfo info, co_await ask.info(stream, segment));
     MR_CO_TRY_VOID(check_end(what, info, offset));
     if (offset <= info.start_offset || offset == info.write_offset) co_return ok();
-    MR_CO_TRY(const bool begins, co_await event_begins_at(ask, stream, segment, offset, info));
+    MR_CO_TRY(const bool begins, co_await event_begins_at(client, stream, segment, offset, info));
     if (begins) co_return ok();
     co_return does_not_fit(
         what + " lies inside an event: at offset " + std::to_string(offset) + " of segment " + info.segment +
@@ -91,11 +101,10 @@ Task<Result<Standing>> find_saved_position(ClientCore& client, std::string what,
     // Fails if the stream does not exist. The reply is small, which matters with one batch reader per segment.
     MR_CO_TRY_VOID(co_await client.controller.configuration(stream));
     const std::vector<std::pair<SegmentId, std::int64_t>> places{position.offsets.begin(), position.offsets.end()};
-    SegmentQuestions ask{client};
     std::vector<SegmentId> gone;
     const auto look = [&](std::size_t i) -> Task<Result<void>> {
         const auto [segment, offset] = places[i];
-        auto checked = co_await check_place(ask, what, stream, segment, offset);
+        auto checked = co_await check_place(client, what, stream, segment, offset);
         if (checked || checked.error().is(ErrorCode::kTruncated)) co_return ok();
         if (!checked.error().is(ErrorCode::kNotFound)) co_return checked;
         gone.push_back(segment);

@@ -23,6 +23,7 @@ Task<Result<wire::Message>> SegmentQuestions::ask(StreamName stream, SegmentId s
         } else if (std::holds_alternative<wire::NoSuchSegment>(*reply)) {
             co_return Error{ErrorCode::kNotFound, "segment " + segment_name(stream, segment) + " does not exist"};
         } else if (const auto* refused = std::get_if<wire::ErrorMessage>(&*reply)) {
+            if (auto lost = lost_bytes(refused->message)) co_return std::move(*lost).while_doing(doing);
             error = Error{ErrorCode::kInternal, refused->message};
         } else if (const auto* read = std::get_if<wire::SegmentRead>(&*reply);
                    read != nullptr && read->data.empty() && !read->end_of_segment) {

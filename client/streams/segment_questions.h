@@ -25,7 +25,7 @@ public:
     // kNotFound: the store does not have the segment.
     Task<Result<wire::StreamSegmentInfo>> info(StreamName stream, SegmentId segment);
     // Reads the bytes from `offset` to `end`, which must already be in the segment. kTruncated, kNotFound: the bytes
-    // are gone.
+    // are gone. kCorrupt: the store has lost them.
     Task<Result<ByteBuffer>> bytes(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end);
 
 private:

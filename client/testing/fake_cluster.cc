@@ -335,7 +335,12 @@ bool FakeCluster::try_read(Peer& peer, const wire::ReadSegment& read) {
         peer.send(wire::ErrorMessage{read.request_id, read.segment, "offset beyond the end", 0});
         return true;
     }
+    if (read.offset >= segment->lost.first && read.offset < segment->lost.second) {
+        peer.send(wire::ErrorMessage{read.request_id, read.segment, "corrupt data: the object is lost", -1});
+        return true;
+    }
     std::int64_t count = std::min<std::int64_t>(length - read.offset, std::max(read.suggested_length, 1));
+    if (read.offset < segment->lost.first) count = std::min(count, segment->lost.first - read.offset);
     if (read_limit) count = std::min(count, static_cast<std::int64_t>(read_limit()));
     const bool end = segment->sealed && read.offset + count == length;
     const ByteView data =

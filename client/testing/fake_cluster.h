@@ -42,6 +42,8 @@ struct FakeSegment {
     std::vector<SegmentId> successors;
     ByteBuffer data;
     std::int64_t start_offset = 0;
+    // Reads of the bytes from the first offset to the second fail as damaged.
+    std::pair<std::int64_t, std::int64_t> lost{};
     bool sealed = false;
     bool current = true;  // belongs to the newest epoch
     bool deleted = false;

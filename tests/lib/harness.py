@@ -177,6 +177,21 @@ class Server:
         with urllib.request.urlopen(f"http://{self.http}{path}", timeout=30) as reply:
             return reply.status, reply.read().decode()
 
+    def wait_until_tiered(self):
+        """Waits until long-term storage has some events."""
+
+        def is_tiered():
+            return any(value for name, value in self.metrics().items() if "segmentstore_tiered_bytes_total" in name)
+
+        wait_for(is_tiered, "an object", pause_s=0.1)
+
+    def lose_first_object(self, segment):
+        """Restarts the server without the object that holds the segment's first bytes."""
+        self.terminate()
+        extents = json.loads(succeed("admin", "extents", self.directory, segment, "--output", "json", controller=None))
+        os.remove(Path(self.directory, "storage", extents[0]["in"].removeprefix("object ")))
+        self.start()
+
     def metrics(self):
         """Returns the value of each series, by its name with its labels."""
         rows = (line.rpartition(" ") for line in self.get("/metrics")[1].splitlines() if line and line[0] != "#")

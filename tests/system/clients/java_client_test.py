@@ -22,7 +22,7 @@ from unittest import mock
 
 from lib import ROOT, maven
 from lib.frame_proxy import FrameProxy, listen_and_reserve
-from lib.harness import PATIENCE_S, SystemTest, succeed, wait_for
+from lib.harness import PATIENCE_S, SystemTest, run, succeed, wait_for
 from lib.history import HistoryFile, judge
 from lib.loads import STREAM, Feeder, Reader, add_event
 from lib.nodes import NUMBERS, needs_zookeeper
@@ -118,6 +118,18 @@ class JavaTest(SystemTest):
         afterwards.start()
         afterwards.finish()
         judge("--cut-off-ok", *glob.glob(self.path("*.history")))
+
+
+class LostObjectTest(JavaTest):
+    def test_a_position_after_the_loss_works(self):
+        server = self.server("--tiering-age-max-seconds", "1")
+        self.create_stream(server.controller)
+        self.done(run("write", STREAM, controller=server.controller, stdin=b"old"))
+        server.wait_until_tiered()
+        self.done(run("write", STREAM, controller=server.controller, stdin=b"new"))
+        server.lose_first_object(f"{STREAM}/0.#epoch.0")
+        self.connect(server.controller)
+        self.java.do("case", "pastLostBytes")
 
 
 class SecureCase(JavaTest, SecureTest):

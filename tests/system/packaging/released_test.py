@@ -111,12 +111,10 @@ class InterfaceTest(SystemTest):
             for name, released in released_commands.items():
                 self.assertIn(name, commands)
                 now = commands[name]
-                still_required = [
-                    word for word in released.required if word in now.required or not word.startswith("--")
-                ]
-                self.assertEqual(
-                    now.required, still_required, f"{name}: a call of the release has all that is required"
-                )
+                # An option may gain choices; they are compared below.
+                was, required = ([word.split()[0] for word in one.required] for one in (released, now))
+                still_required = [word for word in was if word in required or not word.startswith("--")]
+                self.assertEqual(required, still_required, f"{name}: a call of the release has all that is required")
                 self.assertLessEqual(released.groups_of_settings, now.groups_of_settings, name)
                 self.assertLessEqual(released.settings, now.settings, name)
                 for option, was in released.options.items():

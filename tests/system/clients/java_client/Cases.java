@@ -233,6 +233,16 @@ final class Cases {
         refused(Code.TRUNCATED, () -> read(head, tail));
     }
 
+    /** The test has removed the object with the first event of s/t. */
+    void pastLostBytes() {
+        Position second = Position.parse("s/t:0.0@11");
+        refused(Code.FAILED_PRECONDITION, () -> client.reader(Position.parse("s/t:0.0@13")));
+        try (EventReader reader = client.reader(second)) {
+            equal(List.of("new"), take(reader, 1));
+        }
+        streams.truncate(second);
+    }
+
     void stalePositions() {
         streams.create(stream, StreamConfig.of(1));
         EventWriter writer = client.writer(stream);

@@ -146,11 +146,18 @@ final class Positions {
             checkEnd(name, offset, info);
             if (offset <= info.start() || offset == info.length()) return CompletableFuture.completedFuture(true);
             long from = offset - info.start() <= NEAR_BYTES ? info.start() : offset;
-            long to = Math.min(offset + (from == offset ? PROBE_BYTES : Event.HEADER_BYTES), info.length());
-            return read(stream, segment, from, (int) (to - from)).thenApply(bytes -> {
-                if (hasBoundary(bytes, offset - from, info.length() - from)) return true;
-                throw misfit("lies inside an event, at offset " + offset + " of segment " + name + CAUSE);
-            });
+            return checkBoundary(stream, segment, from, offset, info.length());
+        });
+    }
+
+    /** Walks the events from {@code from}. If those bytes are gone, it judges by the bytes after the position. */
+    private CompletableFuture<Boolean> checkBoundary(
+            StreamName stream, SegmentId segment, long from, long offset, long end) {
+        long to = Math.min(offset + (from == offset ? PROBE_BYTES : Event.HEADER_BYTES), end);
+        return read(stream, segment, from, (int) (to - from)).thenCompose(bytes -> {
+            if (bytes.length == 0 && from < offset) return checkBoundary(stream, segment, offset, offset, end);
+            if (hasBoundary(bytes, offset - from, end - from)) return CompletableFuture.completedFuture(true);
+            throw misfit("lies inside an event, at offset " + offset + " of segment " + stream.nameOf(segment) + CAUSE);
         });
     }
 
@@ -165,7 +172,7 @@ final class Positions {
         return at == end || end - at >= Event.HEADER_BYTES;
     }
 
-    /** Returns no bytes if a truncation has just removed them. */
+    /** Returns no bytes if a truncation has just removed them, or if long-term storage has lost them. */
     private CompletableFuture<byte[]> read(StreamName stream, SegmentId segment, long offset, int length) {
         Retry retry = core.callRetry();
         String name = stream.nameOf(segment);
@@ -179,7 +186,10 @@ final class Positions {
                         StoreCalls.Wait.BRIEFLY,
                         (reply, store) -> {
                             if (reply instanceof Wire.Refusal no
-                                    && (no.why() == Wire.Why.TRUNCATED || no.why() == Wire.Why.NO_SEGMENT)) {
+                                    && (no.why() == Wire.Why.TRUNCATED
+                                            || no.why() == Wire.Why.NO_SEGMENT
+                                            || no.text().startsWith("corrupt data")
+                                            || no.text().startsWith("not found"))) {
                                 return new byte[0];
                             }
                             byte[] bytes = StoreCalls.expect(Wire.Read.class, reply, store)
