@@ -6,13 +6,15 @@ millrace_library(cli
   SOURCES bench/bench.cc bench/bench_end_to_end.cc bench/bench_latency.cc bench/bench_limits.cc
     bench/bench_null_server.cc bench/bench_read.cc bench/bench_write.cc bench/histogram.cc bench/null_controller.cc
     bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc commands.cc commands/admin.cc
-    commands/bench.cc commands/cluster_command.cc commands/completion_command.cc commands/group.cc
+    commands/bench.cc commands/cluster_command.cc commands/completion_command.cc commands/flink_command.cc
+    commands/group.cc
     commands/metrics_command.cc commands/migrate_commands.cc commands/read.cc commands/reader_lock.cc commands/scope.cc
     commands/secrets_command.cc commands/servers.cc commands/settings_command.cc commands/stream.cc
     commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_policy.cc commands/stream_scale.cc
     commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
     commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc commands/write.cc completion.cc
-    controller_call.cc input/arguments.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc
+    controller_call.cc flink/flink_rest.cc flink/follower.cc
+    input/arguments.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc
     input/secret_file.cc input/stream_place.cc input/table_input.cc input/table_text.cc input/wire_capture.cc
     input/wire_stream.cc reference_page.cc render/admin_table.cc render/cluster_status.cc render/epoch_picture.cc
     render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
@@ -40,7 +42,8 @@ install(TARGETS millrace RUNTIME COMPONENT server)
 
 millrace_test(cli
   SOURCES cli_test.cc command_tree_test.cc commands/stream_policy_test.cc commands/stream_scale_test.cc
-    commands/wire_check_test.cc input/event_input_test.cc render/epoch_picture_test.cc render/heatmap_view_test.cc
+    commands/wire_check_test.cc flink/follower_test.cc
+    input/event_input_test.cc render/epoch_picture_test.cc render/heatmap_view_test.cc
     render/output_test.cc settings_test.cc wall_time_test.cc
   USES cli config telemetry
   SANITIZER none)

@@ -32,6 +32,7 @@ void add_commands(CLI::App& root, CommandLine& line) {
     add_write_command(root, line);
     add_read_command(root, line);
     add_group_commands(root, line);
+    add_flink_commands(root, line);
     add_transaction_commands(root, line);
     add_table_commands(root, line);
     add_user_commands(root, line);

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// millrace flink follow: changes the parallelism of a running Flink job with the segments of a stream.
+#include <CLI/CLI.hpp>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands.h"
+#include "cli/flink/follower.h"
+#include "cli/wall_time.h"
+#include "common/runtime/asio/asio_runtime.h"
+#include "segmentstore/storage/s3/http.h"
+#include "server/os/clocks.h"
+
+namespace millrace::cli {
+namespace {
+
+struct FlinkFollowArguments {
+    std::string stream;
+    std::string address = "http://127.0.0.1:8081";
+    std::optional<std::string> job;
+    std::string authorities;
+    flink::FollowOptions options;
+};
+
+flink::Send flink_sender(storage::s3::Http& http, const storage::s3::Url& url) {
+    return [&http, url](const std::string& path, const std::string& body) -> Result<flink::Reply> {
+        const auto reply = http.send({.method = body.empty() ? "GET" : "PUT",
+                                      .url = url.to_string() + path,
+                                      .headers = {{"content-type", "application/json"}},
+                                      .body = as_bytes(body),
+                                      .reply_bytes_max = 16 << 20,
+                                      .silence_max = std::chrono::seconds{10},
+                                      .may_use_proxy = !storage::s3::is_loopback(url.host)});
+        if (reply) return flink::Reply{reply->status, std::string{as_text(reply->body.view())}};
+        if (!reply.error().is(ErrorCode::kFailedPrecondition)) return reply.error();
+        return Error{ErrorCode::kFailedPrecondition,
+                     "cannot verify the certificate of " + url.authority() + ". Name its authority with --flink-ca"};
+    };
+}
+
+int follow_with_flink(const CommandLine& line, FlinkFollowArguments arguments) {
+    const auto invalid = [&](const std::string& why) { return fail_usage(line, {ErrorCode::kInvalidArgument, why}); };
+    const auto url = storage::s3::Url::parse(arguments.address);
+    if (!url) return invalid("--flink is not an address: " + url.error().detail());
+    if (arguments.job && !flink::is_id(*arguments.job))
+        return invalid("--job is not a job's id, which has 32 hex digits");
+    if (arguments.options.least > arguments.options.most) return invalid("--min is above --max");
+    arguments.options.job = arguments.job.value_or("");
+    arguments.options.timeout = *line.client.timeout;
+
+    return with_stream(line, arguments.stream, [&](const StreamName& stream, StreamManager& streams) -> int {
+        AsioRuntime runtime;
+        storage::s3::Http http{runtime.bundle().clock, arguments.authorities};
+        bool prints = true;
+        const auto say = [&](const std::string& sentence) {
+            const std::string time = format_utc(std::chrono::floor<std::chrono::seconds>(instant_now()));
+            prints = print_line(line, line.json() ? nlohmann::json{{"time", time}, {"message", sentence}}.dump()
+                                                  : time + " " + sentence);
+        };
+        const auto now = [] { return std::chrono::nanoseconds{now_ns()}; };
+        flink::Follower follower{arguments.options, flink_sender(http, *url), say, now()};
+        while (prints) {
+            const Result<StreamDescription> described = streams.describe(stream);
+            const Result<bool> going =
+                follower.step(now(), described ? Result<std::size_t>{described->segments.size()} : described.error());
+            if (!going) return fail(line, going.error());
+            if (!*going) return kDone;
+            sleep_until_ns((now() + std::chrono::seconds{1}).count());
+        }
+        return kFailed;
+    });
+}
+
+}  // namespace
+
+void add_flink_commands(CLI::App& root, CommandLine& line) {
+    CLI::App* group = root.add_subcommand("flink", "Scale Flink jobs");
+    group->require_subcommand(1);
+    const auto arguments = std::make_shared<FlinkFollowArguments>();
+    CLI::App* command = group->add_subcommand("follow", "Change a running job's parallelism with a stream's segments");
+    command->add_option("SCOPE/STREAM", arguments->stream, "The stream that the job reads")->required();
+    command->add_option("--flink", arguments->address, "Address of Flink's REST API")
+        ->type_name("URL")
+        ->capture_default_str();
+    command
+        ->add_option("--flink-ca", arguments->authorities, "Certificate authorities to trust for an https:// address")
+        ->type_name("FILE");
+    add_text_option(*command, "--job", arguments->job, "The job's id; by default, the only job that runs")
+        ->type_name("ID");
+    const auto number = [&](const char* name, int& value, int least, int most, const char* about) {
+        command->add_option(name, value, about)->check(CLI::Range(least, most))->capture_default_str();
+    };
+    flink::FollowOptions& options = arguments->options;
+    number("--min", options.least, 1, 32'768, "Lowest parallelism");
+    number("--max", options.most, 1, 32'768, "Highest parallelism");
+    number("--segments-per-task", options.segments_per_task, 1, 10'000, "Segments for each subtask");
+    number("--up-after-seconds", options.up_after_seconds, 0, 86'400, "Scale up when a target has lasted this long");
+    number("--down-after-seconds", options.down_after_seconds, 0, 86'400,
+           "Scale down when a target has lasted this long");
+    number("--backlog-mib", options.backlog_mib, 0, 1'000'000, "Do not scale down while the job's backlog is larger");
+    command->add_flag("--ignore-backlog", options.ignore_backlog, "Scale down whatever the backlog is");
+    add_client_options(*command, line);
+    command->footer(
+        "The job needs 'jobmanager.scheduler: adaptive' and checkpoints. The command prints each decision with its\n"
+        "reason, and runs until the job ends. It keeps no state, so you can stop and start it at any time.\n"
+        "Examples:\n"
+        "  millrace flink follow shop/orders --max 16\n"
+        "  millrace flink follow shop/orders --flink http://flink:8081 --job 5e20cb6b0f357591171dfcca2eea09de");
+    command->callback(
+        [&line, arguments] { line.action = [&line, arguments] { return follow_with_flink(line, *arguments); }; });
+}
+
+}  // namespace millrace::cli
