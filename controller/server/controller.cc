@@ -53,7 +53,7 @@ public:
         : runtime_{runtime},
           options_{std::move(options)},
           metadata_{metadata},
-          store_{metadata, runtime.clock},
+          store_{metadata, runtime.clock, [this] { return third_level(); }},
           stores_{reach_stores(runtime, options_, metadata.session())},
           engine_{runtime, store_, *stores_.segments},
           share_{share_of(runtime, rpc, metadata, options_)},
@@ -144,6 +144,10 @@ public:
     }
 
 private:
+    bool third_level() const {
+        return !options_.cluster || options_.cluster->view->state().settings.level >= cluster::kThirdLevel;
+    }
+
     Task<Result<void>> resume() {
         MR_CO_TRY_VOID(co_await engine_.resume());
         co_return co_await tables_.resume();

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -61,7 +62,13 @@ inline constexpr std::size_t kPageNames = 1000;
 
 class StreamStore {
 public:
-    StreamStore(metadata::MetadataStore& metadata, Clock& clock) : metadata_{metadata, clock} {}
+    // A node of a cluster passes `third_level`, which reports whether the cluster has reached cluster::kThirdLevel.
+    StreamStore(metadata::MetadataStore& metadata, Clock& clock, std::function<bool()> third_level = {})
+        : metadata_{metadata, clock}, third_level_{std::move(third_level)} {}
+
+    // Whether the records and rules of feature level 3 may be written. The answer can turn true at any time, and never
+    // turns back. Another controller may learn it earlier, so code that reads must accept such records at any level.
+    bool third_level() const { return !third_level_ || third_level_(); }
 
     // Initializes an empty store, or checks and upgrades the format of an existing one. kUnsupported: a newer version
     // wrote it.
@@ -212,6 +219,7 @@ private:
     };
 
     metadata::SettledStore metadata_;
+    const std::function<bool()> third_level_;
     std::shared_ptr<const Subscribers> subscribers_;  // the cached result; null before the first read
     Permits reading_subscribers_{1};
     Recent<EpochKey, std::shared_ptr<const records::EpochRecord>> epochs_{kCachedEntriesMax};  // weighed by segments
