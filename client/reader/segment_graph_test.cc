@@ -35,6 +35,27 @@ TEST(SegmentGraph, BeginsAMergeWhenAllItsPredecessorsHaveEnded) {
     EXPECT_EQ(second.forget, (Ids{id(0, 0), id(1, 0)}));
 }
 
+// Each new segment straddles two old ones. Every second old one ends first, so half of the stream waits at once.
+TEST(SegmentGraph, VisitsOnlyTheNeighboursOfASegmentThatEnds) {
+    for (const std::int32_t width : {200, 2000}) {
+        Ids first;
+        for (std::int32_t i = 0; i < width; ++i) first.push_back(id(i, 0));
+        SegmentGraph graph{first};
+        std::size_t forgotten = 0;
+        for (const std::int32_t parity : {0, 1}) {
+            for (std::int32_t i = parity; i < width; i += 2) {
+                std::vector<SegmentGraph::Next> next;
+                if (i > 0) next.push_back({id(width + i, 1), {id(i - 1, 0), id(i, 0)}});
+                if (i + 1 < width) next.push_back({id(width + i + 1, 1), {id(i, 0), id(i + 1, 0)}});
+                forgotten += graph.ended(id(i, 0), next).forget.size();
+            }
+        }
+        EXPECT_EQ(graph.active(), first.size() - 1);
+        EXPECT_EQ(forgotten, first.size());
+        EXPECT_LE(graph.visits(), 15 * first.size());
+    }
+}
+
 TEST(SegmentGraph, KeepsNamingWhatLeadsToASegmentThatHasNotBegun) {
     // 0 -> {2, 3}; 3 also succeeds 1, which is still being read.
     SegmentGraph graph{{id(0, 0), id(1, 0)}};
