@@ -15,14 +15,14 @@ millrace_library(controller
     tables/table_store.cc time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc transactions/book.cc
     transactions/calls.cc transactions/coordinator.cc transactions/outcomes.cc transactions/roll.cc
     transactions/router.cc transactions/segment_work.cc transactions/transactions.cc workflow/engine.cc
-    workflow/jobs.cc workflow/steps.cc
+    workflow/jobs.cc workflow/shedding.cc workflow/steps.cc workflow/tidying.cc
   USES base cluster controller_rules controller_store load metadata model proto rpc runtime telemetry transport wire)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc
     time/watermark_test.cc USES controller)
 millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim LABELS sim)
-millrace_test(controller_workflow SOURCES testing/audit.cc workflow/crash_walk_test.cc workflow/slow_controller_test.cc
-    workflow/workflow_test.cc
+millrace_test(controller_workflow SOURCES testing/audit.cc workflow/crash_walk_test.cc workflow/history_test.cc
+    workflow/leftovers_test.cc workflow/slow_controller_test.cc workflow/workflow_test.cc
   USES controller metadata_testing sim LABELS sim)
 millrace_test(controller_retention SOURCES testing/audit.cc retention/age_clock_test.cc retention/retention_test.cc
     retention/subscribers_test.cc

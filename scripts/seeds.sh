@@ -13,6 +13,7 @@
 #   merges          merges of segments among truncations, tiering and crashes
 #   tables          table segments through crashes and takeovers, checked for linearizability
 #   transactions    all or none, once and in order, on one server and in a cluster
+#   history         streams that drop old epochs, with crashes and a feature level that rises
 #   tls             damaged TLS handshakes at a listener
 #   ledger          the model of the ledger client, for a thousand times COUNT; the log lists the planted mistakes that it noticed
 # A failure prints the command that replays its seed. MILLRACE_FIRST_SEED=n begins elsewhere. At the end: what it took in
@@ -33,12 +34,13 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [merges]=segmentstore/container/millrace_container_merges_test
     [tables]=segmentstore/tables/millrace_table_segments_test
     [transactions]=tests/endtoend/sim/millrace_sim_transactions_test
+    [history]=controller/millrace_controller_workflow_test
     [tls]=common/tls/millrace_tls_test
     [cluster]=tests/endtoend/sim/millrace_sim_nodes_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
 # Earlier versions had a workload of this name for every fault of the simulator. The cluster meets them now.
 wanted=("${@/#echo/cluster}")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster groups merges tables transactions tls ledger)
+((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster groups merges tables transactions history tls ledger)
 programs=()
 for name in "${wanted[@]}"; do
     [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is not a workload. Choose from: ${!known[*]}."

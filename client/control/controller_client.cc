@@ -8,6 +8,7 @@
 
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
+#include "proto/controller/refusal_reason.h"
 
 namespace millrace::client {
 
@@ -387,6 +388,10 @@ Task<Result<StreamEpoch>> ControllerClient::start_scale(StreamName stream, std::
     request.set_scaletimestamp(runtime_.clock.wall_now().time_since_epoch().count());
     co_return co_await change<pb::ScaleResponse>(
         stream, "scale", std::move(request), [&](const pb::ScaleResponse& reply) -> Result<StreamEpoch> {
+            if (const std::string reason = proto::refusal_reason(reply); !reason.empty()) {
+                return Error{ErrorCode::kFailedPrecondition,
+                             "stream " + stream.to_string() + " cannot be scaled this way: " + reason};
+            }
             switch (reply.status()) {
                 case pb::ScaleResponse::STARTED:
                     return StreamEpoch{reply.epoch()};
@@ -437,8 +442,8 @@ Task<Result<std::vector<SegmentRange>>> ControllerClient::epoch_segments(StreamN
     request.set_epoch(epoch.number());
     auto reply = co_await ask<pb::SegmentRanges>("getEpochSegments", std::move(request), normally());
     if (!reply && reply.error().is(ErrorCode::kNotFound)) {
-        co_return Error{ErrorCode::kNotFound,
-                        "stream " + stream.to_string() + " does not exist, or has no epoch " + to_string(epoch)};
+        co_return Error{ErrorCode::kNotFound, "stream " + stream.to_string() + " does not exist, or has no epoch " +
+                                                  to_string(epoch) + ", or was truncated far beyond it"};
     }
     if (!reply) co_return std::move(reply).error();
     co_return tiling(*reply, controllers_.answered_last(), stream);

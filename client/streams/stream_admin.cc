@@ -155,20 +155,34 @@ Task<Result<StreamEpoch>> StreamAdmin::newest_epoch(StreamName stream) {
 Task<Result<std::vector<EpochDescription>>> StreamAdmin::epochs(StreamName stream, std::size_t at_most) {
     MR_CO_TRY_VOID(check_stream(stream));
     MR_CO_TRY(const StreamEpoch newest, co_await newest_epoch(stream));
-    const auto there_are = static_cast<std::size_t>(newest.number()) + 1;
-    const std::size_t first = there_are - std::min(there_are, at_most);
-    std::vector<EpochDescription> epochs(there_are - first);
-    const auto ask = [&](std::size_t i) -> Task<Result<void>> {
-        epochs[i].epoch = StreamEpoch{static_cast<std::int32_t>(first + i)};
-        auto segments = co_await client_.controller.epoch_segments(stream, epochs[i].epoch);
-        // The controller may have forgotten this epoch.
-        if (!segments && segments.error().is(ErrorCode::kNotFound)) co_return ok();
-        if (!segments) co_return std::move(segments).error();
-        for (const SegmentRange& segment : *segments) epochs[i].segments.push_back({segment.id, segment.range});
-        co_return ok();
-    };
-    MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, epochs.size(), ask));
-    std::erase_if(epochs, [](const EpochDescription& epoch) { return epoch.segments.empty(); });
+    // Go backwards, because the controller may have dropped the oldest epochs, and there can be millions of those.
+    constexpr std::size_t kEpochsAtOnce = 256;
+    const std::size_t wanted = std::min(static_cast<std::size_t>(newest.number()) + 1, at_most);
+    std::vector<EpochDescription> epochs;
+    for (std::size_t known = 0; known < wanted; known = epochs.size()) {
+        epochs.resize(std::min(known + kEpochsAtOnce, wanted));
+        const auto ask = [&](std::size_t i) -> Task<Result<void>> {
+            EpochDescription& epoch = epochs[known + i];
+            epoch.epoch = StreamEpoch{newest.number() - static_cast<std::int32_t>(known + i)};
+            auto segments = co_await client_.controller.epoch_segments(stream, epoch.epoch);
+            if (!segments && segments.error().is(ErrorCode::kNotFound)) co_return ok();
+            if (!segments) co_return std::move(segments).error();
+            for (const SegmentRange& segment : *segments) epoch.segments.push_back({segment.id, segment.range});
+            co_return ok();
+        };
+        MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, epochs.size() - known, ask));
+        // For a dropped epoch that a segment has outlived, the controller answers with a later one.
+        const auto is_dropped = [](const EpochDescription& epoch) {
+            const auto is_later = [&epoch](const auto& segment) { return segment.id.epoch() > epoch.epoch; };
+            return epoch.segments.empty() || std::ranges::any_of(epoch.segments, is_later);
+        };
+        const auto dropped =
+            std::find_if(epochs.begin() + static_cast<std::ptrdiff_t>(known), epochs.end(), is_dropped);
+        if (dropped == epochs.end()) continue;
+        epochs.erase(dropped, epochs.end());
+        break;
+    }
+    std::ranges::reverse(epochs);
     co_return epochs;
 }
 

@@ -10,6 +10,7 @@
 #include "controller/backup/stream_history.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
+#include "controller/store/retired_names.h"
 #include "controller/store/values.h"
 #include "controller/stream/companions.h"
 #include "controller/tables/table_store.h"
@@ -111,15 +112,35 @@ private:
                 result_.nodes[path].value = node.value;
             }
         }
+        // A recovery writes one record for each deleted stream. The next controller moves them into their buckets.
+        std::string& root = result_.nodes[std::string{store::kRoot}].value;
+        if (format.ParseFromString(root) && format.tidy()) {
+            format.clear_tidy();
+            root = format.SerializeAsString();
+        }
+    }
+
+    // Segments with lower numbers belong to streams that users have deleted. The number that a bucket's older names
+    // share does not count, because it may have risen after a stream was created.
+    Result<std::uint32_t> retired_number(const StreamName& name) {
+        const store::DeepPath path = store::retired_path(name);
+        MR_TRY(const auto noted, record_at<records::RetiredStreamRecord>(path.node));
+        const std::uint32_t number = noted ? noted->next_number() : 0;
+        const auto bucket = result_.nodes.find(path.outer);
+        if (bucket == result_.nodes.end()) return number;
+        const auto names = store::RetiredNames::parse(path.outer, bucket->second.value);
+        if (names) return std::max(number, names->own_next_number(name).value_or(0));
+        if (names.error().is(ErrorCode::kUnsupported)) return names.error();
+        result_.findings.push_back({"metadata", names.error().detail()});
+        result_.nodes.erase(bucket);
+        return number;
     }
 
     // ---- Streams ----
 
     Result<void> recover_stream(const StreamName& name, const std::set<SegmentId>& found) {
         MR_TRY(const auto record, record_at<records::StreamRecord>(store::stream_path(name).node));
-        MR_TRY(const auto retired, record_at<records::RetiredStreamRecord>(store::retired_path(name).node));
-        // Segments with lower numbers belong to streams that users have deleted.
-        std::uint32_t alive_from = retired ? retired->next_number() : 0;
+        MR_TRY(std::uint32_t alive_from, retired_number(name));
         std::optional<StreamHistory> history;
         std::string why_rebuilt = "it was created after the copy of the metadata";
         if (record &&

@@ -11,7 +11,7 @@
 #include "controller/backup/metadata_copy.h"
 #include "controller/store/values.h"
 #include "controller/testing/audit.h"
-#include "controller/testing/cluster.h"
+#include "controller/testing/history_model.h"
 #include "proto/records/tables.pb.h"
 
 namespace millrace::controller::backup {
@@ -213,6 +213,37 @@ TEST_F(ReconcileTest, ARecordWithoutItsHistoryIsReplaced) {
     EXPECT_THAT(recovered.findings(), HasSubstr("its metadata is unusable"));
     EXPECT_EQ(recovered.result.streams.at(0).bytes, 200);
     EXPECT_THAT(Recovered(copy, {}).findings(), HasSubstr("stream s/t: it is lost"));
+}
+
+TEST_F(ReconcileTest, AHistoryMayLackItsDroppedEpochs) {
+    const StreamName name{"s", "old"};
+    HistoryModel model{2};
+    model.age(140);
+    model.write(old_, name, 139);
+    write_everywhere(old_);
+    const Tree untrimmed = nodes_of(old_);
+    ASSERT_EQ(old_.truncate(name, model.start_of(140)), pb::UpdateStreamStatus::SUCCESS);
+    // This copy has read the record before the epochs were dropped, and the epochs afterwards.
+    Tree torn = nodes_of(old_);
+    torn[store::stream_path(name).node] = untrimmed.at(store::stream_path(name).node);
+    for (const Tree& copy : {nodes_of(old_), torn}) {
+        Recovered recovered{copy, states_of(old_)};
+        EXPECT_THAT(recovered.findings(), ::testing::Not(HasSubstr("unusable")));
+        EXPECT_EQ(recovered.cluster.record(name)->first_epoch(), 128u);
+        EXPECT_EQ(recovered.cluster.current(name), old_.current(name));
+        EXPECT_EQ(recovered.result.streams.at(0).bytes, 200);
+        EXPECT_THAT(audit(recovered.cluster), IsEmpty());
+    }
+}
+
+TEST_F(ReconcileTest, ALostEpochIsNotTakenForADroppedOne) {
+    const StreamName name{"s", "old"};
+    HistoryModel model{1};
+    model.age(70);
+    model.write(old_, name, 3);
+    Tree copy = nodes_of(old_);
+    copy.erase(store::epoch_path(name, 10).node);
+    EXPECT_THAT(Recovered(copy, states_of(old_)).findings(), HasSubstr("its metadata is unusable"));
 }
 
 TEST_F(ReconcileTest, GroupsAndTransactionsAreReported) {

@@ -31,8 +31,11 @@ Result<StreamHistory> StreamHistory::read(const Tree& copy, const StreamName& na
     StreamHistory history;
     history.record_ = std::move(record);
     StreamRecord& now = history.record_;
+    MR_TRY_VOID(history.find_first_epoch(copy, name));
+    const auto first = static_cast<std::int32_t>(now.first_epoch());
+    std::optional<stream::Epoch> base;
     std::optional<stream::Epoch> before;
-    for (std::int32_t number = 0; number <= history.epoch().number(); ++number) {
+    for (std::int32_t number = first; number <= history.epoch().number(); ++number) {
         const auto unfit = [number] {
             return Error{ErrorCode::kCorrupt, "epoch " + std::to_string(number) + " is missing or does not fit"};
         };
@@ -46,7 +49,7 @@ Result<StreamHistory> StreamHistory::read(const Tree& copy, const StreamName& na
         if (std::cmp_not_equal(epoch.epoch(), number) || (!before && !epoch.full())) return unfit();
         // The copy may have the record of one stream and the epochs of a later one of the same name.
         const auto is_known = [&before](std::int64_t id) { return before && before->find(SegmentId{id}) != nullptr; };
-        if (!std::ranges::all_of(epoch.sealed(), is_known)) return unfit();
+        if ((number == 0 || number > first) && !std::ranges::all_of(epoch.sealed(), is_known)) return unfit();
         MR_TRY(before, store::follow(before.value_or(stream::Epoch{}), epoch));
         MR_TRY_VOID(stream::check_tiles(before->segments));
         const auto is_born = [number](const stream::Segment& one) {
@@ -54,6 +57,7 @@ Result<StreamHistory> StreamHistory::read(const Tree& copy, const StreamName& na
         };
         if (!std::ranges::all_of(before->segments, is_born)) return unfit();
         history.note_segments(store::to_segments(epoch.segments()));
+        if (!base) base = before;
     }
     if (now.has_scale()) {
         const stream::Epoch next = store::epoch_of_scale(now);
@@ -64,6 +68,9 @@ Result<StreamHistory> StreamHistory::read(const Tree& copy, const StreamName& na
         return Error{ErrorCode::kCorrupt, "its segment numbers are out of range"};
     }
     MR_TRY_VOID(history.resolve_head());
+    if (first > 0 && !(history.head_ && history.head_->at_or_after(stream::Cut::before(*base)))) {
+        return Error{ErrorCode::kCorrupt, "epoch " + std::to_string(first - 1) + " is missing or does not fit"};
+    }
     // A controller finishes an update, which needs no particular state of the segments.
     if (!now.has_update()) {
         const bool sealed = now.state() == StreamRecord::SEALED || now.state() == StreamRecord::SEALING;
@@ -71,6 +78,28 @@ Result<StreamHistory> StreamHistory::read(const Tree& copy, const StreamName& na
         now.clear_intent();
     }
     return history;
+}
+
+// The stream may have dropped more epochs while the copy was being made. That does no harm if its head has passed them.
+Result<void> StreamHistory::find_first_epoch(const Tree& copy, const StreamName& name) {
+    const auto recorded = static_cast<std::int32_t>(record_.first_epoch());
+    std::int32_t first = epoch().number();
+    while (first > recorded && copy.contains(store::epoch_path(name, first - 1).node)) --first;
+    const Error missing{ErrorCode::kCorrupt, "epoch " + std::to_string(first - 1) + " is missing or does not fit"};
+    first = (first + store::kEpochsPerChunk - 1) / store::kEpochsPerChunk * store::kEpochsPerChunk;
+    if (first > epoch().number()) return missing;
+    record_.set_first_epoch(static_cast<std::uint32_t>(first));
+    if (first == 0) return ok();
+    const auto node = copy.find(store::epoch_path(name, 0).node);
+    if (node == copy.end()) return Error{ErrorCode::kCorrupt, "epoch 0 is missing"};
+    MR_TRY(origin_, store::parsed<records::EpochRecord>(node->first, node->second.value));
+    const std::vector<stream::Segment> segments = store::to_segments(origin_->segments());
+    MR_TRY_VOID(stream::check_tiles(segments));
+    const auto is_first = [](const stream::Segment& one) { return one.id.epoch() == StreamEpoch{0}; };
+    if (origin_->epoch() != 0 || !origin_->full() || !std::ranges::all_of(segments, is_first))
+        return Error{ErrorCode::kCorrupt, "epoch 0 does not fit"};
+    note_segments(segments);
+    return ok();
 }
 
 Result<void> StreamHistory::resolve_head() {
@@ -108,7 +137,7 @@ Result<std::map<SegmentId, SegmentId>> StreamHistory::extend(const std::set<Segm
     }
     const auto is_too_wide = [](const auto& one) { return one.second.size() > stream::kMaxSegments; };
     if (epoch().number() + 2 * (std::ssize(epochs) + 1) > stream::kMaxEpoch ||
-        std::ranges::any_of(epochs, is_too_wide)) {
+        std::ssize(epochs) > stream::kKeptEpochsMax || std::ranges::any_of(epochs, is_too_wide)) {
         return Error{ErrorCode::kTooLarge, "its segments exceed the limits of a stream"};
     }
     std::map<SegmentId, SegmentId> renamed;
@@ -179,8 +208,8 @@ void StreamHistory::raise_head(const std::map<SegmentId, std::int64_t>& starts, 
     stream::Epoch shape;
     const auto is_filled = [&filled](std::int64_t id) { return filled.contains(SegmentId{id}); };
     std::optional<stream::Epoch> reached;
-    for (std::size_t number = 0; std::cmp_less_equal(number, newest_truncated->number()); ++number) {
-        const records::EpochRecord& epoch = number < past_.size() ? past_[number] : record_.current();
+    for (std::size_t i = 0; std::cmp_less_equal(record_.first_epoch() + i, newest_truncated->number()); ++i) {
+        const records::EpochRecord& epoch = i < past_.size() ? past_[i] : record_.current();
         if (std::ranges::any_of(epoch.sealed(), is_filled)) break;
         shape = store::follow(shape, epoch).value();
         if (shape.epoch >= earliest) reached = shape;
@@ -203,6 +232,7 @@ void StreamHistory::raise_head(const std::map<SegmentId, std::int64_t>& starts, 
 void StreamHistory::write(const StreamName& name, std::uint64_t nonce, Tree& into) const {
     StreamRecord record = record_;
     record.set_nonce(nonce);
+    if (origin_) into[store::epoch_path(name, 0).node].value = store::stored(*origin_);
     for (const records::EpochRecord& epoch : past_) {
         into[store::epoch_path(name, static_cast<std::int32_t>(epoch.epoch())).node].value = store::stored(epoch);
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A stream's record with all its epochs, for a recovery that may have to extend them. Pure; any thread.
+// A stream's record with its kept epochs, for a recovery that may have to extend them. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,7 @@
 namespace millrace::controller::backup {
 
 // Leaves room for the numbers that a recovery adds.
-inline constexpr std::int32_t kSegmentNumberMax = INT32_MAX - stream::kMaxSegments - stream::kMaxEpoch;
+inline constexpr std::int32_t kSegmentNumberMax = INT32_MAX - 2 * stream::kKeptEpochsMax;
 
 class StreamHistory {
 public:
@@ -47,6 +47,7 @@ public:
     void write(const StreamName& name, std::uint64_t nonce, Tree& into) const;
 
 private:
+    Result<void> find_first_epoch(const Tree& copy, const StreamName& name);
     void note_segments(const std::vector<stream::Segment>& segments);
     void advance(const stream::Epoch& next, const std::vector<SegmentId>& sealed);
     std::vector<std::int32_t> new_numbers(int count);
@@ -54,9 +55,10 @@ private:
     Result<void> resolve_head();
 
     records::StreamRecord record_;
-    std::vector<records::EpochRecord> past_;  // as the history stores them
-    std::map<SegmentId, KeyRange> segments_;  // of all epochs
-    std::optional<stream::Cut> head_;         // empty: nothing is truncated
+    std::vector<records::EpochRecord> past_;      // as the history stores them, from the first kept epoch
+    std::optional<records::EpochRecord> origin_;  // epoch 0, if later epochs are dropped
+    std::map<SegmentId, KeyRange> segments_;      // of all epochs
+    std::optional<stream::Cut> head_;             // empty: nothing is truncated
 };
 
 }  // namespace millrace::controller::backup

@@ -19,9 +19,8 @@ using records::StreamRecord;
 using stream::CutMark;
 using stream::RetentionPolicy;
 
-// Each segment of a cut takes two varints: at most 7 bytes for the id (below 2^48, because epochs end at 64,000) and at
-// most 9 for the offset.
-static_assert(kCutSegmentsMax * (7 + 9) + kCutsMax * 64 <= metadata::kMaxValueBytes);
+// Each segment of a cut takes two varints: at most 9 bytes for the id, and 8 for an offset below 64 PiB.
+static_assert(kCutSegmentsMax * (9 + 8) + kCutsMax * 64 <= metadata::kMaxValueBytes);
 
 CutMark mark_of(const AgeClock& clock, const RetentionCutRecord& cut) {
     return {.time_ms = clock.time_ms(cut), .bytes = cut.bytes()};

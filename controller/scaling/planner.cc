@@ -44,7 +44,6 @@ double width_of(const stream::Segment& segment) { return segment.range.high - se
 
 void Planner::follow(const stream::Epoch& epoch, double now) {
     std::vector<Tracked> before = std::exchange(segments_, {});
-    epoch_ = epoch.epoch.number();
     bool regret = false;
     bool lower_is_new = false;
     auto old = before.begin();
@@ -81,7 +80,7 @@ void Planner::measure(std::size_t index, double seconds, double load) {
 }
 
 std::optional<Plan> Planner::decide(double now) {
-    if (options_.mode == Mode::kOff || epoch_ >= kLastEpoch) return std::nullopt;
+    if (options_.mode == Mode::kOff) return std::nullopt;
     judge_splits();
     Plan plan;
     plan_splits(plan);
@@ -228,9 +227,7 @@ std::optional<double> Planner::merge_load(const Tracked& one) const {
 
 double Planner::merge_delay(double now) {
     for (; regrets_ > 0 && now - regrets_at_ >= kForgiveAfterSeconds; --regrets_) regrets_at_ += kForgiveAfterSeconds;
-    // A stream has a limited number of epochs. With this term, even the worst load needs years to use them up.
-    const double thrift = std::floor(std::pow(epoch_ / 500.0, 2));
-    return window() * std::pow(2, std::max(0, regrets_ - kFreeRegrets)) + thrift;
+    return window() * std::pow(2, std::max(0, regrets_ - kFreeRegrets));
 }
 
 void Planner::plan_merges(Plan& plan, double now) {

@@ -35,8 +35,6 @@ public:
     static constexpr double kSplitTo = 0.8;
     static constexpr double kMergeBelow = 0.6;
     static constexpr std::size_t kPartsMax = 64;
-    // The stream's last epochs are left for manual scales.
-    static constexpr std::int32_t kLastEpoch = stream::kMaxEpoch - 1000;
 
     Planner(Options options, Bounds bounds) : options_{options}, bounds_{bounds} {}
 
@@ -88,7 +86,6 @@ private:
 
     Options options_;
     Bounds bounds_;
-    std::int32_t epoch_ = 0;
     std::vector<Tracked> segments_;  // sorted by key range
     KeyProfile profile_;
     // The number of merges that a split soon undid, and when that number last changed.

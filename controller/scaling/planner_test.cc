@@ -75,6 +75,14 @@ TEST(PlannerTest, OneSplitAbsorbsEightTimesTheTargetAndOneMergeUndoesIt) {
     EXPECT_EQ(stream.size(), 1u);
 }
 
+TEST(PlannerTest, AnOldStreamMergesAsSoonAsANewOne) {
+    ModelStream stream;
+    stream.epoch.epoch = StreamEpoch{1'000'000'000};
+    EXPECT_EQ(stream.run(60, even_load(8)), 1);
+    EXPECT_EQ(stream.run(12, even_load(0)), 1);
+    EXPECT_EQ(stream.size(), 1u);
+}
+
 TEST(PlannerTest, ANoisyLoadComesToRest) {
     SeededRandom random{1};
     for (const double total : {0.5, 0.7, 0.9, 1.0, 1.1, 1.3, 2.0, 5.0, 8.0}) {

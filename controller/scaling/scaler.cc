@@ -13,6 +13,7 @@ namespace millrace::controller::scaling {
 
 namespace {
 
+constexpr std::int32_t kEpochsForManualScales = 1000;
 // A round starts once every store has reported, so that it has one report from each. The scaler waits at most this long
 // for a missing report.
 constexpr std::chrono::milliseconds kRoundTimeout{1500};
@@ -190,6 +191,11 @@ Task<Result<void>> Scaler::start_scale(StreamName name) {
     if (service::busy(now) || now.state() != records::StreamRecord::ACTIVE || !watched.load.matches(now))
         co_return ok();
 
+    if (stream.current_epoch() >= stream.last_epoch - kEpochsForManualScales) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "its history is nearly full, so it no longer scales automatically. Truncate it, or give it a "
+                        "retention policy; in a cluster, finish the upgrade first"};
+    }
     const auto outcome = stream::plan_scale(store::to_epoch(now.current()), watched.plan->request,
                                             static_cast<std::size_t>(now.config().min_segments()), now.next_number(),
                                             runtime_.clock.wall_now().time_since_epoch().count());
@@ -206,10 +212,6 @@ Task<Result<void>> Scaler::start_scale(StreamName name) {
     metrics_.merges.add(watched.plan->merges);
     MR_LOG_INFO("stream scales to follow its load", {"stream", name.to_string()}, {"splits", watched.plan->splits},
                 {"merges", watched.plan->merges}, {"segments", scale.next.segments.size()});
-    if (scale.next.epoch.number() == Planner::kLastEpoch) {
-        MR_LOG_WARN("the stream has nearly used up its epochs, and no longer scales automatically",
-                    {"stream", name.to_string()});
-    }
     co_return ok();
 }
 

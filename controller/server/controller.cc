@@ -14,8 +14,10 @@
 #include "controller/server/overview.h"
 #include "controller/service/handlers.h"
 #include "controller/service/table_service.h"
+#include "controller/time/mark_log.h"
 #include "controller/time/watermarks.h"
 #include "controller/transactions/calls.h"
+#include "controller/workflow/tidying.h"
 #include "proto/controller/methods.h"
 
 namespace millrace::controller {
@@ -55,7 +57,7 @@ public:
           metadata_{metadata},
           store_{metadata, runtime.clock, [this] { return third_level(); }},
           stores_{reach_stores(runtime, options_, metadata.session())},
-          engine_{runtime, store_, *stores_.segments},
+          engine_{runtime, store_, *stores_.segments, options_.epochs_before_head},
           share_{share_of(runtime, rpc, metadata, options_)},
           retention_{runtime, store_, *stores_.segments, engine_, *share_},
           scaler_{runtime, store_, engine_, options_.scaling, options_.containers},
@@ -70,6 +72,8 @@ public:
                          options_.cluster.value_or(ClusterRole{}).node}} {}
 
     Task<Result<void>> start(rpc::Rpc& rpc) {
+        engine_.shedding().set_truncate_marks(std::bind_front(time::truncate_marks, std::ref(store_),
+                                                              std::ref(*stores_.segments), std::ref(runtime_.clock)));
         Result<void> opened = co_await store_.open();
         if (opened && !options_.cluster) opened = co_await resume();
         if (!opened) co_return std::move(opened).error().while_doing("starting the controller");
@@ -135,6 +139,7 @@ public:
         co_await stores_.segments->close();
         co_await transactions_.close();
         if (leader_) co_await leader_->close();
+        co_await tidying_.close();
         co_await watermarks_.close();
         co_await scaler_.close();
         co_await retention_.close();
@@ -156,6 +161,7 @@ private:
     void start_duties() {
         retention_.start(options_.retention_period);
         watermarks_.start(options_.watermark_period);
+        tidying_.start();
         if (!options_.cluster) return;
         const ClusterRole& role = *options_.cluster;
         leader_.emplace(runtime_, *role.view, metadata_, role.node, role.times,
@@ -220,6 +226,7 @@ private:
     service::Service service_;
     transactions::Transactions transactions_;
     tables::TableService tables_{runtime_, metadata_, store_, *stores_.segments, engine_};
+    workflow::Tidying tidying_{runtime_, store_, engine_.shedding(), *share_};
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;
     bool calls_ended_ = false;

@@ -35,6 +35,8 @@ struct ControllerOptions {
         .initial = std::chrono::seconds{10}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{1}};
     static constexpr TunableTime kTransactionLeaseMax{
         .initial = std::chrono::minutes{10}, .min = std::chrono::seconds{10}, .max = std::chrono::days{7}};
+    // A reader finds its way to a stream's head from this many epochs before it.
+    static constexpr TunableNumber kEpochsBeforeHead{.initial = 1024, .min = 1, .max = 500'000};
     // How long a server lets close() wait for running calls.
     static constexpr TunableTime kStopGrace{.initial = std::chrono::seconds{5}, .max = std::chrono::hours{1}};
 
@@ -48,6 +50,7 @@ struct ControllerOptions {
     std::chrono::nanoseconds watermark_period = kWatermarkPeriod.initial;
     std::chrono::nanoseconds transaction_lease_max = kTransactionLeaseMax.initial;
     scaling::Options scaling{};
+    std::uint64_t epochs_before_head = kEpochsBeforeHead.initial;
     std::optional<ClusterRole> cluster{};
     // Returns the token for one request to a segment store. Empty without security.
     std::function<std::string()> node_token{};

@@ -20,19 +20,21 @@ constexpr std::chrono::milliseconds kOtherRatesAgeMax{500};
 
 // Looks up when the epochs of one stream began.
 struct EpochTimes {
+    // A dropped epoch counts as the first kept one.
     Task<Result<std::int64_t>> of(std::int32_t epoch) {
+        epoch = std::max(epoch, stored->first_epoch());
         if (const auto found = known.find(epoch); found != known.end()) co_return found->second;
         MR_CO_TRY(const auto record, co_await streams.epoch_record(name, stored, epoch));
         co_return known[epoch] = record->created_ms();
     }
 
-    // Returns the last epoch that began up to `time_ms`, or -1.
+    // Returns the last epoch that began up to `time_ms`, or the one before the first kept epoch.
     Task<Result<std::int32_t>> last_until(std::int64_t time_ms) {
         std::int32_t found = static_cast<std::int32_t>(stored->record.current().epoch());
         if (stored->record.current().created_ms() <= time_ms) co_return found;
-        std::int32_t too_late = std::exchange(found, -1);
+        std::int32_t too_late = std::exchange(found, stored->first_epoch() - 1);
         while (found + 1 < too_late) {
-            const std::int32_t middle = (found + too_late) / 2;
+            const std::int32_t middle = found + (too_late - found) / 2;
             MR_CO_TRY(const std::int64_t began, co_await of(middle));
             (began <= time_ms ? found : too_late) = middle;
         }
@@ -70,7 +72,7 @@ Task<Result<std::string>> stream_history(store::StreamStore& store, std::string 
     history.set_sealed(times.stored->record.state() == records::StreamRecord::SEALED);
     std::size_t segments = 0;
     MR_CO_TRY(std::int32_t number, co_await times.last_until(request.until_ms()));
-    for (; number >= 0; --number) {
+    for (; number >= times.stored->first_epoch(); --number) {
         if (segments > kHistorySegmentsMax ||
             static_cast<std::uint32_t>(history.epochs_size()) >= request.epochs_max()) {
             history.set_partial(true);

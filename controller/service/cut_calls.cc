@@ -125,7 +125,7 @@ Task<Result<pb::StreamCutRangeResponse>> Service::get_segments_between(pb::Strea
         co_return Error{ErrorCode::kInvalidArgument, "both stream cuts are empty"};
     }
     MR_CO_TRY(const std::shared_ptr<const store::StoredStream> stream, co_await visible(name));
-    // `from` defaults to the start of epoch 0, and `to` to the newest segments that clients may know.
+    // `from` defaults to the start of the kept history, and `to` to the newest segments that clients may know.
     MR_CO_TRY(const stream::Cut from, request.from().empty()
                                           ? co_await store::accepted_cut(store_, name, stream, {})
                                           : co_await store::find_cut(store_, name, stream, to_cut(request.from())));
@@ -140,9 +140,10 @@ Task<Result<pb::StreamCutRangeResponse>> Service::get_segments_between(pb::Strea
 
     pb::StreamCutRangeResponse reply;
     std::size_t bytes = 0;
-    for (std::int32_t epoch = from.first_epoch().number(); epoch <= to.last_epoch().number(); ++epoch) {
+    MR_CO_TRY(const std::int32_t first, co_await store::epoch_reached(store_, name, stream, from));
+    for (std::int32_t epoch = first; epoch <= to.last_epoch().number(); ++epoch) {
         MR_CO_TRY(const std::vector<stream::Segment> created,
-                  co_await store::created_in_epoch(store_, name, stream, epoch));
+                  co_await store::segments_met(store_, name, stream, first, epoch));
         for (const stream::Segment& segment : created) {
             const stream::Reading at_begin = from.reading(segment);
             const stream::Reading at_end = to.reading(segment);

@@ -10,6 +10,7 @@
 #include "controller/service/service.h"
 #include "controller/store/records.h"
 #include "controller/stream/scale_rules.h"
+#include "proto/controller/refusal_reason.h"
 
 namespace millrace::controller::service {
 
@@ -49,6 +50,7 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
     };
     const auto refused = [&](pb::ScaleResponse::ScaleStreamStatus status, std::int32_t epoch, const std::string& why) {
         MR_LOG_INFO("scale refused", {"stream", name.to_string()}, {"reason", why});
+        proto::set_refusal_reason(reply, why);
         reply.set_status(status);
         reply.set_epoch(epoch);
         return reply;
@@ -86,7 +88,7 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
         const std::int64_t requested_ms = std::min(request.scaletimestamp(), now_ms());
         const auto outcome =
             stream::plan_scale(current, wanted, static_cast<std::size_t>(record.config().min_segments()),
-                               record.next_number(), requested_ms);
+                               record.next_number(), requested_ms, stream.last_epoch);
         if (const auto* no = std::get_if<stream::ScaleRefused>(&outcome)) {
             co_return refused(no->refusal == stream::ScaleRefusal::kPrecondition
                                   ? pb::ScaleResponse::PRECONDITION_FAILED

@@ -59,7 +59,13 @@ Task<Result<pb::SegmentRanges>> Service::get_epoch_segments(pb::GetEpochSegments
     if (is_published_only(stream->record, request.epoch())) {
         epoch = store::epoch_of_scale(stream->record);
     } else {
-        MR_CO_TRY(epoch, co_await store_.epoch(name, stream, request.epoch()));
+        std::int32_t number = request.epoch();
+        if (number > 0 && number < stream->first_epoch()) {
+            // Clients look up a segment's keys in its own epoch. If it has outlived that, the first kept one has them.
+            MR_CO_TRY(const auto outliving, co_await store::created_in_epoch(store_, name, stream, number));
+            if (!outliving.empty()) number = stream->first_epoch();
+        }
+        MR_CO_TRY(epoch, co_await store_.epoch(name, stream, number));
     }
     pb::SegmentRanges reply;
     for (const stream::Segment& segment : epoch.segments) *reply.add_segmentranges() = to_range(name, segment);
@@ -85,56 +91,11 @@ Task<Result<pb::SegmentsAtTime>> Service::get_segments(pb::GetSegmentsRequest re
     co_return reply;
 }
 
-Task<Result<std::optional<std::int32_t>>> Service::sealed_in(StreamName name,
-                                                             std::shared_ptr<const store::StoredStream> stream,
-                                                             SegmentId segment) {
-    const std::int32_t current = current_epoch(stream->record);
-    const Error unknown{ErrorCode::kNotFound,
-                        "stream '" + name.to_string() + "' never had a segment " + std::to_string(segment.value)};
-    if (is_published_only(stream->record, segment.epoch().number()) &&
-        store::epoch_of_scale(stream->record).find(segment) != nullptr) {
-        co_return std::nullopt;
-    }
-    if (segment.epoch().number() < 0 || segment.epoch().number() > current) co_return unknown;
-    for (const auto& record : stream->record.current().segments()) {
-        if (store::to_segment(record).id == segment) co_return std::nullopt;
-    }
-    // Search forward from the segment's own epoch, although newest first would be quicker for most callers.
-    for (std::int32_t epoch = segment.epoch().number() + 1; epoch <= current; ++epoch) {
-        MR_CO_TRY(const std::shared_ptr<const records::EpochRecord> record,
-                  co_await store_.epoch_record(name, stream, epoch));
-        for (const std::int64_t id : record->sealed()) {
-            if (id == segment.value) co_return epoch;
-        }
-    }
-    co_return unknown;
-}
-
 Task<Result<pb::SuccessorResponse>> Service::get_successors(pb::SegmentId request) {
     MR_CO_TRY(const StreamName name, to_name(request.streaminfo()));
     MR_CO_TRY(const std::shared_ptr<const store::StoredStream> stream, co_await visible(name));
-    const SegmentId segment{request.segmentid()};
-    MR_CO_TRY(const std::optional<std::int32_t> sealed, co_await sealed_in(name, stream, segment));
-
-    std::vector<stream::Successor> found;
-    if (sealed) {
-        MR_CO_TRY(const auto before, co_await store_.shared_epoch(name, stream, *sealed - 1));
-        MR_CO_TRY(const auto after, co_await store_.shared_epoch(name, stream, *sealed));
-        if (before->find(segment) == nullptr) {
-            co_return Error{ErrorCode::kCorrupt, "epoch " + to_string(before->epoch) + " of '" + name.to_string() +
-                                                     "' lacks segment " + std::to_string(segment.value)};
-        }
-        found = stream::successors(*before, *after, segment);
-    } else if (stream->record.has_scale() && stream->record.scale().published()) {
-        // The segment store may report the segment as sealed at any moment, so announce its successors now.
-        const std::vector<SegmentId> going = store::to_ids(stream->record.scale().sealed());
-        if (std::find(going.begin(), going.end(), segment) != going.end()) {
-            found = stream::successors(store::to_epoch(stream->record.current()), store::epoch_of_scale(stream->record),
-                                       segment);
-        }
-    }
-
-    // The reply stays empty if the segment is current, or ended together with its stream.
+    MR_CO_TRY(const std::vector<stream::Successor> found,
+              co_await successors_.find(name, stream, SegmentId{request.segmentid()}));
     pb::SuccessorResponse reply;
     for (const stream::Successor& successor : found) {
         auto& entry = *reply.add_segments();

@@ -13,6 +13,7 @@
 #include "controller/service/protocol.h"
 #include "controller/service/topology.h"
 #include "controller/store/stream_store.h"
+#include "controller/store/successor_index.h"
 #include "controller/stream/cut.h"
 #include "controller/workflow/engine.h"
 
@@ -88,16 +89,13 @@ private:
                                  std::optional<Error>& last);
     // Whether every segment reaches its offset in the cut. Fails if the lengths are unavailable.
     Task<Result<bool>> has_bytes_before(StreamName name, stream::Cut cut, Deadline deadline);
-    // Returns the epoch in which the segment was replaced. Errors: kNotFound if the stream never had the segment.
-    Task<Result<std::optional<std::int32_t>>> sealed_in(StreamName name,
-                                                        std::shared_ptr<const store::StoredStream> stream,
-                                                        SegmentId segment);
 
     Runtime runtime_;
     store::StreamStore& store_;
     segments::Segments& segments_;
     workflow::Engine& engine_;
     Topology& topology_;
+    store::SuccessorIndex successors_{store_};
 };
 
 }  // namespace millrace::controller::service

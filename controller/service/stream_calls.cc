@@ -103,9 +103,9 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         *now.mutable_config() = config;
         const bool fits = store::fits_config(now);
         if (same && fits) co_return answer(pb::UpdateStreamStatus::SUCCESS);
-        if (!fits && record.current().epoch() >= static_cast<std::uint32_t>(stream::kMaxEpoch)) {
-            co_return answer(pb::UpdateStreamStatus::FAILURE);  // the history has no room for the required scale
-        }
+        const bool has_room = stream->current_epoch() < stream->last_epoch &&
+                              std::int64_t{record.next_number()} + config.min_segments() <= stream::kMaxSegmentNumber;
+        if (!fits && !has_room) co_return answer(pb::UpdateStreamStatus::FAILURE);  // the required scale is impossible
         now.set_state(StreamRecord::UPDATING);
         now.mutable_update()->set_new_policy(!store::same_scaling(record.config(), config));
         MR_CO_TRY(const bool done, co_await carry_out(name, std::move(*stream), std::move(now), deadline, last));

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 
+#include "controller/store/paths.h"
 #include "controller/store/records.h"
 
 namespace millrace::controller::store {
@@ -21,7 +22,8 @@ Error as_corrupt(Error error) {
     return {ErrorCode::kCorrupt, error.detail()};
 }
 
-// Looks up the key ranges of the cut's segments. Does not check that they form a valid cut.
+// Looks up the key ranges of the cut's segments. Does not check that they form a valid cut. kTruncated: a
+// segment is forgotten.
 Task<Result<std::vector<stream::CutEntry>>> find_entries(StreamStore& store, StreamName name, SharedStream stream,
                                                          records::StreamCutRecord cut) {
     if (static_cast<std::size_t>(cut.segments_size()) > stream::kMaxCutSegments) {
@@ -34,14 +36,21 @@ Task<Result<std::vector<stream::CutEntry>>> find_entries(StreamStore& store, Str
     std::vector<stream::CutEntry> entries;
     const std::int32_t newest = newest_announced_epoch(stream->record);
     for (auto at = offsets.begin(); at != offsets.end();) {
-        const std::int32_t epoch = at->first.epoch().number();
-        if (epoch < 0 || epoch > newest) co_return not_of_stream(name, at->first);
-        MR_CO_TRY(std::vector<stream::Segment> created, co_await created_in_epoch(store, name, stream, epoch));
-        std::sort(created.begin(), created.end(), [](const auto& a, const auto& b) { return a.id < b.id; });
-        for (; at != offsets.end() && at->first.epoch().number() == epoch; ++at) {
-            const auto found = std::lower_bound(created.begin(), created.end(), at->first,
-                                                [](const stream::Segment& s, SegmentId id) { return s.id < id; });
-            if (found == created.end() || found->id != at->first) co_return not_of_stream(name, at->first);
+        if (at->first.epoch().number() < 0 || at->first.epoch().number() > newest)
+            co_return not_of_stream(name, at->first);
+        const std::int32_t first = stream->first_epoch();
+        const std::int32_t epoch = std::max(at->first.epoch().number(), first);
+        MR_CO_TRY(std::vector<stream::Segment> met, co_await segments_met(store, name, stream, first, epoch));
+        std::ranges::sort(met, {}, &stream::Segment::id);
+        for (; at != offsets.end() && at->first.epoch().number() <= epoch; ++at) {
+            const auto found = std::ranges::lower_bound(met, at->first, {}, &stream::Segment::id);
+            if (found == met.end() || found->id != at->first) {
+                if (at->first.epoch().number() >= first) co_return not_of_stream(name, at->first);
+                co_return Error{ErrorCode::kTruncated, "stream cut: segment " + std::to_string(at->first.value) +
+                                                           " of stream '" + name.to_string() +
+                                                           "' was truncated long ago; its history begins at epoch " +
+                                                           std::to_string(first)};
+            }
             entries.push_back({*found, at->second});
         }
     }
@@ -66,8 +75,10 @@ Task<Result<std::vector<stream::Segment>>> created_in_epoch(StreamStore& store, 
         created = to_segments(stream->record.scale().created());
     } else {
         MR_CO_TRY(const std::shared_ptr<const records::EpochRecord> record,
-                  co_await store.epoch_record(name, stream, epoch));
-        created = segments_created_in(*record);
+                  co_await store.epoch_record(name, stream, std::max(epoch, stream->first_epoch())));
+        for (const records::SegmentRecord& segment : record->segments()) {
+            if (std::cmp_equal(segment.created_epoch(), epoch)) created.push_back(to_segment(segment));
+        }
     }
     for (const stream::Segment& segment : created) {
         if (!(segment.range.low >= 0.0 && segment.range.low < segment.range.high && segment.range.high <= 1.0)) {
@@ -78,12 +89,45 @@ Task<Result<std::vector<stream::Segment>>> created_in_epoch(StreamStore& store, 
     co_return created;
 }
 
+Task<Result<std::int32_t>> epoch_reached(StreamStore& store, StreamName name, SharedStream stream, stream::Cut cut) {
+    std::int32_t reached = std::max(cut.first_epoch().number(), stream->first_epoch());
+    std::int32_t high = std::min(cut.last_epoch().number(), stream->current_epoch()) / kEpochsPerChunk;
+    // The search looks only at the epochs that the history stores in full.
+    while (reached / kEpochsPerChunk + 1 < high) {
+        const std::int32_t middle = (reached / kEpochsPerChunk + high + 1) / 2;
+        MR_CO_TRY(const stream::Epoch epoch, co_await store.epoch(name, stream, middle * kEpochsPerChunk));
+        MR_CO_TRY_VOID(stream::check_tiles(epoch.segments));
+        if (cut.at_or_after(stream::Cut::before(epoch))) {
+            reached = middle * kEpochsPerChunk;
+        } else {
+            high = middle - 1;
+        }
+    }
+    co_return reached;
+}
+
+Task<Result<std::vector<stream::Segment>>> segments_met(StreamStore& store, StreamName name, SharedStream stream,
+                                                        std::int32_t first, std::int32_t epoch) {
+    // Any other first epoch is that of the cut's oldest segment.
+    if (epoch != first || epoch % kEpochsPerChunk != 0 || epoch > stream->current_epoch())
+        co_return co_await created_in_epoch(store, name, stream, epoch);
+    MR_CO_TRY(stream::Epoch full, co_await store.epoch(name, stream, epoch));
+    MR_CO_TRY_VOID(stream::check_tiles(full.segments));
+    std::ranges::sort(full.segments, {},
+                      [](const stream::Segment& one) { return std::pair{one.id.epoch(), one.range.low}; });
+    co_return std::move(full.segments);
+}
+
 Task<Result<stream::Cut>> find_cut(StreamStore& store, StreamName name, SharedStream stream,
                                    records::StreamCutRecord cut) {
-    MR_CO_TRY(std::vector<stream::CutEntry> entries, co_await find_entries(store, name, stream, std::move(cut)));
-    MR_CO_TRY(stream::Cut found, stream::Cut::of(std::move(entries)));
-    for (std::int32_t epoch = found.first_epoch().number(); epoch <= found.last_epoch().number(); ++epoch) {
-        MR_CO_TRY(const std::vector<stream::Segment> created, co_await created_in_epoch(store, name, stream, epoch));
+    Result<std::vector<stream::CutEntry>> entries = co_await find_entries(store, name, stream, std::move(cut));
+    if (!entries && entries.error().is(ErrorCode::kTruncated))
+        co_return Error{ErrorCode::kInvalidArgument, entries.error().detail()};
+    if (!entries) co_return entries.error();
+    MR_CO_TRY(stream::Cut found, stream::Cut::of(std::move(*entries)));
+    MR_CO_TRY(const std::int32_t first, co_await epoch_reached(store, name, stream, found));
+    for (std::int32_t epoch = first; epoch <= found.last_epoch().number(); ++epoch) {
+        MR_CO_TRY(const std::vector<stream::Segment> created, co_await segments_met(store, name, stream, first, epoch));
         for (const stream::Segment& segment : created) {
             if (found.reading(segment) != stream::Reading::kTorn) continue;
             co_return Error{ErrorCode::kInvalidArgument,
@@ -97,11 +141,12 @@ Task<Result<stream::Cut>> find_cut(StreamStore& store, StreamName name, SharedSt
 Task<Result<stream::Cut>> accepted_cut(StreamStore& store, StreamName name, SharedStream stream,
                                        records::StreamCutRecord cut) {
     if (cut.segments_size() == 0) {
-        MR_CO_TRY(const stream::Epoch first, co_await store.epoch(name, stream, 0));
+        MR_CO_TRY(const stream::Epoch first, co_await store.epoch(name, stream, stream->first_epoch()));
         MR_CO_TRY_VOID(stream::check_tiles(first.segments));
         co_return stream::Cut::before(first);
     }
     Result<std::vector<stream::CutEntry>> entries = co_await find_entries(store, name, stream, std::move(cut));
+    if (!entries && entries.error().is(ErrorCode::kTruncated)) co_return co_await accepted_cut(store, name, stream, {});
     if (!entries) co_return as_corrupt(std::move(entries).error());
     Result<stream::Cut> found = stream::Cut::of(std::move(*entries));
     if (!found) co_return as_corrupt(std::move(found).error());

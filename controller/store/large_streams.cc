@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of StreamStore that remembers the records and epochs of streams with many segments.
+// The part of StreamStore that remembers the records of streams with many segments.
 #include <utility>
 
+#include "controller/store/paths.h"
 #include "controller/store/stream_store.h"
 
 namespace millrace::controller::store {
@@ -15,31 +16,24 @@ constexpr int kLargeStreamSegments = 100;
 }  // namespace
 
 Task<Result<std::shared_ptr<const StoredStream>>> StreamStore::load_shared(StreamName name) {
-    MR_CO_TRY(metadata::Node node, co_await stream_node(name));
-    const std::pair key{node.stat.created, node.stat.version};
-    const ParsedStream* const known = large_streams_.find(key);
-    if (known != nullptr && known->bytes == node.value) co_return known->stream;
+    if (const ParsedStream* const found = large_streams_.find(name)) {
+        const ParsedStream known = *found;
+        MR_CO_TRY(const auto now, co_await metadata_.stat(stream_path(name).node, metadata::Freshness::kLatest));
+        if (now && now->changed == known.changed) co_return known.stream;
+        large_streams_.erase(name);
+    }
+    MR_CO_TRY(const metadata::Node node, co_await stream_node(name));
+    // Many calls may have fetched the record at once.
+    if (const ParsedStream* const known = large_streams_.find(name); known && known->changed == node.stat.changed)
+        co_return known->stream;
     MR_CO_TRY(StoredStream parsed, to_stream(name, node));
     auto stream = std::make_shared<const StoredStream>(std::move(parsed));
-    const records::EpochRecord& current = stream->record.current();
-    if (current.segments_size() + current.sealed_size() >= kLargeStreamSegments) {
-        large_streams_.put(key, {std::move(node.value), stream});
-    }
+    const records::StreamRecord& record = stream->record;
+    const int segments = record.current().segments_size() + record.current().sealed_size() +
+                         record.scale().created_size() + record.head().segments_size();
+    if (segments >= kLargeStreamSegments)
+        large_streams_.put(name, {node.stat.changed, stream}, static_cast<std::size_t>(segments));
     co_return stream;
-}
-
-Task<Result<std::shared_ptr<const stream::Epoch>>> StreamStore::shared_epoch(StreamName name,
-                                                                             std::shared_ptr<const StoredStream> stream,
-                                                                             std::int32_t number) {
-    const EpochKey key{stream->record.nonce(), number};
-    // A caller with an older record must not see an epoch that its record lacks.
-    if (std::cmp_less_equal(number, stream->record.current().epoch())) {
-        if (const auto* const known = large_epochs_.find(key)) co_return *known;
-    }
-    MR_CO_TRY(stream::Epoch built, co_await epoch(name, stream, number));
-    auto shared = std::make_shared<const stream::Epoch>(std::move(built));
-    if (std::ssize(shared->segments) >= kLargeStreamSegments) large_epochs_.put(key, shared);
-    co_return shared;
 }
 
 }  // namespace millrace::controller::store

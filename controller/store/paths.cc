@@ -67,12 +67,18 @@ std::string writer_path(const StreamName& stream, std::string_view writer) {
 
 std::vector<std::string> buckets_of(const DeepPath& path) { return {path.outer, path.bucket}; }
 DeepPath retired_path(const StreamName& stream) { return deep(kRetired, joined(stream)); }
+std::uint64_t retired_hash(const StreamName& stream) { return murmur3_x64_128(as_bytes(joined(stream)), 0); }
 DeepPath retention_path(const StreamName& stream) { return deep(kRetention, joined(stream)); }
 
 BucketedPath epoch_path(const StreamName& stream, std::int32_t epoch) {
     BucketedPath path;
     const auto chunk = static_cast<std::uint64_t>(epoch / kEpochsPerChunk);
-    path.bucket = stream_path(stream).node + "/" + hex_digits(chunk, 8);
+    path.bucket = stream_path(stream).node;
+    if (chunk >= kDirectChunks) {
+        path.bucket +=
+            "/" + hex_digits(0, 8) + "/" + std::string{kChunkGroups} + hex_digits(chunk / kChunksPerGroup, 8);
+    }
+    path.bucket += "/" + hex_digits(chunk, 8);
     path.node = path.bucket + "/" + hex_digits(static_cast<std::uint64_t>(epoch), 8);
     return path;
 }

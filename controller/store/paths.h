@@ -35,6 +35,10 @@ inline constexpr std::string_view kTableBuckets = "t";
 
 // The number of epochs per history chunk. The first is stored in full, the others as differences.
 inline constexpr std::int32_t kEpochsPerChunk = 64;
+// A stream's node has room for this many chunks. Later ones lie in groups below the first chunk, which always stays.
+inline constexpr std::int32_t kDirectChunks = 1000;
+inline constexpr std::int32_t kChunksPerGroup = 256;
+inline constexpr std::string_view kChunkGroups = "x";
 
 // The location of an entry in a bucketed list: the path of its bucket, and its own path in that bucket.
 struct BucketedPath {
@@ -65,6 +69,8 @@ struct DeepPath {
 };
 std::vector<std::string> buckets_of(const DeepPath& path);
 DeepPath retired_path(const StreamName& stream);
+// Identifies the name in the record of its outer bucket in the list of retired names.
+std::uint64_t retired_hash(const StreamName& stream);
 DeepPath retention_path(const StreamName& stream);
 
 // The path of a past epoch's record.

@@ -80,7 +80,7 @@ Task<Result<void>> StreamStore::update_reader_group(stream::ReaderGroupName name
 Task<Result<void>> StreamStore::remove_reader_group(stream::ReaderGroupName name, StoredReaderGroup was) {
     const std::string path = reader_group_path(name).node;
     MR_CO_TRY(const Check same, co_await same_node(state_of(name), path, was.created));
-    std::vector<Operation> operations{Set{same.path, "", same.expected}};
+    MR_CO_TRY(std::vector<Operation> operations, co_await removal(state_of(name), same, std::nullopt));
     operations.emplace_back(Remove{path, was.version});
     follow_subscription(operations, name, is_subscriber(was.record), false);
     co_return co_await change(std::move(operations), Purpose::kMakesRoom);

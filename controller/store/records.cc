@@ -65,6 +65,9 @@ Result<void> check_sound(const records::StreamRecord& record) {
     if (current.epoch() > static_cast<std::uint32_t>(stream::kMaxEpoch)) {
         return Error{ErrorCode::kCorrupt, "it is in epoch " + std::to_string(current.epoch())};
     }
+    if (record.first_epoch() > current.epoch() || record.first_epoch() % kEpochsPerChunk != 0) {
+        return Error{ErrorCode::kCorrupt, "its history begins at epoch " + std::to_string(record.first_epoch())};
+    }
     MR_TRY_VOID(stream::check_tiles(to_segments(current.segments())));
     using records::StreamRecord;
     const auto fits = [&record](bool intended, StreamRecord::State state) {

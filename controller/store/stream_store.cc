@@ -20,14 +20,13 @@ using metadata::Operation;
 using metadata::Remove;
 using metadata::Set;
 
-constexpr std::uint32_t kFormatVersion = 3;
+constexpr std::uint32_t kFormatVersion = 4;
+// Version 3 serves until feature level 3. It keeps all epochs, and a record for each deleted stream.
+constexpr std::uint32_t kThirdFormatVersion = 3;
 // Version 2 lacks the list of subscribers.
 constexpr std::uint32_t kSecondFormatVersion = 2;
 // Version 1 also lacks the list of streams with retention.
 constexpr std::uint32_t kFirstFormatVersion = 1;
-
-// Otherwise the last scale could begin but never finish.
-static_assert(static_cast<std::size_t>(stream::kMaxEpoch) <= kEpochsPerChunk * metadata::kMaxChildren);
 
 // Keeps the list of streams with retention consistent with the stream's record.
 void follow_retention(std::vector<Operation>& operations, const StreamName& name, bool was_listed,
@@ -42,10 +41,6 @@ void follow_retention(std::vector<Operation>& operations, const StreamName& name
     }
 }
 
-std::size_t weight_of(const records::EpochRecord& record) {
-    return 8 + static_cast<std::size_t>(record.segments_size()) + static_cast<std::size_t>(record.sealed_size());
-}
-
 // A roll brings old segment numbers back. It finishes commits that were already acknowledged, so it may use the disk
 // reserve.
 bool is_roll(const records::StreamRecord& record) {
@@ -57,7 +52,7 @@ bool is_roll(const records::StreamRecord& record) {
 
 }  // namespace
 
-// Creates missing buckets. Buckets are created on demand and then stay, so callers try their change first, and call
+// Creates missing buckets. Buckets are created on demand and rarely go, so callers try their change first, and call
 // this and retry only if a bucket was missing.
 Task<Result<void>> StreamStore::ensure(std::vector<std::string> buckets, Purpose purpose) {
     return make_buckets(metadata_, std::move(buckets), purpose);
@@ -77,52 +72,78 @@ Task<Result<void>> StreamStore::change(std::vector<Operation> operations, Purpos
     co_return ok();
 }
 
-// Every removal raises the version of the name's bucket in the list of retired names. That bucket is never deleted.
-Task<Result<Check>> StreamStore::same_node(StreamName name, std::string path, metadata::ChangeId created) {
-    const DeepPath retired = retired_path(name);
-    MR_CO_TRY(const std::optional<metadata::Stat> removals, co_await metadata_.stat(retired.bucket));
-    if (!removals) MR_CO_TRY_VOID(co_await ensure(buckets_of(retired), Purpose::kMakesRoom));
-    MR_CO_TRY(const std::optional<metadata::Stat> now, co_await metadata_.stat(path));
-    if (!now) co_return Error{ErrorCode::kNotFound, path + " was deleted"};
-    if (now->created != created) co_return Error{ErrorCode::kVersionMismatch, path + " was deleted and recreated"};
-    co_return Check{retired.bucket, removals ? removals->version : metadata::Version{0}};
+Task<Result<void>> StreamStore::change_and_prune(std::vector<Operation> operations, std::vector<std::string> buckets) {
+    std::vector<Operation> pruning = operations;
+    // Older controllers fail if a bucket vanishes while they list it.
+    if (!third_level()) buckets.clear();
+    for (std::string& bucket : buckets) {
+        MR_CO_TRY(const std::optional<metadata::Stat> stat, co_await metadata_.stat(bucket));
+        if (stat && stat->children == 1) pruning.emplace_back(Remove{std::move(bucket)});
+    }
+    if (pruning.size() > operations.size()) {
+        Result<void> pruned = co_await change(std::move(pruning), Purpose::kMakesRoom);
+        // A bucket may have gained an entry meanwhile.
+        if (pruned || !pruned.error().is(ErrorCode::kFailedPrecondition)) co_return pruned;
+    }
+    co_return co_await change(std::move(operations), Purpose::kMakesRoom);
+}
+
+// ---- The format ----
+
+Task<Result<metadata::Version>> StreamStore::read_format() {
+    const std::string root{kRoot};
+    MR_CO_TRY(const metadata::Node node, co_await metadata_.get(root, Freshness::kLatest));
+    records::FormatRecord format;
+    if (!format.ParseFromString(node.value)) {
+        co_return Error{ErrorCode::kCorrupt, "the record at " + root + " cannot be read"};
+    }
+    if (format.version() < kFirstFormatVersion || format.version() > kFormatVersion) {
+        co_return Error{ErrorCode::kUnsupported, "the controller's metadata has format " +
+                                                     std::to_string(format.version()) + "; this version knows " +
+                                                     std::to_string(kFormatVersion)};
+    }
+    format_ = std::move(format);
+    co_return node.stat.version;
+}
+
+Task<Result<bool>> StreamStore::has_newest_format() {
+    while (format_.version() < kFormatVersion && third_level()) MR_CO_TRY_VOID(co_await open());
+    co_return format_.version() == kFormatVersion;
 }
 
 Task<Result<void>> StreamStore::open() {
     const std::string root{kRoot};
-    const Result<metadata::Node> found = co_await metadata_.get(root, Freshness::kLatest);
-    if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
-    records::FormatRecord format;
-    format.set_version(kFormatVersion);
-    if (found) {
-        if (!format.ParseFromString(found->value)) {
-            co_return Error{ErrorCode::kCorrupt, "the record at " + root + " cannot be read"};
-        }
-        if (format.version() < kFirstFormatVersion || format.version() > kFormatVersion) {
-            co_return Error{ErrorCode::kUnsupported, "the controller's metadata has format " +
-                                                         std::to_string(format.version()) + "; this version knows " +
-                                                         std::to_string(kFormatVersion)};
-        }
-    } else {
-        const Result<metadata::ChangeId> created = co_await metadata_.create(root, format.SerializeAsString());
+    records::FormatRecord wanted;
+    wanted.set_version(third_level() ? kFormatVersion : kThirdFormatVersion);
+    Result<metadata::Version> found = co_await read_format();
+    if (!found && found.error().is(ErrorCode::kNotFound)) {
+        records::FormatRecord fresh = wanted;
+        fresh.set_tidy(fresh.version() == kFormatVersion);
+        const Result<metadata::ChangeId> created = co_await metadata_.create(root, fresh.SerializeAsString());
         if (!created && !created.error().is(ErrorCode::kAlreadyExists)) co_return created.error();
+        found = co_await read_format();
     }
+    MR_CO_TRY_VOID(found);
+    const std::uint32_t version = format_.version();
     // Metadata from an older version must open even on a full disk, or users could not delete anything to free space.
     for (const std::string_view path : {kScopes, kIntents, kRetired, kRetention, kSubscribers}) {
         MR_CO_TRY_VOID(co_await ensure({std::string{path}}, Purpose::kMakesRoom));
     }
-    if (format.version() < kFormatVersion) {
-        if (format.version() < kSecondFormatVersion) MR_CO_TRY_VOID(co_await list_retention());
-        MR_CO_TRY_VOID(co_await list_subscribers());
-        format.set_version(kFormatVersion);
-        std::vector<Operation> operations;
-        operations.emplace_back(Set{root, format.SerializeAsString(), found->stat.version});
-        const Result<void> upgraded = co_await change(std::move(operations), Purpose::kMakesRoom);
-        // After an import, all controllers of the cluster upgrade at once.
-        if (!upgraded && upgraded.error().is(ErrorCode::kVersionMismatch)) co_return co_await open();
-        co_return upgraded;
-    }
-    co_return ok();
+    if (version >= wanted.version()) co_return ok();
+    if (version < kSecondFormatVersion) MR_CO_TRY_VOID(co_await list_retention());
+    if (version < kThirdFormatVersion) MR_CO_TRY_VOID(co_await list_subscribers());
+    std::vector<Operation> operations;
+    operations.emplace_back(Set{root, wanted.SerializeAsString(), *found});
+    const Result<void> upgraded = co_await change(std::move(operations), Purpose::kMakesRoom);
+    // After an import, or when the feature level rises, all controllers of the cluster upgrade at once.
+    if (!upgraded && upgraded.error().is(ErrorCode::kVersionMismatch)) co_return co_await open();
+    if (upgraded) format_ = wanted;
+    co_return upgraded;
+}
+
+Task<Result<bool>> StreamStore::is_tidy() {
+    if (!format_.tidy()) MR_CO_TRY_VOID(co_await read_format());
+    co_return format_.tidy();
 }
 
 // ---- Scopes ----
@@ -163,11 +184,12 @@ Task<Result<void>> StreamStore::delete_scope(std::string scope) {
         if (!removed && removed.error().is(ErrorCode::kVersionMismatch)) {
             co_return Error{ErrorCode::kFailedPrecondition, "scope '" + scope + "' is being deleted recursively"};
         }
+        // The deletion of the last stream in a bucket removes that bucket.
+        if (!removed && removed.error().is(ErrorCode::kNotFound)) continue;
         if (removed || !removed.error().is(ErrorCode::kFailedPrecondition)) co_return removed;
         for (const std::string& bucket : *buckets) {
-            MR_CO_TRY(const std::vector<std::string> names,
-                      co_await metadata_.children(path.node + "/" + bucket, Freshness::kLatest));
-            if (names.empty()) continue;
+            MR_CO_TRY(const auto stat, co_await metadata_.stat(path.node + "/" + bucket, Freshness::kLatest));
+            if (!stat || stat->children == 0) continue;
             co_return Error{ErrorCode::kFailedPrecondition, "scope '" + scope + "' is not empty"};
         }
         // A concurrent creation has added a bucket, but not its entry yet. Retry.
@@ -199,11 +221,17 @@ Task<Result<metadata::Node>> StreamStore::stream_node(StreamName name) {
     co_return node;
 }
 
-Result<StoredStream> StreamStore::to_stream(const StreamName& name, const metadata::Node& node) {
+Result<StoredStream> StreamStore::to_stream(const StreamName& name, const metadata::Node& node) const {
     const std::string path = stream_path(name).node;
     MR_TRY(records::StreamRecord record, parsed<records::StreamRecord>(path, node.value));
     if (auto sound = check_sound(record); !sound) return std::move(sound).error().while_doing("the record at " + path);
-    return StoredStream{std::move(record), node.stat.version, node.stat.created};
+    StoredStream stream{std::move(record), node.stat.version, node.stat.created, stream::kSecondLevelMaxEpoch};
+    // The record itself may show that another controller has learnt of the level first.
+    if (third_level() || stream.first_epoch() > 0 || stream.current_epoch() > stream::kSecondLevelMaxEpoch) {
+        stream.last_epoch =
+            std::min(stream.first_epoch(), stream::kMaxEpoch - stream::kKeptEpochsMax) + stream::kKeptEpochsMax;
+    }
+    return stream;
 }
 
 Task<Result<StoredStream>> StreamStore::load(StreamName name) {
@@ -227,31 +255,14 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
                                                 std::vector<std::string> scope_buckets) {
     const BucketedPath path = stream_path(name);
     const BucketedPath intent = intent_path(name);
-    const DeepPath retired = retired_path(name);
     scope_buckets.push_back(path.bucket);
 
     std::vector<Operation> operations = std::move(together);
     operations.emplace_back(Check{scope_path(name.scope).node, kLiveScope});
-    std::uint32_t first_number = 0;
-    const Result<metadata::Node> earlier = co_await metadata_.get(retired.node, Freshness::kLatest);
-    if (earlier) {
-        MR_CO_TRY(const records::RetiredStreamRecord numbers,
-                  parsed<records::RetiredStreamRecord>(retired.node, earlier->value));
-        first_number = numbers.next_number();
-        // The new stream continues the segment numbers of the deleted one.
-        operations.emplace_back(Remove{retired.node, earlier->stat.version});
-    } else if (!earlier.error().is(ErrorCode::kNotFound)) {
-        co_return earlier.error();
-    } else {
-        // Assert that the node is still absent at commit. A concurrent deletion may retire segment numbers here. If the
-        // new stream reused them, requests in flight for the old segments could reach it.
-        operations.emplace_back(Create{retired.node, ""});
-        operations.emplace_back(Remove{retired.node});
-    }
-
-    const stream::Epoch epoch = stream::first_epoch(segments, first_number, record.created_ms());
+    MR_CO_TRY(const std::uint32_t number, co_await first_number(name, operations));
+    const stream::Epoch epoch = stream::first_epoch(segments, number, record.created_ms());
     *record.mutable_current() = to_record(epoch, {});
-    record.set_next_number(first_number + static_cast<std::uint32_t>(segments));
+    record.set_next_number(number + static_cast<std::uint32_t>(segments));
     const bool with_retention = has_retention(record);
     follow_retention(operations, name, false, record);
     std::string value = stored(std::move(record));
@@ -261,7 +272,7 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
     Result<void> created = co_await change(operations);
     if (!created && created.error().is(ErrorCode::kNotFound)) {
         MR_CO_TRY_VOID(co_await ensure_in_scope(std::move(scope_buckets), name.scope));
-        MR_CO_TRY_VOID(co_await ensure({intent.bucket, retired.outer, retired.bucket}));
+        MR_CO_TRY_VOID(co_await ensure({intent.bucket}));
         if (with_retention) MR_CO_TRY_VOID(co_await ensure(buckets_of(retention_path(name))));
         created = co_await change(std::move(operations));
     }
@@ -277,7 +288,7 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
         if (scope && scope->version != kLiveScope) {
             co_return Error{ErrorCode::kNotFound, "scope '" + name.scope + "' is being deleted"};
         }
-        // The scope or the earlier stream's retired numbers were removed meanwhile, so the caller must decide again.
+        // The scope, a bucket or a stream was removed meanwhile, so the caller must decide again.
         co_return Error{ErrorCode::kVersionMismatch, created.error().detail()};
     }
     co_return created;
@@ -331,106 +342,38 @@ Task<Result<void>> StreamStore::advance_epoch(StreamName name, StoredStream was,
     MR_CO_TRY(const Check same, co_await same_node(name, path.node, was.created));
     std::vector<Operation> operations{same};
     operations.emplace_back(Set{path.node, std::move(value), was.version});
-    if (over % kEpochsPerChunk == 0) operations.emplace_back(Create{history.bucket, ""});
+    if (over % kEpochsPerChunk == 0) {
+        const std::int32_t chunk = over / kEpochsPerChunk;
+        if (chunk == kDirectChunks || (chunk > kDirectChunks && chunk % kChunksPerGroup == 0))
+            operations.emplace_back(Create{std::string{metadata::parent_of(history.bucket)}, ""});
+        operations.emplace_back(Create{history.bucket, ""});
+    }
     operations.emplace_back(Create{history.node, stored(to_history(was.record.current()))});
     if (intent_ends) operations.emplace_back(Remove{intent_path(name).node});
     co_return co_await change(std::move(operations), Purpose::kMakesRoom);
 }
 
-// ---- History ----
-
-Task<Result<std::shared_ptr<const records::EpochRecord>>> StreamStore::epoch_record(
-    StreamName name, std::shared_ptr<const StoredStream> stream, std::int32_t epoch) {
-    const auto current = static_cast<std::int32_t>(stream->record.current().epoch());
-    if (epoch < 0 || epoch > current) {
-        co_return Error{ErrorCode::kNotFound, "stream '" + name.to_string() + "' has no epoch " +
-                                                  std::to_string(epoch) + "; its newest is " + std::to_string(current)};
-    }
-    if (epoch == current) {
-        co_return std::shared_ptr<const records::EpochRecord>{stream, &stream->record.current()};
-    }
-    const EpochKey key{stream->record.nonce(), epoch};
-    if (const auto* const known = epochs_.find(key)) co_return *known;
-    const std::string path = epoch_path(name, epoch).node;
-    MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path));
-    // A slow controller that mistook a new stream's history for the deleted stream's would delete the wrong segments.
-    MR_CO_TRY(const std::optional<metadata::Stat> owner, co_await metadata_.stat(stream_path(name).node));
-    if (!owner || owner->created != stream->created) {
-        co_return Error{ErrorCode::kNotFound, "stream '" + name.to_string() + "' was deleted"};
-    }
-    MR_CO_TRY(records::EpochRecord parsed_record, parsed<records::EpochRecord>(path, node.value));
-    if (parsed_record.epoch() != static_cast<std::uint32_t>(epoch)) {
-        co_return Error{ErrorCode::kCorrupt,
-                        "the record at " + path + " is of epoch " + std::to_string(parsed_record.epoch())};
-    }
-    auto record = std::make_shared<const records::EpochRecord>(std::move(parsed_record));
-    epochs_.put(key, record, weight_of(*record));
-    co_return record;
-}
-
-Task<Result<stream::Epoch>> StreamStore::epoch(StreamName name, std::shared_ptr<const StoredStream> stream,
-                                               std::int32_t epoch) {
-    MR_CO_TRY(std::shared_ptr<const records::EpochRecord> record, co_await epoch_record(name, stream, epoch));
-    if (record->full()) co_return to_epoch(*record);
-    std::int32_t at = epoch - epoch % kEpochsPerChunk;
-    MR_CO_TRY(record, co_await epoch_record(name, stream, at));
-    if (!record->full()) {
-        co_return Error{ErrorCode::kCorrupt,
-                        "epoch " + std::to_string(at) + " of '" + name.to_string() + "' should be stored in full"};
-    }
-    stream::Epoch result = to_epoch(*record);
-    while (at < epoch) {
-        MR_CO_TRY(record, co_await epoch_record(name, stream, ++at));
-        MR_CO_TRY(result, follow(result, *record));
-    }
-    co_return result;
-}
-
 // ---- Deletion ----
 
-Task<Result<void>> StreamStore::remove_history(StreamName name, metadata::ChangeId created) {
-    const std::string path = stream_path(name).node;
-    MR_CO_TRY(const Check same, co_await same_node(name, path, created));
-    MR_CO_TRY(const std::vector<std::string> chunks, co_await metadata_.children(path, Freshness::kLatest));
-    for (const std::string& chunk : chunks) {
-        const std::string chunk_path = path + "/" + chunk;
-        MR_CO_TRY(const std::vector<std::string> epochs, co_await metadata_.children(chunk_path));
-        std::vector<Operation> operations{same};
-        for (const std::string& epoch : epochs) operations.emplace_back(Remove{chunk_path + "/" + epoch});
-        operations.emplace_back(Remove{chunk_path});
-        MR_CO_TRY_VOID(co_await change(std::move(operations), Purpose::kMakesRoom));
-    }
-    co_return ok();
-}
-
 Task<Result<void>> StreamStore::remove(StreamName name, StoredStream stream) {
-    const DeepPath retired = retired_path(name);
-    records::RetiredStreamRecord numbers;
-    numbers.set_next_number(stream.record.next_number());
-    MR_CO_TRY(const Check same, co_await same_node(name, stream_path(name).node, stream.created));
-    std::vector<Operation> operations{Set{same.path, "", same.expected}};
-    operations.emplace_back(Remove{stream_path(name).node, stream.version});
-    const Result<metadata::Node> earlier = co_await metadata_.get(retired.node, Freshness::kLatest);
-    if (!earlier && !earlier.error().is(ErrorCode::kNotFound)) co_return earlier.error();
-    if (earlier) {
-        // This record should not exist. Tolerate it, or the stream could never be deleted.
-        MR_CO_TRY(const records::RetiredStreamRecord before,
-                  parsed<records::RetiredStreamRecord>(retired.node, earlier->value));
-        numbers.set_next_number(std::max(numbers.next_number(), before.next_number()));
-        operations.emplace_back(Set{retired.node, stored(numbers), earlier->stat.version});
-    } else {
-        operations.emplace_back(Create{retired.node, stored(numbers)});
-    }
+    const BucketedPath path = stream_path(name);
+    MR_CO_TRY(const Check same, co_await same_node(name, path.node, stream.created));
+    MR_CO_TRY(std::vector<Operation> operations, co_await removal(name, same, stream.record.next_number()));
+    operations.emplace_back(Remove{path.node, stream.version});
     operations.emplace_back(Remove{intent_path(name).node});
+    std::vector<std::string> buckets{path.bucket, intent_path(name).bucket};
     const std::optional<stream::ReaderGroupName> group = stream::group_of(name);
     if (stream.record.remove().with_reader_group() && group) {
-        const std::string path = reader_group_path(*group).node;
-        MR_CO_TRY(const std::optional<metadata::Stat> there, co_await metadata_.stat(path, Freshness::kLatest));
-        if (there) operations.emplace_back(Remove{path, there->version});
+        const BucketedPath record = reader_group_path(*group);
+        MR_CO_TRY(const std::optional<metadata::Stat> there, co_await metadata_.stat(record.node, Freshness::kLatest));
+        if (there) {
+            operations.emplace_back(Remove{record.node, there->version});
+            buckets.push_back(record.bucket);
+        }
         MR_CO_TRY(const auto subscribes, co_await metadata_.stat(subscriber_path(*group).node, Freshness::kLatest));
         if (there && subscribes) follow_subscription(operations, *group, true, false);
     }
-    co_return co_await change(std::move(operations), Purpose::kMakesRoom);
+    co_return co_await change_and_prune(std::move(operations), std::move(buckets));
 }
 
 Task<Result<std::vector<StreamName>>> StreamStore::unfinished() { return listed_streams(std::string{kIntents}); }
@@ -439,8 +382,10 @@ Task<Result<std::vector<StreamName>>> StreamStore::listed_streams(std::string li
     std::vector<StreamName> streams;
     MR_CO_TRY(const std::vector<std::string> buckets, co_await metadata_.children(list, Freshness::kLatest));
     for (const std::string& bucket : buckets) {
-        MR_CO_TRY(const std::vector<std::string> nodes, co_await metadata_.children(list + "/" + bucket));
-        for (const std::string& node : nodes) {
+        const Result<std::vector<std::string>> nodes = co_await metadata_.children(list + "/" + bucket);
+        if (!nodes && nodes.error().is(ErrorCode::kNotFound)) continue;  // it has lost its last entry
+        if (!nodes) co_return nodes.error();
+        for (const std::string& node : *nodes) {
             if (std::optional<StreamName> stream = listed_stream(node)) streams.push_back(std::move(*stream));
         }
     }

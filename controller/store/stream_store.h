@@ -32,7 +32,11 @@ namespace millrace::controller::store {
 struct StoredStream {
     records::StreamRecord record;
     metadata::Version version;
-    metadata::ChangeId created;  // distinguishes streams that reuse a name
+    metadata::ChangeId created;                   // distinguishes streams that reuse a name
+    std::int32_t last_epoch = stream::kMaxEpoch;  // the highest that the history has room for
+
+    std::int32_t first_epoch() const { return static_cast<std::int32_t>(record.first_epoch()); }
+    std::int32_t current_epoch() const { return static_cast<std::int32_t>(record.current().epoch()); }
 };
 
 struct StoredReaderGroup {
@@ -74,6 +78,12 @@ public:
     // wrote it.
     Task<Result<void>> open();
 
+    // Whether the tree is known to hold nothing that earlier versions left (records::FormatRecord::tidy).
+    Task<Result<bool>> is_tidy();
+    // Moves the records of single deleted streams into those of their buckets, and marks the tree as tidy.
+    // kClosed: `stopped` has returned true. REQUIRES: third_level().
+    Task<Result<void>> finish_tidying(std::function<bool()> stopped);
+
     // Errors: kAlreadyExists.
     Task<Result<void>> create_scope(std::string scope, records::ScopeRecord record);
     // Errors: kNotFound.
@@ -87,7 +97,7 @@ public:
 
     // Errors: kNotFound if the stream or its scope does not exist.
     Task<Result<StoredStream>> load(StreamName name);
-    // Like load(), for callers that only read. It does not parse a large record again while that stays the same.
+    // Like load(), for callers that only read. It does not fetch a large record again while that stays the same.
     Task<Result<std::shared_ptr<const StoredStream>>> load_shared(StreamName name);
     // Registers a new stream and the intent to create it. Fills in `record.current`, continuing the segment numbers of
     // a deleted stream of the same name.
@@ -108,16 +118,17 @@ public:
     // Like update(), but also moves the current epoch into the history. Ends the intent, unless `now` holds a new one.
     Task<Result<void>> advance_epoch(StreamName name, StoredStream was, records::StreamRecord now);
 
-    // Returns the stored record of a past or the current epoch. Errors: kNotFound.
+    // Returns the stored record of a past or the current epoch. Errors: kNotFound (the epoch is in the future, or
+    // dropped), kUnavailable (it was dropped after `stream` was read).
     Task<Result<std::shared_ptr<const records::EpochRecord>>> epoch_record(StreamName name,
                                                                            std::shared_ptr<const StoredStream> stream,
                                                                            std::int32_t epoch);
-    // Returns the epoch with all its segments. kNotFound: the stream never had this epoch.
+    // Returns the epoch with all its segments. Errors: as for epoch_record().
     Task<Result<stream::Epoch>> epoch(StreamName name, std::shared_ptr<const StoredStream> stream, std::int32_t epoch);
-    // Like epoch(), but remembers the last few large epochs.
-    Task<Result<std::shared_ptr<const stream::Epoch>>> shared_epoch(StreamName name,
-                                                                    std::shared_ptr<const StoredStream> stream,
-                                                                    std::int32_t epoch);
+    // Drops the oldest kept chunk of epochs, and returns the stream as it is then. Epoch 0 stays, because its segment
+    // numbers tell the stream from earlier ones of its name. Errors: as for update().
+    // REQUIRES: third_level(); the current epoch lies in a later chunk.
+    Task<Result<StoredStream>> drop_chunk(StreamName name, StoredStream was);
 
     // Removes the history of a stream that is being deleted.
     Task<Result<void>> remove_history(StreamName name, metadata::ChangeId created);
@@ -185,6 +196,22 @@ private:
     // the same name. The returned check fails once the znode at `path` may no longer be the one that `created`
     // identifies. kNotFound, kVersionMismatch: the znode is already deleted or replaced.
     Task<Result<metadata::Check>> same_node(StreamName name, std::string path, metadata::ChangeId created);
+    // Returns a check that fails after the next removal of a stream or group in the name's bucket.
+    Task<Result<metadata::Check>> no_removal(StreamName name, Purpose purpose);
+    // Returns the operations that fail such checks. They also retire the name's segment numbers, if `next_number` is
+    // given. `same` comes from same_node().
+    Task<Result<std::vector<metadata::Operation>>> removal(StreamName name, metadata::Check same,
+                                                           std::optional<std::uint32_t> next_number);
+    // Returns the first segment number for a new stream, and adds the checks that keep it valid to `operations`.
+    Task<Result<std::uint32_t>> first_number(StreamName name, std::vector<metadata::Operation>& operations);
+    Task<Result<void>> fold_retired(std::string outer, std::string bucket);
+    // Like change(), for removals. From feature level 3 on, it also removes those `buckets` that become empty.
+    Task<Result<void>> change_and_prune(std::vector<metadata::Operation> operations, std::vector<std::string> buckets);
+    Task<Result<void>> remove_chunk(std::string path, metadata::Check same);
+    // Reads the root's record into format_, and returns the version of its node.
+    Task<Result<metadata::Version>> read_format();
+    // Whether the tree has format 4. Raises it to that once feature level 3 is in force.
+    Task<Result<bool>> has_newest_format();
     // Creates the stream with its first epoch, in one transaction with the operations `together`. Those operations need
     // the buckets `scope_buckets`.
     Task<Result<void>> create_together(StreamName name, records::StreamRecord record, std::size_t segments,
@@ -207,25 +234,24 @@ private:
     // epochs.
     using EpochKey = std::pair<std::uint64_t, std::int32_t>;
     static constexpr std::size_t kCachedEntriesMax = 200'000;
-    // With the most segments, a record takes about 1 MiB of memory and an epoch 240 KB.
-    static constexpr std::size_t kLargeStreamsMax = 4;
-    static constexpr std::size_t kLargeEpochsMax = 16;
+    // With the most segments, a record takes about 1 MiB of memory.
+    static constexpr std::size_t kLargeStreamSegmentsMax = 100'000;
 
     Task<Result<metadata::Node>> stream_node(StreamName name);
-    static Result<StoredStream> to_stream(const StreamName& name, const metadata::Node& node);
+    Result<StoredStream> to_stream(const StreamName& name, const metadata::Node& node) const;
     struct ParsedStream {
-        std::string bytes;
+        metadata::ChangeId changed;
         std::shared_ptr<const StoredStream> stream;
     };
 
     metadata::SettledStore metadata_;
     const std::function<bool()> third_level_;
+    records::FormatRecord format_;                    // as last read or written
     std::shared_ptr<const Subscribers> subscribers_;  // the cached result; null before the first read
     Permits reading_subscribers_{1};
     Recent<EpochKey, std::shared_ptr<const records::EpochRecord>> epochs_{kCachedEntriesMax};  // weighed by segments
     // Clients ask about each segment of a stream, so no answer may cost a pass over all of them.
-    Recent<std::pair<metadata::ChangeId, metadata::Version>, ParsedStream> large_streams_{kLargeStreamsMax};
-    Recent<EpochKey, std::shared_ptr<const stream::Epoch>> large_epochs_{kLargeEpochsMax};
+    Recent<StreamName, ParsedStream> large_streams_{kLargeStreamSegmentsMax};  // weighed by segments
 };
 
 }  // namespace millrace::controller::store

@@ -248,7 +248,7 @@ TEST(StreamStore, MakesTheListsThatAnOlderFormatLacksOnAFullDiskToo) {
             EXPECT_TRUE((co_await store.retention({"t", "y"})).error().is(ErrorCode::kNotFound));
             records::FormatRecord format;
             EXPECT_TRUE(format.ParseFromString((co_await memory.get(std::string{kRoot}))->value));
-            EXPECT_EQ(format.version(), 3u);
+            EXPECT_EQ(format.version(), 4u);
             format.set_version(1);
             EXPECT_TRUE(
                 (co_await memory.set(std::string{kRoot}, format.SerializeAsString(), metadata::kAnyVersion)).ok());
@@ -256,7 +256,7 @@ TEST(StreamStore, MakesTheListsThatAnOlderFormatLacksOnAFullDiskToo) {
     }
     world.run([&]() -> Task<void> {
         records::FormatRecord format;
-        format.set_version(4);
+        format.set_version(5);
         EXPECT_TRUE((co_await memory.set(std::string{kRoot}, format.SerializeAsString(), metadata::kAnyVersion)).ok());
         StreamStore store{memory, world.clock()};
         EXPECT_TRUE((co_await store.open()).error().is(ErrorCode::kUnsupported));

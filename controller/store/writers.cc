@@ -63,7 +63,10 @@ Task<Result<bool>> StreamStore::put_writer(StreamName name, StoredWriter writer)
     }
     const BucketedPath list = writers_path(name);
     MR_CO_TRY(const std::optional<metadata::Stat> others, co_await metadata_.stat(list.node));
-    if (!others) MR_CO_TRY_VOID(co_await ensure({std::string{kWriters}, list.bucket, list.node}));
+    if (!others) {
+        const Result<bool> made = won_race(co_await ensure({std::string{kWriters}, list.bucket, list.node}));
+        if (!made || !*made) co_return made;
+    }
     if (others && others->children >= metadata::kMaxChildren) {
         co_return Error{ErrorCode::kFailedPrecondition, "stream '" + name.to_string() + "' already has " +
                                                             std::to_string(metadata::kMaxChildren) +
@@ -80,7 +83,9 @@ Task<Result<bool>> StreamStore::remove_writer(StoredWriter writer) {
 
 Task<Result<void>> StreamStore::unlist_without_writers(StreamName name) {
     std::vector<metadata::Operation> operations{metadata::Remove{writers_path(name).node}};
-    const Result<bool> removed = won_race(co_await change(std::move(operations), Purpose::kMakesRoom));
+    // Each round of watermarks lists every bucket, so an empty one must not stay.
+    std::vector<std::string> buckets{writers_path(name).bucket};
+    const Result<bool> removed = won_race(co_await change_and_prune(std::move(operations), std::move(buckets)));
     if (!removed && !removed.error().is(ErrorCode::kFailedPrecondition)) co_return removed.error();
     co_return ok();
 }

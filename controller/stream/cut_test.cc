@@ -151,7 +151,8 @@ TEST(Cut, OfEveryReaderTellsWhatItHasRead) {
             const ScalePlan plan = std::get<ScalePlan>(plan_scale(now, request, 1, number, 0));
             number += static_cast<std::uint32_t>(plan.created.size());
             for (const Segment& segment : plan.created) all.emplace(segment.id, segment);
-            for (const SegmentId sealed : plan.sealed) successors_of[sealed] = successors(now, plan.next, sealed);
+            for (const SegmentId sealed : plan.sealed)
+                successors_of[sealed] = successors(now.segments, plan.next.segments, now.find(sealed)->range);
             epochs.push_back(plan.next);
         }
 

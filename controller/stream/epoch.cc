@@ -2,8 +2,21 @@
 #include "controller/stream/epoch.h"
 
 #include <algorithm>
+#include <limits>
 
 namespace millrace::controller::stream {
+
+namespace {
+
+constexpr std::int32_t kLastStandIn = std::numeric_limits<std::int32_t>::max();
+constexpr std::int32_t kFirstStandIn = kLastStandIn - static_cast<std::int32_t>(kMaxSegments);
+
+std::span<const Segment> overlapping(std::span<const Segment> sorted, KeyRange keys) {
+    return {std::ranges::partition_point(sorted, [&](const Segment& one) { return one.range.high <= keys.low; }),
+            std::ranges::partition_point(sorted, [&](const Segment& one) { return one.range.low < keys.high; })};
+}
+
+}  // namespace
 
 const Segment* Epoch::find(SegmentId id) const {
     const auto found = std::find_if(segments.begin(), segments.end(), [id](const Segment& s) { return s.id == id; });
@@ -50,19 +63,31 @@ Result<void> check_tiles(const std::vector<Segment>& segments) {
     return ok();
 }
 
-std::vector<Successor> successors(const Epoch& before, const Epoch& after, SegmentId segment) {
-    const Segment* const replaced = before.find(segment);
-    MR_CHECK(replaced != nullptr);
+std::vector<Successor> successors(std::span<const Segment> before, std::span<const Segment> after, KeyRange keys) {
     std::vector<Successor> result;
-    for (const Segment& candidate : after.segments) {
-        if (!candidate.range.overlaps(replaced->range)) continue;
-        Successor successor{candidate, {}};
-        for (const Segment& old : before.segments) {
-            if (old.range.overlaps(candidate.range)) successor.predecessors.push_back(old.id);
-        }
-        result.push_back(std::move(successor));
+    for (const Segment& heir : overlapping(after, keys)) {
+        Successor& successor = result.emplace_back(Successor{heir, {}});
+        for (const Segment& old : overlapping(before, heir.range)) successor.predecessors.push_back(old.id);
     }
     return result;
 }
+
+std::vector<Successor> successors_of_forgotten(SegmentId segment, const std::vector<Segment>& current) {
+    // The barrier has no keys, so writers skip it. Readers must finish it first, and fail when they ask for its
+    // successors.
+    std::int32_t number = kLastStandIn;
+    const Segment barrier{SegmentId::of(number, segment.epoch()), KeyRange{1.0, 1.0}};
+    std::vector<Successor> result;
+    for (Segment heir : current) {
+        // Clients refuse an older successor, and a gap. An older segment shares no keys with this one, so no writer
+        // uses its stand-in.
+        if (heir.id < segment) heir.id = SegmentId::of(--number, segment.epoch());
+        result.push_back({heir, {segment, barrier.id}});
+    }
+    result.push_back({barrier, {}});
+    return result;
+}
+
+bool is_stand_in(SegmentId segment) { return segment.number() >= kFirstStandIn; }
 
 }  // namespace millrace::controller::stream

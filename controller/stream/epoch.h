@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <vector>
 
 #include "common/base/result.h"
@@ -15,8 +16,14 @@ namespace millrace::controller::stream {
 
 // The most segments that a stream may have at once.
 inline constexpr std::size_t kMaxSegments = 10'000;
-// The highest epoch that a stream may reach. Its history has room for this many past epochs.
-inline constexpr std::int32_t kMaxEpoch = 64'000;
+// The most past epochs that a stream's history may hold at once.
+inline constexpr std::int32_t kKeptEpochsMax = 1 << 20;
+// The highest epoch before feature level 3.
+inline constexpr std::int32_t kSecondLevelMaxEpoch = 64'000;
+// The two halves of a segment's id never wrap. These limits leave room for the epochs of commits that are already
+// acknowledged, and for the numbers that a recovery adds.
+inline constexpr std::int32_t kMaxEpoch = 2'140'000'000;
+inline constexpr std::int32_t kMaxSegmentNumber = 2'140'000'000;
 
 struct Segment {
     SegmentId id;
@@ -51,7 +58,14 @@ struct Successor {
     bool operator==(const Successor&) const = default;
 };
 
-// Returns the segments that took over the keys of `segment`, which is in `before` and was replaced in `after`.
-std::vector<Successor> successors(const Epoch& before, const Epoch& after, SegmentId segment);
+// Returns the segments that took over `keys`, the range of a segment that a scale replaced. `before` and `after` are
+// sorted by range. They hold either the two whole epochs, or only the segments that the scale sealed and created.
+std::vector<Successor> successors(std::span<const Segment> before, std::span<const Segment> after, KeyRange keys);
+
+// Returns the successors of a segment whose epochs are dropped, so that its keys are unknown. The answer leads a writer
+// to the `current` segments, and a reader to an error (docs/internals/decisions/history.md).
+std::vector<Successor> successors_of_forgotten(SegmentId segment, const std::vector<Segment>& current);
+// Whether successors_of_forgotten() may have made up this id.
+bool is_stand_in(SegmentId segment);
 
 }  // namespace millrace::controller::stream

@@ -43,16 +43,18 @@ ScaleRefused precondition(std::string why) { return {ScaleRefusal::kPrecondition
 
 std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const ScaleRequest& request,
                                                  std::size_t min_segments, std::uint32_t next_number,
-                                                 std::int64_t requested_ms) {
+                                                 std::int64_t requested_ms, std::int32_t last_epoch) {
     ScalePlan plan;
     plan.sealed = sorted_unique(request.sealed);
     if (plan.sealed.empty()) return failure("no segment to seal was named");
     if (request.ranges.empty()) return failure("no new range was named");
 
+    std::vector<Segment> by_id = current.segments;
+    std::ranges::sort(by_id, {}, &Segment::id);
     std::vector<KeyRange> old_ranges;
     for (const SegmentId id : plan.sealed) {
-        const Segment* const segment = current.find(id);
-        if (segment == nullptr) {
+        const auto segment = std::ranges::lower_bound(by_id, id, {}, &Segment::id);
+        if (segment == by_id.end() || segment->id != id) {
             return precondition("segment " + std::to_string(id.value) + " is not in the current epoch " +
                                 to_string(current.epoch));
         }
@@ -71,22 +73,28 @@ std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const Sca
     const std::size_t count = current.segments.size() - plan.sealed.size() + request.ranges.size();
     if (count < min_segments) {
         return precondition(std::to_string(count) + " segments would remain; the stream's minimum is " +
-                            std::to_string(min_segments));
+                            std::to_string(min_segments) + ". Lower the minimum of its scaling policy first");
     }
     if (count > kMaxSegments) {
         return failure(std::to_string(count) + " segments would result; the maximum is " +
                        std::to_string(kMaxSegments));
     }
 
-    if (current.epoch.number() >= kMaxEpoch) {
+    if (current.epoch.number() >= last_epoch) {
+        const char* const remedy = last_epoch == kMaxEpoch              ? "Continue in a new stream"
+                                   : last_epoch == kSecondLevelMaxEpoch ? "Run 'millrace cluster finish-upgrade'"
+                                                                        : "Truncate the stream to make room";
         return failure("the stream is in epoch " + to_string(current.epoch) +
-                       ", the last that its history has room for");
+                       ", the last that its history has room for. " + remedy);
     }
 
     const StreamEpoch epoch = millrace::next(current.epoch);
     std::uint32_t number = next_number;
     for (const Segment& segment : current.segments) {
         number = std::max(number, static_cast<std::uint32_t>(segment.id.number()) + 1);
+    }
+    if (number + request.ranges.size() > std::size_t{kMaxSegmentNumber}) {
+        return failure("the stream has used up its segment numbers. Continue in a new stream");
     }
     for (const KeyRange& range : request.ranges) {
         // Adding 0.0 turns -0.0 into 0.0, because not every client compares bounds numerically.

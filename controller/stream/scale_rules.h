@@ -35,10 +35,10 @@ struct ScalePlan {
 };
 
 // `next_number` exceeds every segment number ever used under the stream's name. If `requested_ms` is not later than the
-// time of `current`, the plan uses a later time.
+// time of `current`, the plan uses a later time. The stream may not go beyond `last_epoch`.
 std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const ScaleRequest& request,
                                                  std::size_t min_segments, std::uint32_t next_number,
-                                                 std::int64_t requested_ms);
+                                                 std::int64_t requested_ms, std::int32_t last_epoch = kMaxEpoch);
 
 // Whether `request` matches the running scale that `sealed` and `created` describe.
 bool same_scale(const ScaleRequest& request, const std::vector<SegmentId>& sealed, const std::vector<Segment>& created);

@@ -128,15 +128,15 @@ TEST(PlanScale, NumbersAndEpochsAreThoseOfTheWorkedExample) {
     EXPECT_EQ(plan.next.created_ms, 1001) << "epoch times rise even when clocks do not";
     // Segment 0 has two successors; the second also succeeds segment 1.
     const std::vector<Successor> expected = {{plan.created[0], {id(0)}}, {plan.created[1], {id(0), id(1)}}};
-    EXPECT_EQ(successors(halves, plan.next, id(0)), expected);
+    EXPECT_EQ(successors(halves.segments, plan.next.segments, halves.find(id(0))->range), expected);
 }
 
 TEST(PlanScale, EndsWithTheLastEpochThatTheHistoryHolds) {
     Epoch epoch = first_epoch(1, 0, 0);
     epoch.epoch = StreamEpoch{63'999};
-    EXPECT_TRUE(std::holds_alternative<ScalePlan>(plan_scale(epoch, {{id(0)}, {{0.0, 1.0}}}, 1, 1, 0)));
+    EXPECT_TRUE(std::holds_alternative<ScalePlan>(plan_scale(epoch, {{id(0)}, {{0.0, 1.0}}}, 1, 1, 0, 64'000)));
     epoch.epoch = StreamEpoch{64'000};
-    const auto outcome = plan_scale(epoch, {{id(0)}, {{0.0, 1.0}}}, 1, 1, 0);
+    const auto outcome = plan_scale(epoch, {{id(0)}, {{0.0, 1.0}}}, 1, 1, 0, 64'000);
     ASSERT_TRUE(std::holds_alternative<ScaleRefused>(outcome));
     EXPECT_EQ(std::get<ScaleRefused>(outcome).refusal, ScaleRefusal::kFailure);
     EXPECT_NE(std::get<ScaleRefused>(outcome).why.find("64000"), std::string::npos);
@@ -191,7 +191,7 @@ TEST(Successors, OfASplitHaveOnePredecessorAndItsOuterBounds) {
     const Epoch halves = first_epoch(2, 0, 0);
     const auto outcome = plan_scale(halves, {{id(1)}, {{0.5, 0.7}, {0.7, 1.0}}}, 1, 2, 0);
     const auto& plan = std::get<ScalePlan>(outcome);
-    const auto found = successors(halves, plan.next, id(1));
+    const auto found = successors(halves.segments, plan.next.segments, halves.find(id(1))->range);
     ASSERT_EQ(found.size(), 2u);
     EXPECT_EQ(found[0].predecessors, std::vector<SegmentId>{id(1)});
     EXPECT_EQ(found[0].segment.range.low, 0.5);

@@ -39,13 +39,16 @@ void expect_segments(const Cluster& cluster, const StreamName& name, const Strea
     const stream::Epoch current = store::to_epoch(record.current());
     if (!stream::check_tiles(current.segments)) wrong.push_back(name.to_string() + " has keys without a segment");
     std::map<SegmentId, stream::Segment> all;
-    for (std::int32_t epoch = 0; epoch < current.epoch.number(); ++epoch) {
+    const auto first = static_cast<std::int32_t>(record.first_epoch());
+    if (first > 0 && !epoch_at(cluster, name, 0)) wrong.push_back(name.to_string() + " lacks the record of epoch 0");
+    if (first > 0 && epoch_at(cluster, name, first - 1)) wrong.push_back(name.to_string() + " has a dropped epoch");
+    for (std::int32_t epoch = first; epoch < current.epoch.number(); ++epoch) {
         const auto past = epoch_at(cluster, name, epoch);
         if (!past) {
             wrong.push_back(name.to_string() + " lacks the record of epoch " + std::to_string(epoch));
             continue;
         }
-        for (const stream::Segment& segment : store::segments_created_in(*past)) all.emplace(segment.id, segment);
+        for (const stream::Segment& segment : store::to_segments(past->segments())) all.emplace(segment.id, segment);
     }
     for (const stream::Segment& segment : current.segments) all.emplace(segment.id, segment);
 
@@ -56,12 +59,11 @@ void expect_segments(const Cluster& cluster, const StreamName& name, const Strea
         offsets[id] = record.head().offsets(i);
         entries.push_back({all[id], record.head().offsets(i)});
     }
+    const Result<stream::Cut> head = stream::Cut::of(entries);
+    if (!head && (first > 0 || !entries.empty()))
+        return wrong.push_back(name.to_string() + ": " + head.error().to_string());
     for (const auto& [id, segment] : all) {
-        if (!entries.empty()) {
-            const Result<stream::Cut> head = stream::Cut::of(entries);
-            if (!head) return wrong.push_back(name.to_string() + ": " + head.error().to_string());
-            if (head->reading(segment) == stream::Reading::kDone) continue;
-        }
+        if (head && head->reading(segment) == stream::Reading::kDone) continue;
         const bool open = record.state() == StreamRecord::ACTIVE && current.find(id) != nullptr;
         expected[segment_name(name, id)] = {!open, std::max<std::int64_t>(offsets[id], 0)};
     }

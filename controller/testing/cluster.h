@@ -29,7 +29,11 @@ class Cluster {
 public:
     metadata::MemoryMetadataStore metadata{world_.clock()};
 
-    explicit Cluster(std::uint64_t seed = 1) : world_{seed}, node_{&world_.add_node("controller")} {
+    bool third_level = true;
+    std::uint64_t epochs_before_head = 1;  // takes effect at the next restart
+
+    explicit Cluster(std::uint64_t seed = 1, bool at_third_level = true)
+        : world_{seed}, third_level{at_third_level}, node_{&world_.add_node("controller")} {
         metadata.set_fate([this](std::uint64_t) {
             switch (next_effect()) {
                 case Effect::kNormal:
@@ -299,6 +303,8 @@ public:
     segments::FakeSegments segments;
 
     sim::World& world() { return world_; }
+    store::StreamStore& store() { return process_->store; }
+    workflow::Engine& engine() { return process_->engine; }
     service::Service& service() { return process_->service; }
     retention::Retention& retention() { return process_->retention; }
 
@@ -307,8 +313,8 @@ private:
 
     struct Process {
         explicit Process(Cluster& cluster)
-            : store{cluster.metadata, cluster.node_->runtime().clock},
-              engine{cluster.node_->runtime(), store, cluster.segments},
+            : store{cluster.metadata, cluster.node_->runtime().clock, [&cluster] { return cluster.third_level; }},
+              engine{cluster.node_->runtime(), store, cluster.segments, cluster.epochs_before_head},
               retention{cluster.node_->runtime(), store, cluster.segments, engine},
               service{cluster.node_->runtime(), store, cluster.segments, engine, topology} {}
         store::StreamStore store;

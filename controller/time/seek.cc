@@ -29,7 +29,8 @@ struct Seek {
 
     Task<Result<stream::Cut>> run() {
         const auto current = static_cast<std::int32_t>(stream->record.current().epoch());
-        MR_CO_TRY(const std::int32_t first, co_await search(head.first_epoch().number(), current));
+        MR_CO_TRY(const std::int32_t reached, co_await store::epoch_reached(store, name, stream, head));
+        MR_CO_TRY(const std::int32_t first, co_await search(reached, current));
         MR_CO_TRY(stream::Epoch epoch, co_await store.epoch(name, stream, std::min(first, current)));
         while (epoch.epoch.number() < current) {
             MR_CO_TRY(const auto next, co_await store.epoch_record(name, stream, epoch.epoch.number() + 1));

@@ -127,7 +127,8 @@ Task<Result<void>> Watermarks::write_next(StreamName name, store::SharedStream s
     // A writer may have reached the successors of a scale that is still running.
     if (held_back || builder.empty() || std::cmp_greater(builder.epoch(), stream->record.current().epoch()))
         co_return ok();
-    MR_CO_TRY(const stream::Epoch epoch, co_await store_.epoch(name, stream, builder.epoch()));
+    MR_CO_TRY(const stream::Epoch epoch,
+              co_await store_.epoch(name, stream, std::max(builder.epoch(), stream->first_epoch())));
     MR_CO_TRY(const bool written,
               co_await log.append(builder.build(epoch), Deadline::after(runtime_.clock, kMarkCallTime)));
     if (written) metrics_.written.add();

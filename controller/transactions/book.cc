@@ -189,7 +189,7 @@ bool Book::next_commit_fits() const {
 }
 
 bool Book::has_epochs_for(int rolls) const {
-    return static_cast<std::int32_t>(stream_.current().epoch()) + 2 * rolls <= stream::kMaxEpoch;
+    return static_cast<std::int32_t>(stream_.current().epoch()) + 2 * rolls <= state_.stream->last_epoch;
 }
 
 }  // namespace millrace::controller::transactions

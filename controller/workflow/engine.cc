@@ -7,9 +7,10 @@
 
 namespace millrace::controller::workflow {
 
-Engine::Engine(Runtime runtime, store::StreamStore& store, segments::Segments& segments)
+Engine::Engine(Runtime runtime, store::StreamStore& store, segments::Segments& segments,
+               std::uint64_t epochs_before_head)
     : store_{store},
-      steps_{runtime, store, segments},
+      steps_{runtime, store, segments, epochs_before_head},
       jobs_{runtime,
             {"the change of stream", Backoff{std::chrono::milliseconds{50}, std::chrono::seconds{2}, 0.5}, "stream"},
             [this](std::string text) { return step(std::move(text)); }} {}

@@ -14,11 +14,13 @@ namespace millrace::controller::workflow {
 
 class Engine {
 public:
-    Engine(Runtime runtime, store::StreamStore& store, segments::Segments& segments);
+    Engine(Runtime runtime, store::StreamStore& store, segments::Segments& segments,
+           std::uint64_t epochs_before_head = kAllEpochs);
 
     // The participant must stay alive until close() has completed.
     void set_participant(Participant& participant) { steps_.set_participant(participant); }
     Participant* participant() const { return steps_.participant(); }
+    Shedding& shedding() { return steps_.shedding(); }
 
     // Starts a run for every stream with an intent.
     Task<Result<void>> resume();

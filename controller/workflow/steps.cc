@@ -160,7 +160,7 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
     const auto count = static_cast<std::size_t>(now.config().min_segments());
     const stream::ScaleRequest all{ids_of(now.current().segments()), stream::even_ranges(count)};
     const auto plan = stream::plan_scale(store::to_epoch(now.current()), all, count, now.next_number(),
-                                         runtime_.clock.wall_now().time_since_epoch().count());
+                                         runtime_.clock.wall_now().time_since_epoch().count(), stream.last_epoch);
     if (const auto* refused = std::get_if<stream::ScaleRefused>(&plan)) {
         // The update passed this check when it was accepted. Skip the scale rather than leave the stream stuck.
         MR_LOG_WARN("segments are left unchanged", {"stream", name.to_string()}, {"reason", refused->why});
@@ -178,9 +178,10 @@ Task<Result<Progress>> Steps::truncate(StreamName name, store::StoredStream stre
     MR_CO_TRY(const stream::Cut before,
               co_await store::accepted_cut(store_, name, shared, stream.record.truncate().from()));
     MR_CO_TRY_VOID(co_await truncate_segments(name, head));
-    for (std::int32_t epoch = before.first_epoch().number(); epoch <= head.last_epoch().number(); ++epoch) {
+    MR_CO_TRY(const std::int32_t first, co_await store::epoch_reached(store_, name, shared, before));
+    for (std::int32_t epoch = first; epoch <= head.last_epoch().number(); ++epoch) {
         MR_CO_TRY(const std::vector<stream::Segment> created,
-                  co_await store::created_in_epoch(store_, name, shared, epoch));
+                  co_await store::segments_met(store_, name, shared, first, epoch));
         std::vector<SegmentId> behind;
         for (const stream::Segment& segment : created) {
             const bool gone = before.reading(segment) == stream::Reading::kDone;
@@ -188,10 +189,12 @@ Task<Result<Progress>> Steps::truncate(StreamName name, store::StoredStream stre
         }
         MR_CO_TRY_VOID(co_await delete_segments(name, std::move(behind)));
     }
-    StreamRecord now = stream.record;
+    Result<store::StoredStream> shed = co_await shedding_.shed(name, std::move(stream));
+    if (!shed) co_return moved_on(shed.error(), Progress::more());
+    StreamRecord now = shed->record;
     now.clear_intent();
     change_state(now, StreamRecord::ACTIVE);
-    const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kEnds);
+    const Result<void> updated = co_await store_.update(name, std::move(*shed), std::move(now), Intent::kEnds);
     co_return moved_on(updated, Progress::all());
 }
 
@@ -214,10 +217,10 @@ Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream
         const auto shared = std::make_shared<const store::StoredStream>(stream);
         // Truncation has already deleted the segments of epochs before the head.
         MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream.record.head()));
-        const auto newest = static_cast<std::int32_t>(stream.record.current().epoch());
-        for (std::int32_t epoch = head.first_epoch().number(); epoch <= newest; ++epoch) {
+        MR_CO_TRY(const std::int32_t first, co_await store::epoch_reached(store_, name, shared, head));
+        for (std::int32_t epoch = first; epoch <= stream.current_epoch(); ++epoch) {
             MR_CO_TRY(const std::vector<stream::Segment> created,
-                      co_await store::created_in_epoch(store_, name, shared, epoch));
+                      co_await store::segments_met(store_, name, shared, first, epoch));
             MR_CO_TRY_VOID(co_await delete_segments(name, ids_of(created)));
         }
         StreamRecord now = stream.record;
@@ -225,8 +228,8 @@ Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream
         const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
         co_return moved_on(updated, Progress::more());
     }
-    MR_CO_TRY_VOID(co_await store_.remove_history(name, stream.created));
-    const Result<void> removed = co_await store_.remove(name, std::move(stream));
+    Result<void> removed = co_await store_.remove_history(name, stream.created);
+    if (removed) removed = co_await store_.remove(name, std::move(stream));
     co_return moved_on(removed, Progress::all());
 }
 

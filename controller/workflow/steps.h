@@ -9,7 +9,8 @@
 //   update   stores have the new policy, or   -> ACTIVE
 //            the segments do not fit          -> a scale of all of them
 //   truncate segments before the head deleted,
-//            those at the head truncated      -> ACTIVE
+//            those at the head truncated,
+//            old epochs dropped               -> ACTIVE
 //   seal     current segments sealed          -> SEALED
 //   delete   its watermark stream deleted
 //            segments of all epochs deleted   -> only metadata left
@@ -31,6 +32,7 @@
 #include "controller/store/stream_store.h"
 #include "controller/stream/cut.h"
 #include "controller/workflow/participant.h"
+#include "controller/workflow/shedding.h"
 
 namespace millrace::controller::workflow {
 
@@ -46,13 +48,15 @@ struct Progress {
 
 class Steps {
 public:
-    Steps(Runtime runtime, store::StreamStore& store, segments::Segments& segments)
-        : runtime_{runtime}, store_{store}, segments_{segments} {}
+    Steps(Runtime runtime, store::StreamStore& store, segments::Segments& segments,
+          std::uint64_t epochs_before_head = kAllEpochs)
+        : runtime_{runtime}, store_{store}, segments_{segments}, shedding_{store, epochs_before_head} {}
 
     using SegmentCall = std::function<Task<Result<void>>(std::string segment, Deadline deadline)>;
 
     void set_participant(Participant& participant) { participant_ = &participant; }
     Participant* participant() const { return participant_; }
+    Shedding& shedding() { return shedding_; }
 
     // Executes one step. After an error, the caller retries later.
     Task<Result<Progress>> next(StreamName name);
@@ -86,6 +90,7 @@ private:
     Runtime runtime_;
     store::StreamStore& store_;
     segments::Segments& segments_;
+    Shedding shedding_;
     Participant* participant_ = nullptr;
 };
 

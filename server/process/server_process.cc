@@ -214,7 +214,8 @@ controller::ControllerOptions ServerProcess::controller_options() const {
                                       .retention_period = *settings_.retention_period,
                                       .watermark_period = *settings_.watermark_period,
                                       .transaction_lease_max = *settings_.transaction_lease_max,
-                                      .scaling = settings_.scaling_options()});
+                                      .scaling = settings_.scaling_options(),
+                                      .epochs_before_head = *settings_.epochs_before_head});
 }
 
 void ServerProcess::warn_of_advertised_ipv6() const {

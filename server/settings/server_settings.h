@@ -174,6 +174,10 @@ struct ServerSettings : config::SettingsSet {
                      "four times as long");
     Number scaling_segments_max = number_setting("scaling-segments-max", Scaling::kSegmentsMax,
                                                  "Maximum number of segments that automatic scaling gives one stream");
+    Number epochs_before_head =
+        number_setting("epochs-before-head", Control::kEpochsBeforeHead,
+                       "How many truncated epochs a stream remembers, so that a reader that is this far behind still "
+                       "finds the head");
     Time watermark_period = time_setting("watermark-period-seconds", Control::kWatermarkPeriod,
                                          "Interval between the watermarks of a stream whose writers note their time");
 
