@@ -82,6 +82,12 @@ final class ControllerCalls {
 
     /** Sorted by keys; empty if the segment is current or ended with its stream. */
     CompletableFuture<List<Successor>> successors(StreamName stream, SegmentId segment, Controllers.Patience patience) {
+        return successors(stream, segment, patience, false);
+    }
+
+    /** For a segment of a dropped epoch, a writer gets the current segments, and a reader an error. */
+    CompletableFuture<List<Successor>> successors(
+            StreamName stream, SegmentId segment, Controllers.Patience patience, boolean forWriter) {
         return limiter.run(() -> controllers.call(
                 "getSegmentsImmediatelyFollowing",
                 Messages.segment(stream, segment),
@@ -90,6 +96,14 @@ final class ControllerCalls {
                 reply -> {
                     List<Successor> all = new ArrayList<>();
                     for (Pb.SuccessorResponse.SegmentEntry entry : reply.getSegmentsList()) {
+                        // Only the barrier in the answer for a dropped epoch has no predecessor.
+                        if (entry.getValueCount() == 0 && entry.getSegment().getMinKey() == 1) {
+                            if (forWriter) continue;
+                            throw new MillraceException(
+                                    Code.FAILED_PRECONDITION,
+                                    "segment " + stream.nameOf(segment) + " was truncated so long ago that the server"
+                                            + " no longer knows the way from there to the head. Start again at the head");
+                        }
                         Segment next = Messages.segment(entry.getSegment());
                         if (next.id().compareTo(segment) <= 0) {
                             throw new MillraceException(

@@ -67,11 +67,16 @@ final class Core {
 
     /** Asks as patiently as a writer or reader reconnects. */
     CompletableFuture<List<Successor>> successors(StreamName stream, SegmentId segment, BooleanSupplier stopped) {
+        return successors(stream, segment, stopped, false);
+    }
+
+    CompletableFuture<List<Successor>> successors(
+            StreamName stream, SegmentId segment, BooleanSupplier stopped, boolean forWriter) {
         return segmentRetry(new AtomicBoolean(true))
                 .run(
                         "asking for the successors of " + stream.nameOf(segment),
                         stopped,
-                        () -> calls.successors(stream, segment, controllers.briefly));
+                        () -> calls.successors(stream, segment, controllers.briefly, forWriter));
     }
 
     /** Any thread. */

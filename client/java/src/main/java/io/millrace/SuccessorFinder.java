@@ -46,7 +46,7 @@ final class SuccessorFinder {
                     return CompletableFuture.completedFuture(one);
                 }
             }
-            CompletableFuture<List<Successor>> reply = core.successors(stream, sealed.id(), stopped);
+            CompletableFuture<List<Successor>> reply = core.successors(stream, sealed.id(), stopped, true);
             lastReply = reply.exceptionally(failure -> List.of());
             return reply.thenApply(all -> all.stream().map(Successor::segment).toList());
         });
